@@ -1,4 +1,6 @@
-/** The one place that reads files of certificates and keys. All failures are `invalid-options`, and name the files. */
+/**
+ * The only module that reads certificate and key files. All failures are `invalid-options` errors that name the files.
+ */
 import { createSecureContext } from 'node:tls';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
@@ -19,7 +21,10 @@ export function readCertificates(tls: Certificates): Promise<Certificates> {
   return readFiles(listTlsFiles(tls), (...texts) => toCertificates(tls, texts));
 }
 
-/** Calls `use` with the certificates, now and after each change of their files. The result gives its last good value. The node checks their expiry until `files` stops. */
+/**
+ * Calls `use` with the certificates, now and after each change of their files. Resolves with a getter for the last
+ * successful result. The node monitors their expiry until `files` is stopped.
+ */
 export async function watchCertificates<T>(
   files: WatchedFiles,
   tls: Certificates,
@@ -40,7 +45,10 @@ export async function watchCertificates<T>(
   return () => current().value;
 }
 
-/** The TLS of a client that connects again and again. It watches its files from the first use until `stop`. */
+/**
+ * TLS options for a client that reconnects repeatedly. The certificate files are watched from the first use until
+ * `stop`.
+ */
 export class WatchedTls {
   readonly #tls: ClientTls;
   readonly #files: WatchedFiles;
@@ -68,7 +76,7 @@ export class WatchedTls {
 }
 
 function toCertificates(tls: Certificates, texts: readonly string[]): Certificates {
-  // For an empty `ca`, Node.js would trust all public authorities.
+  // Reject empty files too: with an empty `ca`, Node.js would trust all public CAs.
   if (!texts.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
   const paths = listTlsFiles(tls);
   const certificates: { -readonly [Name in keyof Certificates]: Certificates[Name] } = {};
@@ -77,7 +85,8 @@ function toCertificates(tls: Certificates, texts: readonly string[]): Certificat
     if (given !== undefined) certificates[name] = texts[paths.indexOf(given)] ?? given;
   }
   if (tls.passphrase !== undefined) certificates.passphrase = tls.passphrase;
-  // It throws for a wrong passphrase, and for a key of another certificate, as in the middle of a renewal.
+  // This throws for a wrong passphrase, and for a key that does not match the certificate, as in the middle of a
+  // renewal.
   createSecureContext(certificates);
   return certificates;
 }

@@ -4,7 +4,10 @@ import { TlsConnections, type TlsConnectionsOptions } from '../transport/tls-con
 import { type Certificates, listTlsFiles } from './tls-options.js';
 import { noteCertificates, readValidities } from './used-certificates.js';
 
-/** TLS connections between nodes. Files of certificates are watched while the node listens; a node listens before it dials. */
+/**
+ * Creates the TLS connections between nodes. Certificate files are loaded by `listen` and watched until its server
+ * closes. That suffices, because a node listens before it dials.
+ */
 export function createLinkConnections(
   options: TlsConnectionsOptions & { readonly logger: Logger },
   tls: Certificates,

@@ -1,7 +1,7 @@
 /** The option `tls`, which has this shape everywhere. */
 import { boolean, converted, fields, pem, secret, text } from '../../config/kinds.js';
 
-/** What both sides may have. A file is read again when it changes, and new connections then use it. */
+/** TLS fields of both clients and servers. A file is read again when it changes, and new connections then use it. */
 export const certificateFields = fields({
   /** The certificate and its chain, as a PEM string or a file path. */
   cert: pem(),
@@ -15,7 +15,7 @@ export const certificateFields = fields({
   passphrase: secret(),
 });
 
-/** TLS of the side that connects. `{}` turns TLS on and trusts the authorities of Node.js. */
+/** TLS options of a client. `{}` turns TLS on and trusts the CAs built into Node.js. */
 export const clientTls = fields({
   ...certificateFields.shape,
   /** The host name to verify in the server's certificate. @defaultValue the host */
@@ -35,7 +35,7 @@ export const serverTlsFields = fields({
   mutual: boolean(),
 });
 
-/** TLS of the side that listens. With `ca`, clients are asked for a certificate. */
+/** TLS options of a server. With `ca`, it requests a certificate from clients. */
 export const serverTls = converted(serverTlsFields, (tls) => {
   if (tls.mutual === true && tls.ca === undefined) throw new Error('give ca with mutual');
   return tls;

@@ -5,27 +5,29 @@ import { errorText, withoutCode } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 import { type Certificates, listTlsFiles } from './tls-options.js';
 
-/** When a certificate is valid, in milliseconds since 1970. */
+/** The validity period of a certificate, in milliseconds since 1970. */
 export interface Validity {
   readonly name: string;
   readonly createdMs: number;
   readonly expiresMs: number;
-  /** From when its whole chain, or any authority of its list, is valid. */
+  /** Time from which the chain is valid or, for a CA list, any of its certificates. */
   readonly usableMs?: number;
-  /** The other certificates of its chain or list. Only some peers may need them, or none. */
+  /** The other certificates of the chain or CA list, which peers may or may not need. */
   readonly others?: readonly Validity[];
 }
 
 interface Use {
   readonly current: () => readonly Validity[];
-  /** The errors of files that cannot be used now. */
+  /** Returns the errors of files that currently cannot be loaded. */
   readonly failures: () => readonly unknown[];
 }
 
-/** By the clock of a node, because that is all that its links, listeners and clients have in common. */
+/**
+ * The certificates in use, keyed by the node's clock: the only object that its links, listeners and clients all share.
+ */
 const used = new WeakMap<Clock, Set<Use>>();
 
-/** Counts certificates as used by the node of this clock, until the result is called. */
+/** Registers certificates as used by the node with this clock, until the returned function is called. */
 export function noteCertificates(
   clock: Clock,
   current: Use['current'],
@@ -37,25 +39,29 @@ export function noteCertificates(
   return () => void all.delete(use);
 }
 
-/** The certificates that a node uses. Of those with one name, it lists the one that expires first. */
+/**
+ * Lists the certificates that a node uses. If several have the same name, only the one that expires first is listed.
+ */
 export function listCertificates(clock: Clock): readonly Validity[] {
   const all = [...(used.get(clock) ?? [])].flatMap(({ current }) => current());
   return [...new Map(all.toSorted(latestFirst).map((one) => [one.name, one])).values()];
 }
 
-/** Why files of certificates or keys of a node cannot be used. Each text names its files. */
+/** Lists the errors of a node's certificate and key files. Each message names its files. */
 export function listCertificateFailures(clock: Clock): readonly string[] {
   const errors = [...(used.get(clock) ?? [])].flatMap(({ failures }) => failures());
   return [...new Set(errors.map((error) => withoutCode(errorText(error))))];
 }
 
 /**
- * Reads the dates of PEM texts. `given` has their paths, if they come from files. A chain ends with its leaf or the issuer of that, because
- * clients can do without a cross-signed root. A list of authorities ends with the last, because it keeps old ones during a rotation.
+ * Reads the validity periods of PEM strings. `given` has their paths, if they come from files.
+ *
+ * A chain expires with its leaf or the leaf's issuer, because clients can do without a cross-signed root. A CA list
+ * expires with its last certificate, because it contains old ones during a rotation.
  */
 export function readValidities(texts: Certificates, given: Certificates = {}): readonly Validity[] {
   return (['cert', 'ca'] as const).flatMap((field) => {
-    // Node.js also takes bytes and lists.
+    // Node.js also accepts bytes and arrays.
     const blocks = [texts[field]].join().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
     const all = blocks.flatMap((block) => findValidity(block) ?? []);
     const decisive = (field === 'ca' ? all : all.slice(0, 2)).toSorted(latestFirst).at(field === 'ca' ? 0 : -1);
@@ -84,7 +90,7 @@ function findValidity(pem: string): Validity | undefined {
     const name = (subject || subjectAltName).replaceAll('\n', ', ');
     return { name, createdMs: textToTime(validFrom) ?? 0, expiresMs: textToTime(validTo) ?? Infinity };
   } catch {
-    // Node.js passes over a malformed authority, and itself refuses a malformed certificate.
+    // Node.js itself skips a malformed CA, and rejects a malformed certificate.
     return undefined;
   }
 }

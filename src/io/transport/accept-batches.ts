@@ -1,19 +1,25 @@
-/** What batches need from the event loop. */
+/** The event loop operations that `batchAccepts` needs. */
 export interface AcceptTurns {
   now(): number;
-  /** Calls back after the loop has looked for connections again. */
+  /** Calls `run` after the event loop has polled for new connections again. */
   next(run: () => void): void;
 }
 
-/** The logins of one batch take far less than the 100 ms that a turn may have. */
+/** Maximum size of a batch. Its logins take far less than the 100 ms that a turn may last. */
 const batchMax = 64;
 
-/** On a busy node each turn is long, and a connection must not wait for many of them. */
+/**
+ * Time after which a batch stops growing. On a busy node each turn is long, and a connection must not wait for many of
+ * them.
+ */
 const waitMsMax = 50;
 
 /**
- * Node accepts one connection in a turn of its event loop. So when a fleet reconnects, each login would pay alone for what a turn does once, such
- * as a write to the disk, and the system's queue would overflow. This holds connections while each turn brings another one, and hands them on together.
+ * Batches accepted connections: holds them as long as each event loop turn brings another one, then passes them on
+ * together.
+ *
+ * Node.js accepts only one connection per turn. Without batching, each login of a reconnecting fleet would bear the
+ * whole per-turn cost, such as a disk write, and the listen backlog would overflow.
  */
 export function batchAccepts<Accepted>(turns: AcceptTurns, accept: (one: Accepted) => void): (one: Accepted) => void {
   const held: Accepted[] = [];

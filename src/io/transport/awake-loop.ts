@@ -1,6 +1,5 @@
 import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
 
-/** How an `AwakeLoop` waits. */
 export interface AwakeLoopOptions {
   readonly clock: Clock;
   /** Longest time that the event loop stays awake after bytes were sent, in microseconds. */
@@ -8,12 +7,12 @@ export interface AwakeLoopOptions {
 }
 
 /**
- * Keeps the event loop awake for a moment after this process sent bytes, so that the answer does not have to wake it up: on a machine with
- * idle cores a wake-up takes longer than most calls. Meanwhile the loop polls for bytes and uses a whole core (decisions/0011). Any
- * received bytes count as the answer.
+ * Busy-polls the event loop for a moment after this process has sent bytes, so that the response does not have to wake
+ * it up. On a machine with idle cores, a wake-up takes longer than most calls. Polling uses a whole core
+ * (decisions/0011). Any received bytes count as the response.
  *
- * Without answers it soon stops: after each wait that no answer ended, it ignores the next 1, 2, 4, ... sends, up to `skipMax`. Each answer
- * in time halves that number.
+ * It backs off if there are no responses: after each wait that times out, it ignores the next 1, 2, 4, ... sends, up to
+ * `skipMax`. Each timely response halves that number.
  */
 export class AwakeLoop {
   readonly #clock: Clock;
@@ -21,7 +20,7 @@ export class AwakeLoop {
   /** End of the current wait; `undefined` when there is none. */
   #until: MonotonicMs | undefined;
   #isPlanned = false;
-  /** How many sends are ignored after the next wait without an answer. */
+  /** Number of sends to ignore after the next wait that times out. */
   #skipNext = 1;
   /** Sends that are still to be ignored. */
   #skip = 0;
@@ -31,9 +30,8 @@ export class AwakeLoop {
     this.#awakeMaxMs = options.awakeMaxUs / 1000;
   }
 
-  /** Bytes were written. */
   onSent(): void {
-    // Sending during a wait does not make it longer. Otherwise a process that sends all the time would wait for ever.
+    // A send does not extend the current wait. Otherwise a process that sends continuously would poll forever.
     if (this.#until !== undefined) return;
     if (this.#skip > 0) {
       this.#skip -= 1;
@@ -43,14 +41,13 @@ export class AwakeLoop {
     this.#plan();
   }
 
-  /** Bytes have come. */
   onReceived(): void {
     if (this.#until === undefined) return;
     this.#until = undefined;
     this.#skipNext = Math.max(this.#skipNext / 2, 1);
   }
 
-  /** A planned turn keeps the loop from sleeping: it polls for bytes and goes on. */
+  /** Schedules another turn, which makes the event loop poll for I/O instead of sleeping. */
   #plan(): void {
     if (this.#isPlanned) return;
     this.#isPlanned = true;
@@ -67,5 +64,5 @@ export class AwakeLoop {
   };
 }
 
-/** With one wait for 64 sends, a process that never gets answers loses almost no time. */
+/** Limit of the backoff. With one wait per 64 sends, a process that never gets responses loses almost no time. */
 const skipMax = 64;

@@ -1,6 +1,6 @@
 import { must } from '../../base/assert.js';
 
-/** A queue of bytes. It keeps references to the pushed arrays; any number of bytes can be taken at once, across several arrays. */
+/** A FIFO queue of bytes. It holds references to the pushed arrays, and one read can span several of them. */
 export class ByteQueue {
   #chunks: Uint8Array[] = [];
   #head = 0;
@@ -18,13 +18,14 @@ export class ByteQueue {
     this.#length += bytes.length;
   }
 
-  /** Moves the first `count` bytes to the start of `target`. The queue MUST have as many. */
+  /** Moves the first `count` bytes to the start of `target`. The queue MUST hold at least that many. */
   takeInto(target: Uint8Array, count: number): void {
     let taken = 0;
     while (taken < count) {
       const chunk = must(this.#chunks[this.#head], 'the queue has as many bytes as are taken');
       const part = Math.min(chunk.length - this.#offset, count - taken);
-      // A view of a short array makes the engine move that array off its heap, which costs far more than the copy.
+      // Avoid `subarray` where possible: a view of a short array makes V8 move it off the heap, which costs far more
+      // than the copy.
       target.set(part === chunk.length ? chunk : chunk.subarray(this.#offset, this.#offset + part), taken);
       taken += part;
       this.#offset += part;
@@ -47,7 +48,7 @@ export class ByteQueue {
       this.#chunks = [];
       this.#head = 0;
     } else if (this.#head >= 1024 && this.#head * 2 > this.#chunks.length) {
-      // Frees taken chunks, but rarely, because it copies the rest of the array.
+      // Drop consumed chunks only occasionally, because this copies the rest of the array.
       this.#chunks = this.#chunks.slice(this.#head);
       this.#head = 0;
     }

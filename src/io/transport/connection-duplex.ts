@@ -1,7 +1,7 @@
 import { Duplex } from 'node:stream';
 import type { Connection } from './connections.js';
 
-/** A stream of Node.js over a connection, so that TLS can run on it. Each one ends the other. */
+/** Wraps a connection in a Node.js `Duplex`, so that TLS can run over it. Closing either one closes the other. */
 export function connectionToDuplex(connection: Connection): Duplex {
   let written: (() => void) | undefined;
   const duplex = new Duplex({

@@ -9,7 +9,10 @@ export interface Connections {
    * nothing stays open.
    */
   dial(to: Address, options: DialOptions): Promise<Connection>;
-  /** The two steps of `dial`, if it uses TLS. A relay does the first one for a node that does the second. */
+  /**
+   * The two steps of `dial`, if it uses TLS. A relay performs the first step on behalf of a node that performs the
+   * second.
+   */
   readonly tls?: TlsSteps | undefined;
 }
 
@@ -17,7 +20,9 @@ export interface Connections {
 export interface TlsSteps {
   /** Connects without TLS. */
   readonly below: Pick<Connections, 'dial'>;
-  /** Runs TLS on a connection that leads to this address. Rejects like `dial`, and closes the connection then. */
+  /**
+   * Runs the TLS handshake on a connection to this address. On failure, closes the connection and rejects like `dial`.
+   */
   secure(connection: Connection, to: Address, options: DialOptions): Promise<Connection>;
 }
 
@@ -28,8 +33,8 @@ export interface DialOptions {
 }
 
 /**
- * Why a dial failed. `refused`: the host answers, but no program listens on this port. `silent`: no answer in time. `failed`: anything
- * else.
+ * Why a dial failed. `refused`: the host is reachable, but nothing listens on the port. `silent`: no response in time.
+ * `failed`: anything else.
  */
 export type DialFault = 'refused' | 'silent' | 'failed';
 
@@ -52,33 +57,41 @@ export interface Connection {
    * Sends bytes in order. The caller MUST NOT change them until `bufferedBytes` is 0 again. Does nothing after the connection ended.
    */
   write(bytes: Uint8Array): void;
-  /** Sets the handlers; called once. Bytes that came before this call are kept and delivered after it. */
+  /** Sets the handlers. Call it once. Bytes that arrived earlier are buffered and delivered afterwards. */
   listen(handlers: ConnectionHandlers): void;
-  /** Stops delivering bytes, which slows the sender down. An end is still reported. */
+  /** Stops delivering bytes, which applies backpressure to the sender. A close is still reported. */
   pause(): void;
-  /** Delivers bytes again. */
+  /** Resumes delivering bytes. */
   resume(): void;
-  /** Optional, inside `onBytes`: the next read waits a millisecond, so that many small packets come together. */
+  /**
+   * Optional. Call it inside `onBytes` to delay the next read by a millisecond, so that many small packets arrive
+   * together.
+   */
   readLater?(): void;
-  /** Optional, at most once: this connection does not wait for its turn behind the ordinary ones, however much they bring. */
+  /**
+   * Optional. Gives this connection priority, so that its reads do not queue behind those of ordinary connections,
+   * however busy they are. Call it at most once.
+   */
   reserveReadTime?(): void;
-  /** Optional: all bytes that have come, also those that TLS or WebSocket still holds back. */
+  /** Optional. Returns the total number of bytes received, including those that TLS or WebSocket still buffers. */
   readonly countBytes?: (() => number) | undefined;
   /** Sends what is buffered, then closes both directions within a limited time. */
   end(): void;
-  /** Closes at once. What is buffered is lost. */
+  /** Closes immediately. Buffered bytes are lost. */
   destroy(): void;
 }
 
-/** What our own connections add to the public type. Its members are optional, so that a program's `Connection` fits too. */
+/**
+ * Internal additions to the public `Connection`. They are optional, so that a program's `Connection` is assignable too.
+ */
 export interface InnerConnection extends Connection {
-  /** True if the other side has closed first, by a FIN of TCP and without a reset. */
+  /** True if the peer closed first, with a TCP FIN and not a reset. */
   readonly wasClosedByPeer?: boolean;
 }
 
 /** The certificate of the other side of a TLS connection. */
 export interface PeerCertificate {
-  /** True when the chain was verified against the configured authorities. */
+  /** True when the chain was verified against the configured CAs. */
   readonly authorized: boolean;
   /** Common name and alternative names. */
   readonly names: readonly string[];
@@ -86,7 +99,7 @@ export interface PeerCertificate {
 
 /** Receives what happens on a connection. The methods MUST NOT throw. */
 export interface ConnectionHandlers {
-  /** Bytes came, in order. They are valid only during the call: copy what you keep. */
+  /** Receives bytes, in order. They are valid only during the call, so copy them to retain them. */
   onBytes(bytes: Uint8Array): void;
   /** `bufferedBytes` went back to 0. */
   onDrain(): void;

@@ -4,16 +4,16 @@ import type { RecordBatch } from '../log.js';
 import { recordHeadBytes, removedMark, writeRemoved } from './record-writer.js';
 
 /**
- * Walks through the records of batches without an object for each. After `open`, every `move` that returns true puts the next record's
- * fields here. Its bytes are those of the batch.
+ * Iterates over the records of a batch without allocating an object for each. After `open`, every `move` that returns
+ * true loads the next record's fields into the cursor. The bytes are those of the batch, not a copy.
  */
 export class RecordCursor {
-  /** Where the fields below point into. */
+  /** The body of the batch, into which the cursor's offsets point. */
   bytes: Uint8Array = new Uint8Array(0);
   sequence = 0;
   timeMs = 0;
   headersStart = 0;
-  /** Also where the headers end. */
+  /** Offset of the value, which is also the end of the headers. */
   valueStart = 0;
   valueEnd = 0;
   #view: DataView = new DataView(new ArrayBuffer(0));
@@ -21,7 +21,7 @@ export class RecordCursor {
   #left = 0;
   #topicStart = 0;
 
-  /** Begins with a batch; the first `move` goes to its first record. */
+  /** Starts on a batch. The first `move` goes to its first record. */
   open(batch: RecordBatch): void {
     const { body } = batch;
     this.bytes = body;
@@ -32,7 +32,7 @@ export class RecordCursor {
     this.valueEnd = 0;
   }
 
-  /** Goes to the next record; false when there is none. */
+  /** Advances to the next record. Returns false if there is none. */
   move(): boolean {
     if (this.#left <= 0) return false;
     const at = this.valueEnd;
@@ -56,12 +56,12 @@ export class RecordCursor {
     return true;
   }
 
-  /** Where the record begins. Marks of removed records may lie between it and the record before it. */
+  /** Offset of the record. Marks for removed records may lie between it and the previous record. */
   get recordStart(): number {
     return this.#topicStart - recordHeadBytes;
   }
 
-  /** The record's topic. Topics that repeat are one text. */
+  /** The record's topic. Repeated topics share one cached string. */
   get topic(): string {
     return topicTexts.get(this.bytes, this.#view, this.#topicStart, this.headersStart);
   }
@@ -76,7 +76,10 @@ export class RecordCursor {
     return this.bytes.subarray(this.headersStart, this.valueStart);
   }
 
-  /** Passes over records that were removed. A body from outside may have more marks in a row than the stack has space for calls. */
+  /**
+   * Skips marks for removed records. It loops instead of recursing, because an untrusted body could have enough
+   * consecutive marks to overflow the stack.
+   */
   #skip(): boolean {
     const view = this.#view;
     for (let at = this.valueEnd; this.#left > 0 && at + recordHeadBytes <= view.byteLength; at = this.valueEnd) {
@@ -90,27 +93,33 @@ export class RecordCursor {
     return this.move();
   }
 
-  /** A body that says more than it holds: only one that was changed outside of a log, whose checksum finds every fault. */
+  /**
+   * Ends the iteration on a malformed body. Such a body can only come from outside a log, because a log's checksums
+   * detect corruption.
+   */
   #stop(): boolean {
     this.#left = 0;
     return false;
   }
 }
 
-/** Says whether a body holds exactly `count` records, removed ones included. For bodies that come from outside. */
+/** Whether a body holds exactly `count` records, including removed ones. Used to validate untrusted bodies. */
 export function hasRecords(body: Uint8Array, count: number): boolean {
   const place = findRecord(body, count);
   return place.at === body.length && place.index === count;
 }
 
-/** A place between two records of a body. */
+/** A position between two records of a body. */
 interface RecordPlace {
   readonly at: number;
-  /** How many records come before it. */
+  /** Number of records before the position. */
   readonly index: number;
 }
 
-/** Finds the place behind `count` records. Removed records cannot be divided: then it is the place behind all of them. */
+/**
+ * Finds the position after `count` records. A mark for removed records cannot be split, so if `count` falls inside one,
+ * the position is after that mark.
+ */
 function findRecord(body: Uint8Array, count: number): RecordPlace {
   const view = new DataView(body.buffer, body.byteOffset, body.length);
   let [at, index] = [0, 0];
@@ -125,8 +134,8 @@ function findRecord(body: Uint8Array, count: number): RecordPlace {
 }
 
 /**
- * Returns the records of a body from one index up to another, without copying them. Only where a mark stands for removed records on both sides of
- * a border, the result is a copy with a mark for those inside.
+ * Returns the records of a body from index `from` up to `to`, normally without copying. If a boundary falls inside a
+ * mark for removed records, the result is a copy with a shortened mark.
  */
 export function sliceRecords(body: Uint8Array, from: number, to: number): Uint8Array {
   const start = findRecord(body, from);
@@ -139,7 +148,7 @@ export function sliceRecords(body: Uint8Array, from: number, to: number): Uint8A
   return joinBytes([removedRecords(start.index - from), middle, removedRecords(removedAtEnd)]);
 }
 
-/** Returns the parts one after the other, in new memory. */
+/** Concatenates the parts into a new array. */
 export function joinBytes(parts: readonly Uint8Array[]): Uint8Array {
   const joined = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
@@ -154,7 +163,7 @@ function countMarked(body: Uint8Array, at: number): number {
   return new DataView(body.buffer, body.byteOffset + at, recordHeadBytes).getUint32(0, true);
 }
 
-/** Returns a mark for this number of removed records; nothing for none. */
+/** Returns the mark for `count` removed records, or no bytes for 0. */
 export function removedRecords(count: number): Uint8Array {
   if (count === 0) return emptyBytes;
   const bytes = new Uint8Array(recordHeadBytes);
@@ -162,14 +171,14 @@ export function removedRecords(count: number): Uint8Array {
   return bytes;
 }
 
-/** A text with its UTF-8 as numbers of four bytes. The last number overlaps the one before it. */
+/** A cached string, with its UTF-8 bytes as 32-bit words. The last word may overlap the previous one. */
 interface KnownText {
   readonly text: string;
   readonly lengthBytes: number;
   readonly words: readonly number[];
 }
 
-/** Texts that were read lately, found by their bytes: that is several times faster than decoding them. */
+/** A cache of recently decoded strings, keyed by their bytes. A lookup is several times faster than decoding. */
 class TextTable {
   #known: (KnownText | undefined)[] | undefined;
 
@@ -192,7 +201,7 @@ class TextTable {
 
 const slotBits = 14;
 const keptBytesMax = 128;
-/** All cursors share it. */
+/** The topic cache that all cursors share. */
 const topicTexts = new TextTable();
 
 function wordAt(view: DataView, at: number, end: number): number {

@@ -2,34 +2,37 @@ import { ClusterError } from '../../../base/errors.js';
 import { textToBytes } from '../../../base/text.js';
 import type { LogRecord, NewBatch } from '../log.js';
 
-/** Bytes of a record before its topic. */
+/** Size of a record's header, which precedes its topic. */
 export const recordHeadBytes = 12;
 
-/** The longest value of a record. */
+/** Maximum size of a record's value. */
 export const valueBytesMax = 0x100_0000;
 
-/** The longest topic, and the longest headers, of a record. */
+/** Maximum size of a record's topic, and also of its headers. */
 export const topicBytesMax = 0xfffe;
 
 /**
- * In place of the length of a topic: the record stands for records that were removed from the middle of a log. The length of its value is their
- * number, and nothing follows.
+ * Special topic length of a mark that stands for records removed by compaction. Its value length holds their count, and
+ * no bytes follow the header.
  */
 export const removedMark = 0xffff;
 
-/** A buffer with the view that numbers are written through. */
+/** A buffer, with a `DataView` for writing numbers to it. */
 export interface RecordTarget {
   readonly bytes: Uint8Array;
   readonly view: DataView;
 }
 
-/** Returns a new buffer of zeros. */
+/** Allocates a zeroed buffer. */
 export function newTarget(capacityBytes: number): RecordTarget {
   const bytes = new Uint8Array(capacityBytes);
   return { bytes, view: new DataView(bytes.buffer) };
 }
 
-/** The most bytes that a record can take. Throws `too-large` for one that no log takes. */
+/**
+ * Returns an upper bound for the encoded size of a record. Throws `too-large` if its value or headers exceed the
+ * limits.
+ */
 export function recordBytesAtMost(record: LogRecord): number {
   const headersBytes = record.headers?.length ?? 0;
   if (record.value.length > valueBytesMax) refuse('value', record.value.length, valueBytesMax);
@@ -42,7 +45,10 @@ function refuse(part: string, bytes: number, bytesMax: number): never {
   throw new ClusterError('too-large', `a record's ${part} has ${bytes} bytes, more than ${bytesMax}`);
 }
 
-/** Writes a record at `at`, where `recordBytesAtMost` bytes are free. Returns where it ends. `offsetMs`: how long after the batch's time. */
+/**
+ * Writes a record at `at`, where `recordBytesAtMost` bytes must be free, and returns its end offset. `offsetMs` is the
+ * record's time relative to the batch's time.
+ */
 export function writeRecord(target: RecordTarget, at: number, record: LogRecord, offsetMs: number): number {
   const { bytes, view } = target;
   const { headers, value } = record;
@@ -70,7 +76,7 @@ export function writeRemoved(view: DataView, at: number, count: number): void {
   view.setUint16(at + 10, 0, true);
 }
 
-/** The UTF-8 of topics that were written lately. Most repeat, and finding one takes less time than encoding it. */
+/** A cache of the UTF-8 encodings of recent topics. Most topics repeat, and a lookup is faster than encoding. */
 class TopicTexts {
   readonly #known = new Map<string, Uint8Array>();
 
@@ -92,7 +98,7 @@ const topicTexts = new TopicTexts();
 const keptTopicsMax = 4096;
 const keptTopicBytesMax = 128;
 
-/** Makes a batch outside a log, for records that are chosen from others or come from a network. */
+/** Builds a batch outside a log, from records that were selected from other batches or received over a network. */
 export class RecordWriter {
   #target: RecordTarget;
   #end = 0;
@@ -121,7 +127,7 @@ export class RecordWriter {
     this.#count += 1;
   }
 
-  /** Adds a note that this number of records are missing here, because nobody needs them any more. */
+  /** Adds a mark for `count` records that were removed here because they are no longer needed. */
   addRemoved(count: number): void {
     this.#reserve(recordHeadBytes);
     writeRemoved(this.#target.view, this.#end, count);
@@ -129,7 +135,7 @@ export class RecordWriter {
     this.#count += count;
   }
 
-  /** Returns what was added and begins again. There must be a record. */
+  /** Returns the batch and resets the writer. At least one record must have been added. */
   take(): NewBatch {
     const batch = { body: this.#target.bytes.slice(0, this.#end), count: this.#count, timeMs: this.#timeMs };
     this.#end = 0;

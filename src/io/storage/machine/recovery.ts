@@ -1,13 +1,13 @@
 import { batchFlags } from './layout.js';
 import type { FileWindow, SegmentWalk } from './segment-walk.js';
 
-/** Records that cannot be read, by their sequences. */
+/** A range of sequences from `first` up to, but not including, `next`. Used for unreadable records. */
 export interface SequenceRange {
   readonly first: number;
   readonly next: number;
 }
 
-/** What a walk through one segment found. */
+/** The result of scanning one segment during recovery. */
 export interface SegmentEnd {
   readonly first: number;
   /** The first sequence of the next segment. */
@@ -16,20 +16,26 @@ export interface SegmentEnd {
   readonly next: number;
   readonly hasRecords: boolean;
   readonly gaps: readonly SequenceRange[];
-  /** Everything before this sequence is known to have been synced. */
+  /** All records before this sequence are known to have been synced. */
   readonly synced: number;
   readonly life: number;
   readonly term: number;
   readonly timeMs: number;
-  /** Some records came from another log. They have its times, so `timeMs` does not say when they were stored here. */
+  /**
+   * True if some records were copied from another log. They carry that log's timestamps, so `timeMs` does not say when
+   * they were stored here.
+   */
   readonly hasOrigins?: boolean;
-  /** The latest time that did not come from another log: that of the file's header, a mark or a batch. */
+  /**
+   * The latest timestamp from this node's own clock: that of the file's header, a closing mark, or a batch without an
+   * origin.
+   */
   readonly ownMs?: number;
-  /** Bytes behind the last readable batch. */
+  /** Number of bytes after the last readable batch. */
   readonly restBytes: number;
 }
 
-/** Reads a segment to its end. */
+/** Scans a segment to its end, and summarizes it as a `SegmentEnd`. */
 export class SegmentSearch {
   readonly #walk: SegmentWalk;
   readonly #range: SequenceRange;
@@ -38,14 +44,20 @@ export class SegmentSearch {
   #hasRecords = false;
   #hasOrigins = false;
 
-  /** `range`: from the first sequence of the segment to that of the next one. `createdMs` is 0 without a header. */
+  /**
+   * `range` runs from the segment's first sequence to that of the next segment. `createdMs` is 0 if the header is
+   * unreadable.
+   */
   constructor(walk: SegmentWalk, range: SequenceRange, createdMs: number) {
     this.#walk = walk;
     this.#range = range;
     this.#createdMs = createdMs;
   }
 
-  /** Reads on. True at the end of the segment; false when the window must hold more, from `walk.at` on. */
+  /**
+   * Continues the scan. Returns true at the end of the segment, or false if it needs another window, starting at
+   * `walk.at`.
+   */
   feed(window: FileWindow): boolean {
     const walk = this.#walk;
     for (;;) {
@@ -76,18 +88,18 @@ export class SegmentSearch {
       life,
       term,
       timeMs,
-      // A file that ends within its header cannot be continued either.
+      // Use the absolute value, because a file that ends within its header cannot be appended to either.
       restBytes: Math.abs(fileBytes - goodEnd),
     };
   }
 }
 
-/** Says whether the segments before this one can be left out of the search: all they hold was synced, so it is complete. */
+/** Whether this segment proves that all older ones were synced completely, so that they need not be scanned. */
 export function confirmsOlder(end: SegmentEnd): boolean {
   return end.hasRecords && end.synced >= end.first;
 }
 
-/** Where a log ends, and what is wrong there. */
+/** Where a log ends, and any corruption that was found near its end. */
 export interface LogEnd {
   /** The sequence that the next record gets. */
   readonly next: number;
@@ -96,22 +108,23 @@ export interface LogEnd {
   readonly timeMs: number;
   /** See `SegmentEnd.ownMs`. */
   readonly ownMs: number;
-  /** Everything before this sequence is known to be on the disk. */
+  /** All records before this sequence are known to be on disk. */
   readonly synced: number;
-  /** Unreadable bytes behind the end: a write that was not finished, or damage. */
+  /** Number of unreadable bytes after the end, from a torn write or corruption. */
   readonly lostBytes: number;
-  /** True when the last file can be continued, because nothing unreadable follows in it. */
+  /** True if records can be appended to the last file, because nothing unreadable follows in it. */
   readonly canContinue: boolean;
-  /** Damage in front of the end. */
+  /** Corrupt ranges before the end. */
   readonly damaged: readonly SequenceRange[];
 }
 
 /**
- * Finds the end of a log in its last segments, oldest first.
+ * Finds the end of a log from the scans of its last segments, oldest first.
  *
- * After a power failure, writes that were not synced may be there in part and in any order. Each batch says what had been synced when it was
- * written, so damage behind which nothing was synced can be told from other damage. A log whose records build on each other is cut there
- * (`cutsUnsynced`), or it would show later changes without earlier ones. Others keep what is readable.
+ * After a power failure, unsynced writes may have reached the disk partially and in any order. Each batch records what
+ * had been synced when it was written, so a gap in the unsynced tail can be distinguished from other corruption. With
+ * `cutsUnsynced`, the log is truncated at such a gap: its records depend on each other, so it must not expose later
+ * changes without earlier ones. Other logs retain whatever is readable.
  */
 export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): LogEnd {
   const lastIndex = Math.max(
@@ -124,7 +137,8 @@ export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): 
   });
   const synced = Math.max(...ends.map((end) => end.synced));
   const cut = cutsUnsynced ? gaps.find((gap) => gap.next > synced) : undefined;
-  // A gap may begin in what was synced. Its rest is cut now, or the next opening would cut records that this one has shown.
+  // A gap may begin in the synced part. Cut its unsynced rest now, or the next open would cut records that this one has
+  // exposed.
   const next = cut === undefined ? (ends[lastIndex]?.next ?? 1) : Math.max(cut.first, synced);
   const restBytes = ends.slice(lastIndex).reduce((sum, end) => sum + end.restBytes, 0);
   const last = ends.at(-1);

@@ -1,10 +1,10 @@
 import type { RecordBatch } from '../log.js';
 import { joinBytes, RecordCursor, removedRecords } from './record-cursor.js';
 
-/** Says whether a record must stay. */
+/** Returns true if a record must be retained. */
 export type RecordChoice = (topic: string, sequence: number) => boolean;
 
-/** The records of a batch that stay, with marks for those that do not. */
+/** A batch body in which marks have replaced the removed records, with the counts of retained and removed records. */
 export interface RemainingRecords {
   readonly body: Uint8Array;
   readonly kept: number;
@@ -13,11 +13,14 @@ export interface RemainingRecords {
 
 const cursor = new RecordCursor();
 
-/** Takes records out of a batch. The others keep their sequences. Records that were removed before are in no number of the result. */
+/**
+ * Removes records from a batch. The others keep their sequences. Records that had been removed earlier are in neither
+ * count.
+ */
 export function removeRecords(batch: RecordBatch, isNeeded: RecordChoice): RemainingRecords {
   const parts: Uint8Array[] = [];
   let [kept, removed] = [0, 0];
-  // The row of needed records that ends with the last one.
+  // Byte range of the current run of consecutive retained records.
   let [rowStart, rowEnd] = [0, 0];
   let expected = batch.first;
   cursor.open(batch);

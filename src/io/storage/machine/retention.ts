@@ -1,21 +1,21 @@
 import { lagMsMax } from '../../../base/time/clock-check.js';
 import type { LogRetention } from '../log.js';
 
-/** What retention needs to know of a segment. */
+/** The properties of a segment that retention depends on. */
 export interface KeptSegment {
   readonly first: number;
   readonly bytes: number;
-  /** Time of its newest record, or a little later; `undefined` while unknown. */
+  /** Time of the segment's newest record, or slightly later. `undefined` while unknown. */
   readonly newestMs: number | undefined;
 }
 
-/** What retention decides about. */
+/** The state of a log to which retention limits are applied. */
 export interface RetentionState {
-  /** Oldest first; the last one is being written. Its file stays, even if its records are too old. */
+  /** The segments, oldest first. The last one is being written, so its file stays even if its records have expired. */
   readonly segments: readonly KeptSegment[];
   readonly first: number;
   readonly next: number;
-  /** The first sequence that a hold needs; infinity without one. */
+  /** The lowest sequence that a hold needs, or `Infinity` if there is no hold. */
   readonly heldFrom: number;
   readonly nowMs: number;
 }
@@ -32,7 +32,10 @@ export function retainedFrom(limits: LogRetention, state: RetentionState): numbe
   return isHard ? Math.max(from, fittingFrom(limits.bytesMax ?? 0, state)) : from;
 }
 
-/** The first sequence of the newest segments that fit together. The last one counts, but stays. */
+/**
+ * Returns the first sequence of the newest segments that together fit into `bytesMax`. The last segment counts toward
+ * the limit, but is always retained.
+ */
 function fittingFrom(bytesMax: number, state: RetentionState): number {
   const { segments } = state;
   let bytes = 0;
@@ -43,12 +46,13 @@ function fittingFrom(bytesMax: number, state: RetentionState): number {
   return state.first;
 }
 
-/** The first sequence behind the segments whose newest record is older. */
+/** Returns the first sequence after the segments whose newest record is older than `oldestMs`. */
 function youngFrom(oldestMs: number, state: RetentionState): number {
   const { segments, nowMs } = state;
   let from = state.first;
   for (const [index, { newestMs }] of segments.entries()) {
-    // A time far in the future comes from a wrong clock. Its segment is still older than the next one with another time.
+    // A time far in the future comes from a wrong clock. Skip it: the segment expires along with the next one that has
+    // a plausible time.
     if (newestMs !== undefined && newestMs > nowMs + lagMsMax) continue;
     if (newestMs === undefined || newestMs >= oldestMs) break;
     from = segments[index + 1]?.first ?? state.next;

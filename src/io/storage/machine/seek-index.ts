@@ -1,14 +1,14 @@
 import { segmentStart } from './layout.js';
 
 /**
- * Where some batches of a segment begin, so that a reader need not walk from its start. Filled while the segment is written and read; nothing of it is
- * on the disk.
+ * A sparse in-memory index from sequences to batch offsets in one segment, so that a reader need not scan from its
+ * start. It is filled as the segment is read, and never stored.
  */
 export class SeekIndex {
   readonly #sequences: number[] = [];
   readonly #places: number[] = [];
 
-  /** Notes that a batch begins at a place; only those at some distance from each other are kept. */
+  /** Records the offset of a batch, unless it is too close to an existing entry. */
   note(sequence: number, at: number): void {
     const index = this.#countUpTo(sequence);
     const [before, behind] = [this.#places[index - 1] ?? segmentStart, this.#places[index]];
@@ -18,19 +18,19 @@ export class SeekIndex {
     this.#places.splice(index, 0, at);
   }
 
-  /** The last known batch that begins at a sequence or before it. */
+  /** Returns the last indexed batch that starts at or before `sequence`. */
   find(sequence: number): { readonly sequence: number; readonly at: number } | undefined {
     const index = this.#countUpTo(sequence) - 1;
     const [known, at] = [this.#sequences[index], this.#places[index]];
     return known === undefined || at === undefined ? undefined : { sequence: known, at };
   }
 
-  /** Where the first known batch behind a sequence begins. */
+  /** Returns the offset of the first indexed batch that starts after `sequence`. */
   findEnd(sequence: number): number | undefined {
     return this.#places[this.#countUpTo(sequence)];
   }
 
-  /** How many of the known ones begin at a sequence or before it. */
+  /** Number of indexed batches that start at or before `sequence`. */
   #countUpTo(sequence: number): number {
     let low = 0;
     let high = this.#sequences.length;
@@ -44,6 +44,9 @@ export class SeekIndex {
   }
 }
 
-/** A seek checks half of the distance on average. It grows with the place, so a full segment of 64 MiB takes 12 KB of memory. */
+/**
+ * Minimum distance between index entries. A seek scans half the distance on average. The distance grows with the
+ * offset, so the index of a full 64 MiB segment takes 12 KB.
+ */
 const distanceBytesMin = 0x1000;
 const distanceBytesMax = 0x2_0000;

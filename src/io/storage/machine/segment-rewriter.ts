@@ -5,15 +5,16 @@ import { removedRecords } from './record-cursor.js';
 import { type RecordChoice, removeRecords } from './remove-records.js';
 import { WriterSegment } from './writer-segment.js';
 
-/** Batches in a row of which no record is left. They become one. */
+/** A run of consecutive batches whose records were all removed. It is written as a single batch. */
 interface RemovedRow {
   readonly batch: RecordBatch;
   next: number;
 }
 
 /**
- * Makes the content of a file that replaces segments in a row, without the records that nobody needs. Batches keep their lives and their
- * origins. Everything before the new file, and in it, must be synced.
+ * Produces the content of a compacted segment, which replaces consecutive segments and omits the records that are no
+ * longer needed. Batches keep their generations and origins. All records in and before the new file must already be
+ * synced.
  */
 export class SegmentRewriter {
   readonly name: string;
@@ -24,7 +25,7 @@ export class SegmentRewriter {
   readonly #checksum: Checksum;
   #row: RemovedRow | undefined;
 
-  /** `header` is that of the first segment. The new file gets its name. */
+  /** `header` is that of the first replaced segment, whose name the new file gets. */
   constructor(header: SegmentHeader, isNeeded: RecordChoice, checksum: Checksum) {
     this.#segment = WriterSegment.create(header, checksum);
     this.name = this.#segment.name;
@@ -32,12 +33,12 @@ export class SegmentRewriter {
     this.#checksum = checksum;
   }
 
-  /** Returns what the file begins with. */
+  /** Returns the segment header. */
   begin(): Uint8Array {
     return this.#segment.takeHeader();
   }
 
-  /** Takes the next batch, and returns what to write. */
+  /** Compacts the next batch, and returns the bytes to write. */
   add(batch: RecordBatch): readonly Uint8Array[] {
     const { body, kept, removed } = removeRecords(batch, this.#isNeeded);
     this.kept += kept;
@@ -54,7 +55,7 @@ export class SegmentRewriter {
     return parts;
   }
 
-  /** Returns what is left to write. */
+  /** Flushes the pending run of removed batches, and returns the bytes to write. */
   finish(): readonly Uint8Array[] {
     const row = this.#row;
     this.#row = undefined;
@@ -71,5 +72,5 @@ export class SegmentRewriter {
   }
 }
 
-/** The count of a batch has four bytes. */
+/** Maximum number of records in a run, because the count of a batch is a 32-bit field. */
 const rowMax = 0x8000_0000;

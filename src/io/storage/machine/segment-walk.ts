@@ -13,43 +13,49 @@ import {
 /** A part of a segment file in memory. */
 export interface FileWindow {
   readonly bytes: Uint8Array;
-  /** Where in the file the bytes begin: a multiple of 8, such as `SegmentWalk.at`. */
+  /** File offset of the bytes. It must be a multiple of 8, as `SegmentWalk.at` is. */
   readonly base: number;
-  /** True when the file ends where the bytes do. */
+  /** True if the bytes reach the end of the file. */
   readonly isEnd: boolean;
 }
 
-/** How a walk begins. */
+/** The starting state of a walk. `life` is the lowest generation to accept. */
 export interface WalkStart {
   readonly seed: number;
-  /** Where to begin in the file. */
+  /** File offset at which to start. */
   readonly at: number;
-  /** The sequence that is expected there. */
+  /** The sequence that is expected at that offset. */
   readonly first: number;
   readonly life: number;
-  /** The first sequence of the next segment. What stands here from there on is left over from a write that was given up. */
+  /** First sequence of the next segment. Records from there on in this file are left over from an abandoned write. */
   readonly limit: number;
 }
 
 /**
- * What a step found. `batch`: `header` and `bodyAt` describe it. `gap`: records from `gapFrom` to `expected` are lost. `more`: the window must
- * hold the file from `at` on, `wantedBytes` at least. `end`: nothing that follows is readable.
+ * The result of one step.
+ * - `batch`: `header` and `bodyAt` describe the next batch.
+ * - `gap`: the records from `gapFrom` to `expected` are lost.
+ * - `more`: the next window must start at `at` and hold at least `wantedBytes`.
+ * - `end`: nothing further is readable.
  */
 export type WalkStep = 'batch' | 'gap' | 'more' | 'end';
 
 /**
- * Walks through the batches of one segment. After damage it looks for the next sound header whose sequence and life are not smaller than
- * before. The same walk serves recovery and readers, so both agree on what a file holds.
+ * Parses the batches of one segment, without I/O. The caller reads windows of the file and calls `step` until it
+ * returns `more` or `end`. Recovery and readers use the same walk, so they agree on what a file contains.
+ *
+ * After corruption, the walk searches for the next valid header whose sequence and generation are not lower than
+ * before. It reports the skipped sequences as a gap, so `expected` never decreases.
  */
 export class SegmentWalk {
   readonly header: BatchHeader = new BatchHeader();
-  /** Where the body of the batch begins in the window's bytes. */
+  /** Offset of the current batch's body within the window. */
   bodyAt = 0;
   gapFrom = 0;
-  /** Term and time of the last sound batch. */
+  /** Term of the last valid batch. `timeMs` is the latest time of any valid batch. */
   term = 0;
   timeMs = 0;
-  /** Like `timeMs`, without the batches that came from another log. */
+  /** Like `timeMs`, but ignoring batches that were copied from another log. */
   ownMs = 0;
   wantedBytes: number = batchHeaderBytes;
   readonly #seed: number;
@@ -75,12 +81,12 @@ export class SegmentWalk {
     this.#highestLife = start.life;
   }
 
-  /** Where the next step looks in the file. */
+  /** File offset at which the next step reads. */
   get at(): number {
     return this.#at;
   }
 
-  /** Where the last sound batch ends in the file. */
+  /** File offset of the end of the last valid batch. */
   get goodEnd(): number {
     return this.#goodEnd;
   }
@@ -90,17 +96,19 @@ export class SegmentWalk {
     return this.#expected;
   }
 
-  /** The highest life seen, in damaged batches too: their records may have been passed on. */
+  /**
+   * The highest generation seen. Batches with a corrupt body count too, because their records may have been forwarded.
+   */
   get life(): number {
     return this.#highestLife;
   }
 
-  /** Everything before this sequence had been synced when the batches seen so far were written. */
+  /** All records before this sequence had been synced, according to the batches seen so far. */
   get synced(): number {
     return this.#synced;
   }
 
-  /** Moves the end: more records of a segment that grows may be read. */
+  /** Sets a new limit, so that more records of a growing segment can be read. */
   extend(limit: number): void {
     this.#limit = limit;
   }
@@ -123,7 +131,7 @@ export class SegmentWalk {
       const { totalBytes } = this.header;
       if (left < totalBytes) return this.#short(totalBytes, window);
       if (!this.#isBodySound(place)) {
-        // The header is sound, so its length is too. What is lost shows at the next batch.
+        // The header is valid, so its length can be used to skip the body. The gap is reported at the next valid batch.
         this.#at += totalBytes;
         continue;
       }
@@ -132,7 +140,10 @@ export class SegmentWalk {
     }
   }
 
-  /** The batch at `place` is sound: reports the gap before it first, then the batch. */
+  /**
+   * Handles the valid batch at `place`. If there is a gap before it, reports that first, and the batch on the next
+   * step.
+   */
   #take(place: number): WalkStep | undefined {
     const { header } = this;
     if (header.first >= this.#limit) return 'end';
@@ -174,7 +185,7 @@ export class SegmentWalk {
     return this.#checksum(body) === this.header.bodyChecksum;
   }
 
-  /** Moves to the next place in the window where a header may begin. */
+  /** Advances to the next offset in the window at which a header may begin. */
   #search(place: number, left: number): void {
     const view = this.#view;
     const last = place + left - batchHeaderBytes;

@@ -1,4 +1,4 @@
-/** A file of a log, as its name and size tell. */
+/** A segment file, as described by its name and size. `life` is its generation. */
 export interface SegmentFile {
   readonly name: string;
   readonly first: number;
@@ -6,22 +6,23 @@ export interface SegmentFile {
   readonly bytes: number;
 }
 
-/** The files of a folder, sorted out. */
+/** The segment files of a log, divided into current and superseded ones. */
 export interface SegmentRow {
-  /** In the order of their records. A segment ends where the next one begins. */
+  /** The current segments, in sequence order. Each ends where the next one begins. */
   readonly segments: readonly SegmentFile[];
-  /** Files whose records were all replaced by a later life. */
+  /** Files whose records were all superseded by a later generation. */
   readonly replaced: readonly SegmentFile[];
 }
 
 /**
- * The name of a segment file: first sequence and life, so that the folder alone tells the order. Not `.log`: tools that tidy up delete such files.
+ * Returns the file name of a segment. It has the first sequence and the generation, so that a directory listing is
+ * enough to order the segments. The suffix is not `.log`, because cleanup tools delete such files.
  */
 export function segmentName(first: number, life: number): string {
   return `${String(first).padStart(16, '0')}-${String(life).padStart(10, '0')}.segment`;
 }
 
-/** Reads a file name; `undefined` for files that are no segments. */
+/** Parses a file name. Returns `undefined` if it is not that of a segment. */
 export function readSegmentName(name: string, bytes: number): SegmentFile | undefined {
   const match = /^(\d{16})-(\d{10})\.segment$/.exec(name);
   if (match === null) return undefined;
@@ -30,8 +31,8 @@ export function readSegmentName(name: string, bytes: number): SegmentFile | unde
 }
 
 /**
- * Finds out which files count. After a failed sync, an incomplete end or a cut, the log went on in a file of a later life; it
- * replaces everything from its first sequence on.
+ * Determines which files are current. After a failed sync, a torn tail or a truncation, a log continues in a file of a
+ * later generation, which supersedes everything from its first sequence on.
  */
 export function arrangeSegments(files: readonly SegmentFile[]): SegmentRow {
   const segments: SegmentFile[] = [];

@@ -1,11 +1,12 @@
 import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
 
 /**
- * The value of a record in a state log: changes one after the other, each a kind (0 delete, 1 put), the table, the key and, for a put, the value. Table, key and
- * value are each their length as LEB128 and their bytes. One record is one atomic batch.
+ * Encoding of a record in the state log. A record is one atomic batch of changes. Each change has a kind (0 delete, 1
+ * put), the table, the key and, for a put, the value. Table, key and value are each prefixed with their length in
+ * LEB128.
  */
 
-/** Adds a change; without a value the key is deleted. */
+/** Encodes one change. Without a value, it deletes the key. */
 export function writeChange(writer: ByteWriter, table: string, key: string, value?: Uint8Array): void {
   writer.u8(value === undefined ? 0 : 1);
   writer.text(table);
@@ -13,10 +14,13 @@ export function writeChange(writer: ByteWriter, table: string, key: string, valu
   if (value !== undefined) writer.block(value);
 }
 
-/** Takes the changes of a record. The value is lent. */
+/** Receives each change of a record. The value is valid only during the call. */
 export type ChangeSink = (table: string, key: string, value: Uint8Array | undefined) => void;
 
-/** Reads a record; false when it is malformed, and then nothing was handed on beyond the fault. */
+/**
+ * Passes the changes of a record to `sink`. Returns false if the record is malformed; the changes before the error have
+ * been passed on by then.
+ */
 export function readChanges(bytes: Uint8Array, sink: ChangeSink): boolean {
   const reader = new ByteReader(bytes);
   while (reader.remaining > 0) {

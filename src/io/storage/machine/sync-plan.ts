@@ -1,9 +1,13 @@
 import type { WriterSegment } from './writer-segment.js';
 
-/** Which segments need a sync, and how far records survive a power failure. Segments are synced in order, one at a time. */
+/**
+ * Tracks which segments need a sync, and up to which sequence the log is durable. Segments are synced in order, one at
+ * a time.
+ */
 export class SyncPlan {
   #unsynced: WriterSegment[] = [];
   #running: WriterSegment | undefined;
+  /** The end of the records that the running sync covers. */
   #runningTo = 0;
   #syncedNext: number;
 
@@ -11,7 +15,7 @@ export class SyncPlan {
     this.#syncedNext = syncedNext;
   }
 
-  /** Everything before this one survives a power failure. */
+  /** All records before this sequence survive a power failure. */
   get syncedNext(): number {
     return this.#syncedNext;
   }
@@ -20,7 +24,7 @@ export class SyncPlan {
     return this.#running !== undefined;
   }
 
-  /** Records before `next` were written to the segment. */
+  /** Records that the segment has been written up to `next`. */
   add(segment: WriterSegment, next: number): void {
     segment.next = next;
     if (!this.#unsynced.includes(segment)) this.#unsynced.push(segment);
@@ -30,7 +34,10 @@ export class SyncPlan {
     return this.#unsynced.includes(segment);
   }
 
-  /** Begins a sync of the oldest segment that needs one; `undefined` when none does or one is running. */
+  /**
+   * Starts a sync of the oldest unsynced segment and returns it. Returns `undefined` if there is none, or a sync is
+   * running.
+   */
   begin(): WriterSegment | undefined {
     const segment = this.#unsynced[0];
     if (this.#running !== undefined || segment === undefined) return undefined;
@@ -39,7 +46,7 @@ export class SyncPlan {
     return segment;
   }
 
-  /** The sync is over. Returns its segment when everything written to it is safe now. */
+  /** Completes the running sync. Returns its segment if that has no unsynced writes left. */
   finish(): WriterSegment | undefined {
     const segment = this.#running;
     this.#running = undefined;
@@ -49,7 +56,7 @@ export class SyncPlan {
     return segment;
   }
 
-  /** The sync failed, and is never repeated. Returns its segment. */
+  /** Abandons the running sync, which is never retried, and returns its segment. */
   fail(): WriterSegment | undefined {
     const segment = this.#running;
     this.#running = undefined;
@@ -58,8 +65,8 @@ export class SyncPlan {
   }
 
   /**
-   * Records from `first` on are written again elsewhere. Returns the segments that need no sync any more; the others have older records,
-   * and only those count.
+   * Called when the records from `first` on will be rewritten elsewhere. Returns the segments that no longer need a
+   * sync. The others need one only for their older records.
    */
   cut(first: number): readonly WriterSegment[] {
     const left = this.#unsynced.filter((segment) => segment.first >= first || first <= this.#syncedNext);
@@ -68,7 +75,7 @@ export class SyncPlan {
     return left;
   }
 
-  /** Counts what comes before this sequence as done, because its loss was reported. */
+  /** Treats the records before `next` as synced, after their possible loss has been reported. */
   skipTo(next: number): void {
     this.#syncedNext = Math.max(this.#syncedNext, next);
   }

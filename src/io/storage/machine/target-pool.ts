@@ -1,8 +1,8 @@
 import { newTarget, type RecordTarget } from './record-writer.js';
 
 /**
- * Buffers for batches, used again and shared by all logs of a folder, so that an idle log holds none. Sizes are powers of two; larger ones
- * than `bytesMax` are made for one use.
+ * A pool of batch buffers. All logs of a data directory share it, so an idle log holds no buffer. Sizes are powers of
+ * two, and buffers above `bytesMax` are not pooled.
  */
 export class TargetPool {
   readonly bytesMax: number;
@@ -15,7 +15,7 @@ export class TargetPool {
     this.#keptBytesMax = keptBytesMax;
   }
 
-  /** Returns a buffer of at least this number of bytes. Its content is what the last user left. */
+  /** Returns a buffer of at least `bytes`. It is not zeroed. */
   take(bytes: number): RecordTarget {
     if (bytes > this.bytesMax) return newTarget(bytes);
     const size = Math.max(smallestBytes, 2 ** Math.ceil(Math.log2(bytes)));
@@ -25,7 +25,7 @@ export class TargetPool {
     return target;
   }
 
-  /** Takes a buffer back. The caller MUST NOT use it any more. */
+  /** Returns a buffer to the pool. The caller MUST NOT use it afterwards. */
   give(target: RecordTarget): void {
     const size = target.bytes.length;
     const isOurs = size <= this.bytesMax && size >= smallestBytes && Number.isInteger(Math.log2(size));

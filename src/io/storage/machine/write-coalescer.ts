@@ -1,26 +1,36 @@
-/** The longest wait of a record for which nobody waits. */
+/** Interval of the write tick: the longest delay of a record that no caller waits for. */
 export const writeTickMs = 40;
 
-/** Turns with such records within one tick. With fewer, waiting would save little. */
+/**
+ * Number of turns with such records, within one tick, from which writes are deferred. With fewer, deferring would save
+ * little.
+ */
 const denseTurns = 4;
 const restMaxMs = 2000;
 
 /**
- * Decides whether records for which nobody waits are written at once, or together at a tick. They wait only while they come densely.
+ * Decides whether records that no caller waits for are written immediately, or together at the next tick. They are
+ * deferred only while they arrive frequently.
  *
- * A program may publish each event only when it has read the one before. That looks dense too, but it stops as soon as a record waits. So waiting
- * ends when the second half of a tick has brought nothing, and begins later after each such failure.
+ * A program may publish each event only after it has read the previous one. That also produces frequent records, but
+ * stalls as soon as one is deferred. Deferring therefore ends when no record arrived in the second half of a tick, and
+ * resumes only after a backoff that grows with each such failure.
  */
 export class WriteCoalescer {
   #isWaiting = false;
   #countFromMs = -Infinity;
   #turnCount = 0;
   #lastMs = 0;
+  /** Number of consecutive ticks with records since deferring began. */
   #tickCount = 0;
   #restMs = 0;
+  /** End of the backoff, before which nothing is deferred. */
   #restUntilMs = -Infinity;
 
-  /** A record comes, and no write is planned yet. Returns true if it waits. Then `tick` MUST follow, until that returns false. */
+  /**
+   * Called for a record while no write is scheduled. Returns true if the record is deferred; the caller MUST then call
+   * `tick` at each tick until that returns false.
+   */
   take(nowMs: number): boolean {
     this.#lastMs = nowMs;
     if (this.#isWaiting) return true;
@@ -33,18 +43,21 @@ export class WriteCoalescer {
     return this.#isWaiting;
   }
 
-  /** Somebody waits for the records so far after all. They are no reason to begin a tick, which would only wake the process. */
+  /**
+   * Called when a caller waits for the records after all. They no longer count toward deferring, because the tick would
+   * only wake the process.
+   */
   noteWait(): void {
     this.#turnCount = 0;
   }
 
-  /** The tick that was due at this time has come. Returns true if records go on waiting. */
+  /** Handles the tick that was due at `dueMs`. Returns true if records continue to be deferred. */
   tick(dueMs: number): boolean {
     if (dueMs - this.#lastMs < writeTickMs / 2) {
       this.#tickCount += 1;
       return true;
     }
-    // The first tick can come too soon to prove anything.
+    // Reset the backoff only after two good ticks, because the first can come too soon to prove anything.
     this.#restMs = this.#tickCount > 1 ? 0 : Math.min(restMaxMs, Math.max(writeTickMs, 4 * this.#restMs));
     this.#restUntilMs = dueMs + this.#restMs;
     this.#isWaiting = false;

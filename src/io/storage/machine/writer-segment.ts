@@ -2,20 +2,22 @@ import { must } from '../../../base/assert.js';
 import { type Checksum, encodeSegmentHeader, type SegmentHeader } from './layout.js';
 import { type SegmentFile, segmentName } from './segments.js';
 
-/** A segment file as its writer knows it. */
+/** The writer's state of one segment file. */
 export class WriterSegment {
   readonly name: string;
   readonly first: number;
   readonly life: number;
-  /** The checksum of its header, which begins the checksums of its batches. */
+  /** Checksum of the segment header, which seeds the checksums of the batch headers. */
   readonly seed: number;
-  /** Where the next batch goes. */
+  /** File offset of the next batch. */
   at: number;
   /** Sequence after the last record that was written. */
   next: number;
-  /** True while the file takes over from older ones and is not complete; they count until it is synced. */
+  /**
+   * True while the file is a draft that will supersede older files. They stay in effect until it is synced and renamed.
+   */
   replaces = false;
-  /** Where the last mark ends, see closing-mark. */
+  /** End offset of the last closing mark; see `closing-mark.ts`. */
   #markedAt = 0;
   #header: Uint8Array | undefined;
 
@@ -28,7 +30,7 @@ export class WriterSegment {
     this.next = next;
   }
 
-  /** A file that does not exist yet. */
+  /** Creates the state for a file that does not exist yet. */
   static create(header: SegmentHeader, checksum: Checksum): WriterSegment {
     const bytes = encodeSegmentHeader(header, checksum);
     const seed = new DataView(bytes.buffer).getUint32(60, true);
@@ -38,17 +40,17 @@ export class WriterSegment {
     return segment;
   }
 
-  /** A file that can be continued: it holds sound batches up to its end. */
+  /** Creates the state for appending to an existing file, which must end with a valid batch. */
   static resume(file: SegmentFile, seed: number, next: number): WriterSegment {
     return new WriterSegment(file, seed, file.bytes, next);
   }
 
-  /** True when nothing was written since the last mark. */
+  /** True if nothing was written since the last closing mark. */
   get isMarked(): boolean {
     return this.#markedAt === this.at;
   }
 
-  /** Takes the place for a mark, and returns where that is. */
+  /** Reserves space for a closing mark, and returns its offset. */
   takeMark(bytes: number): number {
     const { at } = this;
     this.at += bytes;
@@ -56,12 +58,12 @@ export class WriterSegment {
     return at;
   }
 
-  /** True until the header was taken. */
+  /** True until `takeHeader` is called. */
   get isNew(): boolean {
     return this.#header !== undefined;
   }
 
-  /** Returns what the file begins with; what follows goes behind it. */
+  /** Returns the encoded header, and moves the write offset past it. Call it once. */
   takeHeader(): Uint8Array {
     const header = must(this.#header, 'a new segment');
     this.#header = undefined;

@@ -1,21 +1,26 @@
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { SequenceRange } from '../machine/recovery.js';
 
-/** What a state store remembers of its damage, because the evidence goes when the log is cut or cleaned. */
+/**
+ * The stored record of corruption in a state store. It is needed because truncating or compacting the log removes the
+ * evidence.
+ */
 export interface DamageNote {
   /** See `StateStore.damageId`. */
   readonly id: number;
-  /** Records that are known to be unreadable. They stay in the log until it is cleaned, and must not count as new damage. */
+  /**
+   * Ranges that are known to be unreadable. They stay in the log until it is compacted, and must not be reported as new
+   * corruption.
+   */
   readonly gaps: readonly SequenceRange[];
 }
 
-/** The table of the note. It belongs to the store itself. */
+/** The store's internal table, which holds the corruption record. */
 export const noteTable = '$store';
 
-/** The key of the note. */
+/** The key of the corruption record. */
 export const noteKey = 'damage';
 
-/** Returns the stored form of a note. */
 export function encodeDamageNote({ id, gaps }: DamageNote): Uint8Array {
   const writer = new ByteWriter(32);
   writer.varint(id);
@@ -27,7 +32,7 @@ export function encodeDamageNote({ id, gaps }: DamageNote): Uint8Array {
   return writer.view();
 }
 
-/** Reads a note. A store that was never damaged has none. */
+/** Decodes the corruption record. A store that was never corrupt has none. */
 export function readDamageNote(bytes: Uint8Array | undefined): DamageNote | undefined {
   if (bytes === undefined) return undefined;
   const reader = new ByteReader(bytes);
@@ -36,7 +41,7 @@ export function readDamageNote(bytes: Uint8Array | undefined): DamageNote | unde
   return { id, gaps };
 }
 
-/** Whether the note knows that these records are missing. */
+/** Whether a gap is covered by the recorded corruption. */
 export function isNoted(note: DamageNote | undefined, gap: SequenceRange): boolean {
   return note?.gaps.some(({ first, next }) => first <= gap.first && gap.next <= next) === true;
 }

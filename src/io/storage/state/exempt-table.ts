@@ -1,6 +1,9 @@
 import type { StateStore, StateTable } from '../state-store.js';
 
-/** A table that also grows in a full store. It is for data that has its own limit, and that no caller would send again after a refusal. */
+/**
+ * Returns a table that accepts writes even when the store is full. It is for data that has its own limit, and that no
+ * caller would resend after a rejection.
+ */
 export function createExemptTable(store: StateStore, name: string): StateTable {
   const table = store.table(name);
   return {

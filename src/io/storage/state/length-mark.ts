@@ -6,7 +6,6 @@ import type { Log } from '../log.js';
 import { readWindow } from '../read-window.js';
 import type { StateStore } from '../state-store.js';
 
-/** What the writer of the mark works with. */
 export interface LengthMarkParts {
   readonly files: Files;
   readonly clock: Clock;
@@ -18,7 +17,10 @@ export interface LengthMarkParts {
 const markFile = 'state-end';
 const markEveryMs = 30_000;
 
-/** A sequence that the state log has reached; 0 if it is not known. A mark is not synced, so a power failure may have left any bytes. */
+/**
+ * Reads a sequence that the state log is known to have reached, or 0 if unknown. The mark file is not synced, so after
+ * a power failure it may contain anything.
+ */
 export async function readLengthMark(files: Files): Promise<number> {
   if (!(await files.list('')).some(({ name }) => name === markFile)) return 0;
   const file = await files.open(markFile, 'read');
@@ -31,21 +33,27 @@ export async function readLengthMark(files: Files): Promise<number> {
   }
 }
 
-/** A log cannot know that its last file is missing, or ends early between two batches. This notes its length beside it from time to time. */
+/**
+ * Periodically records the end of the state log in a separate file. By itself, a log cannot detect that its last file
+ * is missing or was truncated between two batches.
+ */
 export class LengthMark {
   readonly #parts: LengthMarkParts;
   #marked: number;
   #marking: Promise<void> = Promise.resolve();
   #cancelTimer: CancelTimer | undefined;
 
-  /** `marked`: what `readLengthMark` gave. */
+  /** `marked` is the result of `readLengthMark`. */
   constructor(parts: LengthMarkParts, marked: number) {
     this.#parts = parts;
     this.#marked = marked;
     this.#markLater();
   }
 
-  /** Never rejects: an old mark is still true. It also stores the changes that a full disk has refused and nobody has written since. */
+  /**
+   * Updates the mark. Never rejects, because an old mark is still a valid lower bound. As a side effect, it stores
+   * changes that a full disk rejected and that have not been rewritten since.
+   */
   mark(): Promise<void> {
     this.#marking = this.#marking
       .then(() => this.#write())
@@ -53,7 +61,7 @@ export class LengthMark {
     return this.#marking;
   }
 
-  /** Writes the last mark. */
+  /** Stops the timer and writes a final mark. */
   stop(): Promise<void> {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
@@ -69,7 +77,8 @@ export class LengthMark {
 
   async #write(): Promise<void> {
     const { files, log, state } = this.#parts;
-    // First, because a mark that is too high is evidence until the store has noted its damage.
+    // Flush first: a mark beyond the log's end is the only evidence of a loss until the store has recorded the
+    // corruption.
     await state.stored();
     const { end } = log;
     if (end === Math.max(1, this.#marked)) return;

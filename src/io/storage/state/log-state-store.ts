@@ -15,20 +15,30 @@ import { UnstoredChanges } from './unstored-changes.js';
 import { ValueMemory } from './value-memory.js';
 
 /**
- * Key-value state in memory and on a log.
+ * Implements `StateStore`: all tables are in memory, and every change is appended to one log, which `open` replays.
  *
- * There are no snapshots to write in one go. When the log is much longer than what it holds, values at its old end that are still in use are written
- * again at its new end, and the old end is deleted. So the log stays short, opening it takes a bounded time, and no change waits for a snapshot.
+ * There are no snapshots. When the log is much larger than the live data, it is compacted incrementally: live values in
+ * its oldest records are appended again, and those records are trimmed. So the log stays short, opening takes a bounded
+ * time, and no change waits for a snapshot.
+ *
+ * Invariants:
+ * - Memory has the latest state, even if the disk rejected a change. Keys whose records the log has dropped are
+ *   rewritten before any later change, so the changes on disk keep their order.
+ * - Each value knows the sequence of its latest record. A record is trimmed only after its live values are stored
+ *   again.
  */
 export class LogStateStore implements StateStore, TableOwner {
-  /** The limit of keys and values. All of them are in memory, and are read at each start. Tests lower it. */
+  /** Size limit for keys and values, which are all held in memory and read at each start. Tests lower it. */
   bytesMax = 0x4000_0000;
   usesReserve: StateStore['usesReserve'];
   readonly #log: SegmentLog;
   readonly #logger: Logger;
   /** The tables that have keys. */
   readonly #tables = new Map<string, MemoryTable>();
-  /** All tables. An empty one lives only while a caller holds it, because each deleted rule leaves one for each of its slots. */
+  /**
+   * Weak references to all tables. An empty table exists only while a caller holds it, because each deleted rule leaves
+   * one behind for each of its slots.
+   */
   readonly #weakTables = new Map<string, WeakRef<MemoryTable>>();
   readonly #finalizer = new FinalizationRegistry<string>((name) => {
     if (this.#weakTables.get(name)?.deref() === undefined) this.#weakTables.delete(name);
@@ -37,8 +47,9 @@ export class LogStateStore implements StateStore, TableOwner {
   readonly #memory = new ValueMemory();
   readonly #writer = new ByteWriter(1024);
   readonly #unstored = new UnstoredChanges();
-  /** What the keys and values in use take in the log. */
+  /** Approximate size that the live keys and values take in the log. */
   #liveBytes = 0;
+  /** Bytes appended since the last check whether to compact. */
   #writtenBytes = 0;
   #cleaning: Promise<void> | undefined;
   #loss: string | undefined;
@@ -49,7 +60,10 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#logger = logger;
   }
 
-  /** Reads the log into memory. The store owns the log from now on. `reached`: a sequence that the log is known to have reached. */
+  /**
+   * Replays the log into memory. The store owns the log from then on. `reached` is a sequence that the log is known to
+   * have reached.
+   */
   static async open(log: SegmentLog, logger: Logger, reached = 0): Promise<LogStateStore> {
     const store = new LogStateStore(log, logger);
     const reader = log.read(log.first);
@@ -63,7 +77,7 @@ export class LogStateStore implements StateStore, TableOwner {
     return store;
   }
 
-  /** What this opening has found to be missing for certain. An incomplete end alone proves nothing. */
+  /** Describes what this opening found to be definitely missing. An incomplete end alone does not count. */
   get loss(): string | undefined {
     return this.#loss;
   }
@@ -107,7 +121,7 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#clean();
   }
 
-  /** One change of a table. */
+  /** Puts or deletes one key on behalf of a table. */
   change(table: string, key: string, value: Uint8Array | undefined): void {
     if (this.#isFull) return this.write([value === undefined ? { table, key } : { table, key, value }]);
     this.#prepare();
@@ -125,17 +139,17 @@ export class LogStateStore implements StateStore, TableOwner {
     return this.#log.ready();
   }
 
-  /** True if these records were missing already when the store was opened. */
+  /** Whether these records were already missing when the store was opened. */
   hasLost(range: SequenceRange): boolean {
     return isNoted(this.#note, range);
   }
 
-  /** Writes all values from memory to new files, and deletes the old files. No damage in them matters afterwards. */
+  /** Writes all values from memory to new files and deletes the old files, along with any corruption in them. */
   async rewrite(): Promise<void> {
     await this.stored();
     this.#log.endFile();
     const { next } = this.#log;
-    // This changes nothing, but begins the new file also in a store without values.
+    // A no-op change that creates the new file even if the store has no values.
     this.change(noteTable, '', undefined);
     await this.#moveBefore(next, 'free');
     await this.stored();
@@ -148,14 +162,17 @@ export class LogStateStore implements StateStore, TableOwner {
     await this.#log.close();
   }
 
-  /** Before each change: writes what the log gave up when the disk was full or failed, so that the changes on the disk keep their order. */
+  /**
+   * Runs before each change. Rewrites the changes that the log dropped after a disk error, so that the changes on disk
+   * keep their order.
+   */
   #prepare(): void {
     if (this.#isClosed) throw new ClusterError('stopped', 'the state store is closed');
     if (!this.#isFull) this.#reserve.reset();
     this.#writer.reset();
     const lost = this.#unstored.takeLost(this.#log.next, this.#log.end);
     if (lost.length === 0) return;
-    // The newest value of each key: all of them in one record, as a crash must not separate what was written together.
+    // Write the latest value of each key in a single record, because a crash must not split changes that were atomic.
     for (const { table, key } of lost) writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
     try {
       const sequence = this.#append('reserve');
@@ -175,7 +192,10 @@ export class LogStateStore implements StateStore, TableOwner {
     throw new ClusterError('too-large', text);
   }
 
-  /** Only new values need free space. Otherwise nothing could be deleted from a disk that is nearly full. */
+  /**
+   * Whether a change needs free disk space, and may not use the reserve. Deletions never do, or nothing could be
+   * deleted from a nearly full disk.
+   */
   #needsSpace(table: string, key: string, value: Uint8Array | undefined): boolean {
     return value !== undefined && !(this.#log.isDiskFull && this.usesReserve?.(table, key) === true);
   }
@@ -205,7 +225,7 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#liveBytes += growth;
   }
 
-  /** The value of a key is in another record now. */
+  /** Records that the value of a key is now in the record with this sequence. */
   #move(name: string, key: string, sequence: number): void {
     const value = this.#tables.get(name)?.get(key);
     this.#apply(name, key, value, sequence);
@@ -220,7 +240,7 @@ export class LogStateStore implements StateStore, TableOwner {
     return table;
   }
 
-  /** Returns the records that cannot be read. */
+  /** Applies batches to memory, and returns the ranges that are corrupt or malformed. */
   #replay(batches: readonly LogBatch[]): readonly SequenceRange[] {
     const gaps: SequenceRange[] = batches.filter((batch) => batch.kind === 'gap' && batch.reason === 'damaged');
     eachRecord(batches, (sequence, bytes) => {
@@ -232,9 +252,13 @@ export class LogStateStore implements StateStore, TableOwner {
     return gaps;
   }
 
-  /** The note counts as a change that the log gave up, so no later change reaches the disk without it. */
+  /**
+   * Stores the corruption record. It is registered as a dropped change, so `#prepare` writes it before any later
+   * change.
+   */
   async #noteDamage(gaps: readonly SequenceRange[]): Promise<void> {
-    // No counter, because the damage may have hit the last note, and other nodes send rows with their own ids.
+    // The id is a hash, not a counter: the corruption may have destroyed the previous id, and other nodes send rows
+    // with their own ids.
     const id = 1 + hashText(`${this.#log.id} ${this.#log.life}`);
     this.#apply(noteTable, noteKey, encodeDamageNote({ id, gaps }), this.#log.next);
     try {
@@ -244,7 +268,7 @@ export class LogStateStore implements StateStore, TableOwner {
     }
   }
 
-  /** Begins to clean the log when it has grown enough since the last look. */
+  /** Starts a compaction if the log is too large. Checks only once per `lookEveryBytes` of writes. */
   #clean(): void {
     if (this.#writtenBytes < lookEveryBytes || this.#cleaning !== undefined) return;
     this.#writtenBytes = 0;
@@ -260,14 +284,14 @@ export class LogStateStore implements StateStore, TableOwner {
     try {
       while (!this.#isClosed && !this.#isShort()) await this.#cleanSome();
     } catch (cause) {
-      // The next look retries. Nothing was deleted that is not stored elsewhere.
+      // The next check retries. Nothing is lost, because records are trimmed only after their values are stored again.
       this.#logger.error('the state log could not be cleaned', { cause });
     } finally {
       this.#cleaning = undefined;
     }
   }
 
-  /** Writes what is still in use at the old end of the log once more, and deletes the old end when that is safe. */
+  /** Appends the live values of the oldest records again, and trims those records once the copies are stored. */
   async #cleanSome(): Promise<void> {
     await this.#log.ready();
     const reader = this.#log.read(this.#log.first);
@@ -280,13 +304,13 @@ export class LogStateStore implements StateStore, TableOwner {
         if (this.#tables.get(table)?.values.get(key)?.sequence === sequence) this.#writeAgain(table, key, 'reserve');
       });
     });
-    // A damaged record does not say which keys it had.
+    // The keys of a corrupt record are unknown, so scan all keys.
     if (batches.some(({ kind }) => kind === 'gap')) await this.#moveBefore(position, 'reserve');
     await this.#log.stored();
     this.#log.trim(position);
   }
 
-  /** Writes each value again whose record is older than `next`. It walks through all keys. */
+  /** Rewrites every value whose record is before `next`. This scans all keys. */
   async #moveBefore(next: number, space: 'free' | 'reserve'): Promise<void> {
     let bytes = 0;
     for (const [table, { values }] of this.#tables) {
@@ -322,8 +346,8 @@ function eachRecord(batches: readonly LogBatch[], take: (sequence: number, bytes
 const readBytes = 0x4_0000;
 const lookEveryBytes = 0x1_0000;
 
-/** Files of the state log; the last one can never be deleted. */
+/** Segment size of the state log. The last segment can never be deleted. */
 export const stateFileBytes = 0x40_0000;
 
-/** How much longer than twice its content the log may be. */
+/** Slack by which the log may exceed twice its live size before it is compacted. */
 const spareBytes: number = 4 * stateFileBytes;

@@ -1,17 +1,17 @@
 import type { StateTable } from '../state-store.js';
 import { type StoredValue, valueToBytes } from './value-memory.js';
 
-/** What a table asks of its store. */
+/** The store to which a table passes its changes. */
 export interface TableOwner {
   change(table: string, key: string, value: Uint8Array | undefined): void;
 }
 
-/** One table of a store. Reading is its own work; changes go through the store. */
+/** One table of a state store. Reads are served from memory, and changes go through the store. */
 export class MemoryTable implements StateTable {
   readonly name: string;
-  /** The sum of `recordBytes`. The store keeps it up to date. */
+  /** Sum of `recordBytes` over all values. The store keeps it up to date. */
   bytes = 0;
-  /** Made by the first change: many tables stay empty. */
+  /** The values by key. The map is created lazily, because many tables stay empty. */
   #values: Map<string, StoredValue> | undefined;
   readonly #owner: TableOwner;
 
@@ -51,7 +51,7 @@ export class MemoryTable implements StateTable {
   }
 }
 
-/** What one value takes in the log, about. A missing value takes nothing. */
+/** Approximate size of one value in the log, or 0 for a missing value. */
 export function recordBytes(table: string, key: string, valueBytes: number | undefined): number {
   return valueBytes === undefined ? 0 : 20 + table.length + key.length + valueBytes;
 }

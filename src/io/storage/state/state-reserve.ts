@@ -1,11 +1,17 @@
 import type { StateChange } from '../state-store.js';
 import { type MemoryTable, recordBytes } from './memory-table.js';
 
-/** Shares of the limit of the store: the size of a small table, and the growth of all of them together. */
+/**
+ * Fractions of the store's limit: the maximum size of a small table (`smallShare`), and the total growth allowed to
+ * small tables (`reserveShare`).
+ */
 const smallShare = 1 / 1024;
 const reserveShare = 1 / 16;
 
-/** Decides what a full store still takes. Small tables may grow, because voters, streams and consumers stop if they cannot note where they are. */
+/**
+ * Decides which changes a full store still accepts. Small tables may grow, because voters, streams and consumers stop
+ * if they cannot store their positions.
+ */
 export class StateReserve {
   readonly #tables: ReadonlyMap<string, MemoryTable>;
   #usedBytes = 0;
@@ -14,7 +20,7 @@ export class StateReserve {
     this.#tables = tables;
   }
 
-  /** The bytes that the changes add, which may be negative; `undefined` if there is no space for them. */
+  /** Returns the bytes that the changes would add, which may be negative, or `undefined` if they do not fit. */
   findGrowth(changes: readonly StateChange[], bytesMax: number): number | undefined {
     let total = 0;
     let areSmall = true;
@@ -30,7 +36,7 @@ export class StateReserve {
     this.#usedBytes = Math.max(0, this.#usedBytes + bytes);
   }
 
-  /** The store has space again. */
+  /** Resets the reserve once the store is no longer full. */
   reset(): void {
     this.#usedBytes = 0;
   }

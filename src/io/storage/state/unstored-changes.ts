@@ -5,7 +5,10 @@ export interface UnstoredChange {
   readonly sequence: number;
 }
 
-/** Remembers changes until the log has stored them, because a log that gives records up does not keep them. */
+/**
+ * Tracks changed keys until the log has stored them, so that they can be rewritten if the log drops their records after
+ * a disk error.
+ */
 export class UnstoredChanges {
   #changes: UnstoredChange[] = [];
   #forgetAt = 64;
@@ -15,8 +18,8 @@ export class UnstoredChanges {
   }
 
   /**
-   * Returns the keys whose changes the log gave up, each once: it would give their sequences to others now. `next` and `end` are the log's. They are no longer
-   * remembered.
+   * Removes and returns the changes that the log has dropped, one per key. They are recognized by a sequence at or
+   * after `next`, which the log is about to reuse. `next` and `end` are those of the log.
    */
   takeLost(next: number, end: number): readonly UnstoredChange[] {
     const last = this.#changes.at(-1);
@@ -28,13 +31,13 @@ export class UnstoredChanges {
     }
     if (this.#changes.length >= this.#forgetAt) {
       this.#changes = this.#changes.filter(({ sequence }) => sequence >= end);
-      // Looking again when as many have come keeps the cost of each change the same.
+      // Doubling the threshold keeps the amortized cost per change constant.
       this.#forgetAt = Math.max(64, this.#changes.length * 2);
     }
     return noChanges;
   }
 
-  /** They could not be written again. */
+  /** Restores changes from `takeLost` that could not be rewritten. */
   putBack(changes: readonly UnstoredChange[]): void {
     this.#changes.push(...changes);
   }

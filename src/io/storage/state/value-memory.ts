@@ -1,33 +1,37 @@
 import { must } from '../../../base/assert.js';
 import { emptyBytes } from '../../../base/bytes.js';
 
-/** A value in memory: a part of a block that it shares with others. A view for each value would take twice the memory. */
+/** A value in memory, as a range of a shared block. A typed array view per value would double the memory use. */
 export interface StoredValue {
   block: ValueBlock;
   start: number;
-  /** Its place among the values of its block. */
+  /** Index of this value in `block.values`. */
   index: number;
   readonly length: number;
-  /** The record that holds the value in the log. */
+  /** Sequence of the log record that holds the value. */
   readonly sequence: number;
 }
 
-/** Written bytes never change, because readers may have views of them. */
+/** A buffer that holds several values. Written bytes never change, because readers may have views of them. */
 interface ValueBlock {
   readonly bytes: Uint8Array;
-  /** Those that are still in use, and the sum of their lengths. */
+  /** The live values in this block. `usedBytes` is the sum of their lengths. */
   readonly values: StoredValue[];
   usedBytes: number;
   end: number;
 }
 
 /**
- * Copies values into blocks. When less than half of a filled block is in use, its values move to another one, and the garbage collector frees it.
- * So all blocks take at most twice the bytes of their values, apart from the two that are being filled.
+ * An arena allocator for values. When less than half of a filled block is live, its values are moved to another block,
+ * and the garbage collector frees it. The blocks therefore take at most twice the size of their values, apart from the
+ * two that are being filled.
  */
 export class ValueMemory {
   #fresh = createBlock(emptyBytes);
-  /** Values that have outlived their neighbours. Among fresh ones they would have to move again and again. */
+  /**
+   * The block for values that were moved out of sparse blocks. These long-lived values are separated from new ones,
+   * among which they would be moved repeatedly.
+   */
   #moved = createBlock(emptyBytes);
 
   store(value: Uint8Array, sequence: number): StoredValue {
@@ -58,7 +62,10 @@ export class ValueMemory {
     return this.#fresh;
   }
 
-  /** The values of a sparse block take less than half of the new one, so space is left for one more. */
+  /**
+   * Returns a block for a moved value. If the old block is sparse, its values fill less than half of the new one, so
+   * this value still fits.
+   */
   #openMoved(length: number): ValueBlock {
     const block = this.#moved;
     if (hasCapacity(block, length)) return block;
@@ -73,7 +80,7 @@ export class ValueMemory {
   }
 }
 
-/** A view, which stays as it is when the value moves or is released. */
+/** Returns a view of a value. It stays valid when the value is moved or released. */
 export function valueToBytes({ block, start, length }: StoredValue): Uint8Array {
   return block.bytes.subarray(start, start + length);
 }
