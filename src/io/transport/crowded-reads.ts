@@ -3,7 +3,9 @@ import type { Clock } from '../../base/clock.js';
 import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import { TurnBudget } from '../../base/time/turn-budget.js';
 
-/** The part of Node.js below a socket. `reading` says whether the socket wants bytes, and this file never changes it. */
+/**
+ * The internal libuv handle of a socket. `reading` is true while the socket wants bytes; this file never changes it.
+ */
 interface ReadHandle {
   readonly reading?: boolean;
   readStart?(): number;
@@ -12,19 +14,22 @@ interface ReadHandle {
 
 type Stream = Duplex & { readonly _handle?: ReadHandle | null };
 
-/** Reading a request that must then wait takes about 20 µs. To stop a connection takes a tenth of that. */
+/**
+ * Number of deferred reads in one turn at which reading is stopped. Reading a request that must then wait takes about
+ * 20 µs, and stopping a connection takes a tenth of that.
+ */
 export const waitingReadsPerTurn = 256;
 const startsPerTurn = waitingReadsPerTurn / 2;
 
 /**
- * Stops the reading of all connections of a server when very many send at the same moment, and starts it again for a few in each turn.
- * Node.js alone reads all of them in one turn of the event loop, also those that are paused.
+ * Stops reading on all connections of a server when very many send at the same time, and restarts a limited number in
+ * each turn. Otherwise Node.js would read all of them in one event loop turn, even the paused ones.
  */
 export class CrowdedReads {
   readonly #waitingReads: TurnBudget;
   readonly #slices: SliceQueue;
   readonly #started = new Set<Stream>();
-  /** In the order in which they start again. */
+  /** Stopped connections, in the order in which they are restarted. */
   readonly #stopped = new Set<Stream>();
 
   constructor(clock: Clock) {
@@ -32,18 +37,18 @@ export class CrowdedReads {
     this.#slices = new SliceQueue(clock);
   }
 
-  /** `delete` MUST follow. */
+  /** Registers a connection. `delete` MUST be called for it later. */
   add(stream: Stream): void {
     this.#started.add(stream);
   }
 
-  /** The connection is closed, or has another owner. */
+  /** Unregisters a connection that was closed or handed to another owner. */
   delete(stream: Stream): void {
     if (this.#stopped.delete(stream)) start(stream);
     this.#started.delete(stream);
   }
 
-  /** A connection has read bytes for which this turn has no time. */
+  /** Called when a connection has read bytes that cannot be processed in this turn. */
   onWaiting(): void {
     this.#waitingReads.spend(1);
     if (this.#waitingReads.left !== 0 || this.#started.size === 0) return;
@@ -68,7 +73,10 @@ export class CrowdedReads {
   }
 }
 
-/** It fails only for a connection that reads already, or has ended. */
+/**
+ * Restarts reading. The result of `readStart` is ignored, because it fails only if the connection is already reading or
+ * has ended.
+ */
 function start({ _handle: handle, destroyed }: Stream): void {
   if (!destroyed && handle?.reading === true) handle.readStart?.();
 }

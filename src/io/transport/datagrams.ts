@@ -6,18 +6,21 @@ export interface Datagrams {
   bind(local: Address): Promise<DatagramSocket>;
 }
 
-/** Sends and receives small messages without guarantee: one may be lost, delayed, repeated, or arrive out of order. */
+/**
+ * Sends and receives small messages with no delivery guarantee: a message may be lost, delayed, duplicated or
+ * reordered.
+ */
 export interface DatagramSocket {
   /** The bound address, with its actual port. */
   readonly local: Address;
   /**
-   * Sends at most `datagramBytesMax` bytes to `host:port`. It MUST NOT throw for an address that cannot be reached, and MUST NOT keep the
-   * bytes after it returns, so that the caller can reuse them.
+   * Sends at most `datagramBytesMax` bytes to `host:port`. It MUST NOT throw for an unreachable address, and MUST NOT
+   * retain the bytes after it returns, so that the caller can reuse them.
    */
   send(to: string, bytes: Uint8Array): void;
   /**
-   * Says whether `origin`, the IP address and port of a sender, is one that `address` stands for now. It MUST NOT wait for a look-up, so it
-   * is false until a host name is known. A socket that looks up no names leaves it out.
+   * Whether `address` currently resolves to `origin`, the IP address and port of a sender. It MUST NOT wait for a DNS
+   * lookup, so it returns false until the host name is resolved. A socket that resolves no names omits this method.
    */
   leadsTo?(address: string, origin: string): boolean;
   /** Sets the handler of received datagrams; a second call replaces the first. The bytes are valid only during the call. */

@@ -2,7 +2,10 @@ import type { Address } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 import type { DatagramHandler, DatagramSocket } from './datagrams.js';
 
-/** The gossip socket. It returns one datagram that was announced over a link, which shows `scalebus doctor` that UDP passes both ways. */
+/**
+ * Wraps the gossip socket. It echoes one datagram whose content was announced over a link, so that `scalebus doctor`
+ * can check that UDP works in both directions.
+ */
 export class EchoSocket implements DatagramSocket {
   readonly local: Address;
   readonly #socket: DatagramSocket;
@@ -11,7 +14,7 @@ export class EchoSocket implements DatagramSocket {
   constructor(socket: DatagramSocket) {
     this.#socket = socket;
     this.local = socket.local;
-    // A node with a fixed list of nodes has no gossip that would listen.
+    // Listen right away, because a node with a static member list runs no gossip that would call `listen`.
     this.listen(() => undefined);
   }
 

@@ -1,18 +1,22 @@
 import { readFileSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
 
-/** `clients`: the ports of the broker and of devices. `operators`: the cluster port and the console, which must work when clients have taken their share. */
+/**
+ * Who uses a port. `clients`: the ports of the broker and of devices. `operators`: the cluster port and the console,
+ * which must still work when clients have used up their share of file descriptors.
+ */
 export type PortUsers = 'clients' | 'operators';
 
 /**
- * Closes new connections that would take the last open files of the process. Without those, no log can begin its next file, and Node.js
- * never again tries a module that it could not load. Call it when the server has all its listeners for connections.
+ * Closes new connections that would use the last file descriptors of the process. Without spare descriptors, no log can
+ * start a new file, and Node.js never retries a module that it failed to load. Call it after all `connection` listeners
+ * have been added to the server.
  */
 export function keepFileReserve(server: Server, users: PortUsers, refused: (filesMax: number) => void): void {
   let filesMax = readFilesMax() ?? Infinity;
   if (filesMax === Infinity) return;
   const listeners = server.listeners('connection');
-  // The system gives out the lowest free number, so nothing needs counting.
+  // The system assigns the lowest free descriptor, so its number shows how many are in use.
   const fits = ({ _handle: handle }: Socket & { readonly _handle?: { readonly fd?: number } | null }): boolean =>
     (handle?.fd ?? -1) < filesMax - reserveOf(filesMax, users);
   server.removeAllListeners('connection').on('connection', (socket) => {
@@ -31,13 +35,13 @@ function reserveOf(filesMax: number, users: PortUsers): number {
   return users === 'clients' ? files : files * 0.75;
 }
 
-/** The limit of open files of this process; `undefined` if the system does not say. */
+/** Returns the open file limit of this process, or `undefined` if it is unknown. */
 export function readFilesMax(): number | undefined {
   try {
     const [, digits] = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1')) ?? [];
     return digits === undefined ? undefined : Number(digits);
   } catch {
-    // Only Linux has this file, and reading it takes an open file too.
+    // Only Linux has this file, and reading it needs a free descriptor too.
     return undefined;
   }
 }

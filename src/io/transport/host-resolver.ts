@@ -1,6 +1,9 @@
 import type { Address } from '../../base/address.js';
 
-/** Looks up seeds. Called for each attempt, because addresses of containers change. A rejection counts as no answer. */
+/**
+ * Resolves seeds. It is called for each attempt, because the addresses of containers change. A rejection counts as an
+ * empty result.
+ */
 export interface HostResolver {
   /** Returns the IPv4 and IPv6 addresses of a host name. */
   resolveHost(host: string): Promise<readonly string[]>;

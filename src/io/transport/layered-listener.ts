@@ -16,39 +16,40 @@ import { deviceReading, lingerDefaultMs } from './transport-defaults.js';
 import type { UnreadBytes } from './unread-bytes.js';
 import { type Stranger, type StrangerEnd, StrangerLimit, type StrangerOptions } from './stranger-limit.js';
 
-/** A connection on its way through the layers. */
+/** An incoming connection, as it is passed from layer to layer. */
 export interface Arrival {
   readonly stream: Duplex;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
 }
 
-/** What a layer does with a connection. If the connection ends first, it calls neither. */
+/**
+ * Callbacks with which a layer passes a connection on or refuses it. If the connection ends first, neither is called.
+ */
 export interface LayerExit {
   readonly pass: (arrival: Arrival) => void;
   readonly refuse: (reason: string) => void;
 }
 
-/** One handshake before the first byte of a client: the PROXY protocol, TLS or WebSocket. */
+/** One handshake that precedes the client's application data: the PROXY protocol, TLS or WebSocket. */
 export type Layer = (arrival: Arrival, exit: LayerExit) => void;
 
-/** What a listener with layers needs. */
 export interface LayeredListenerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly unread?: UnreadBytes | undefined;
   readonly layers: readonly Layer[];
-  /** Time for all handshakes of a connection. */
+  /** Timeout for all handshakes of a connection together. */
   readonly handshakeMs: number;
-  /** Connections in their handshakes. */
+  /** Maximum number of connections that are in a handshake. */
   readonly handshakesMax: number;
   readonly port: StrangerOptions['port'];
 }
 
-/** Accepts connections that pass handshakes first. */
+/** A listener that runs each connection through a series of handshakes before accepting it. */
 export class LayeredListener implements Pick<Connections, 'listen'> {
-  /** Connections that were refused in a handshake, or took too long. */
+  /** Number of connections that were refused in a handshake or timed out. */
   failed = 0;
   readonly #options: LayeredListenerOptions;
   readonly #reading: ReadTimeSlice;
@@ -69,7 +70,8 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
     const server = createServer({ noDelay: true }, (socket) => {
       throttleEnd(socket, clock);
       const remote = remoteOf(socket);
-      // A connection that is reset already, like a health check of HAProxy, has no address. No layer could judge it or answer it.
+      // A connection that is already reset, such as an HAProxy health check, has no address. No layer could check it or
+      // respond to it.
       if (remote === undefined) socket.destroy();
       else this.#onSocket(socket, remote, accept);
     });
@@ -103,12 +105,12 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       if (socket.destroyed) return;
       if (layer === undefined) return accept(this.#wrap(arrival, socket));
       const pass = (next: Arrival): void => {
-        // After a PROXY header the connection counts for its client, and not for the load balancer.
+        // After a PROXY header, count the connection against the client's address instead of the load balancer's.
         if (next.remote === arrival.remote || takePlace(next.remote)) enter(index + 1, next);
       };
       layer(arrival, { pass, refuse });
     };
-    // Probes of load balancers reset their connection. That is no fault.
+    // Errors are not logged, because load balancer probes routinely reset their connections.
     socket.on('error', () => socket.destroy());
     socket.once('close', () => this.#settle(socket));
     if (takePlace(remote)) enter(0, { stream: socket, remote, certificate: undefined });

@@ -4,12 +4,15 @@ import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } f
 import { ByteQueue } from './byte-queue.js';
 import type { NetworkConditions } from './network-conditions.js';
 
-/** What all connections of one network in memory share. */
+/** State that all connections of one in-memory network share. */
 export interface Fabric {
   readonly clock: Clock;
   readonly conditions: NetworkConditions | undefined;
   readonly lingerMs: number;
-  /** All bytes are delivered in this buffer. Code that keeps a reference sees them change, as with the buffer of a real socket. */
+  /**
+   * The buffer in which all bytes are delivered. Code that retains a reference sees them change, as with the buffer of
+   * a real socket.
+   */
   readonly receiveBuffer: Uint8Array;
 }
 
@@ -18,26 +21,32 @@ export interface ConnectionEndpoints {
   readonly host: string;
   readonly peerHost: string;
   readonly remote: string;
-  /** Called once, when it is over for this side. */
+  /** Called once, when this side closes. */
   readonly forget: (connection: MemoryConnection) => void;
 }
 
-/** Bytes on their way between the two sides: as many as the buffers of two operating systems take. */
+/** Maximum bytes in flight between the two sides, modelling the socket buffers of both operating systems. */
 export const windowBytes: number = 256 * 1024;
 
-/** First wait before a piece is sent again; it doubles, as TCP's does (RFC 6298), up to `retryMaxMs`. */
+/** Initial retransmission timeout. It doubles, as in TCP (RFC 6298), up to `retryMaxMs`. */
 const retryMinMs = 200;
 const retryMaxMs = 120_000;
-/** Linux gives up after this number of retries (tcp_retries2): about a quarter of an hour. */
+/** Retransmissions after which the connection fails, as on Linux (tcp_retries2): about a quarter of an hour. */
 const retriesMax = 15;
 
 /**
- * One side of a connection in memory. `write` keeps a reference. A flush in the next turn takes up to `windowBytes`, as an operating system
- * does; the rest waits and counts as `bufferedBytes`. With network conditions, bytes are copied and travel in pieces. Without them, they
- * are delivered to the other side at once.
+ * One side of an in-memory connection, which models TCP for `MemoryNetwork`.
  *
- * Writing: open -> ending (`end` was called, bytes wait) -> ended (the end was sent). Reading: open -> ended (the other side's end came,
- * after its bytes). The connection closes when both have ended, after a reset, or after `destroy`.
+ * `write` queues a reference to the bytes. A flush at the end of the turn sends up to `windowBytes`, as an operating
+ * system would; the rest stays queued and counts as `bufferedBytes`. With network conditions, bytes are copied and
+ * travel in chunks, always in order. Without them, they are delivered directly if the peer is ready.
+ *
+ * Each direction has its own state:
+ * - Writing: `open` -> `ending` (`end` was called, bytes are still queued) -> `ended` (the FIN was sent).
+ * - Reading: `open` -> `ended` (the peer's FIN has arrived, and all bytes before it were delivered).
+ *
+ * The connection closes when both directions have ended, after a reset, when retransmissions run out, or on `destroy`.
+ * `onClosed` is called once, and never after `crash`.
  */
 export class MemoryConnection implements Connection {
   readonly remote: string;
@@ -45,6 +54,7 @@ export class MemoryConnection implements Connection {
   readonly #fabric: Fabric;
   readonly #ends: ConnectionEndpoints;
   readonly #outgoing = new ByteQueue();
+  /** Bytes that have arrived, but have not been delivered to the handlers. */
   readonly #arrived = new ByteQueue();
   #peer: MemoryConnection | undefined;
   #handlers: ConnectionHandlers | undefined;
@@ -54,10 +64,13 @@ export class MemoryConnection implements Connection {
   #inFlightBytes = 0;
   #endArrived = false;
   #paused = false;
+  /** True once `onClosed` has been called, or must never be called. */
   #closeTold = false;
   #flushPlanned = false;
   #pumpPlanned = false;
+  /** True from a `write` until the following `onDrain`. */
   #drainOwed = false;
+  /** Arrival time of the last thing that was sent. Nothing sent later arrives before it. */
   #arrivesAt = 0;
   #retries = 0;
   #cancelRetry: CancelTimer | undefined;
@@ -69,7 +82,7 @@ export class MemoryConnection implements Connection {
     this.remote = ends.remote;
   }
 
-  /** Connects two sides. Bytes of a side without a peer are lost. */
+  /** Connects two sides. Bytes that a side without a peer writes are lost. */
   static join(left: MemoryConnection, right: MemoryConnection): void {
     left.#peer = right;
     right.#peer = left;
@@ -79,7 +92,7 @@ export class MemoryConnection implements Connection {
     return this.#outgoing.length;
   }
 
-  /** Bytes between the two sides. */
+  /** Bytes that were sent, but not yet delivered to the peer's handlers. */
   get inFlightBytes(): number {
     return this.#inFlightBytes;
   }
@@ -122,7 +135,10 @@ export class MemoryConnection implements Connection {
     this.#close('destroyed');
   }
 
-  /** The process of this side crashed: its handlers are never called again. `reset`: its operating system resets the connection. */
+  /**
+   * Simulates a crash of this side's process: its handlers are never called again. With `reset`, its operating system
+   * resets the connection.
+   */
   crash(how: 'reset' | 'silent'): void {
     if (how === 'reset' && this.#closed === undefined) this.#sendReset();
     this.#closeTold = true;
@@ -150,7 +166,7 @@ export class MemoryConnection implements Connection {
     return this.#outgoing.length > 0 && this.#inFlightBytes < windowBytes;
   }
 
-  /** Sends one piece of the queue; returns false when the network lets nothing through. */
+  /** Sends one chunk from the queue. Returns false if the network currently lets nothing through. */
   #sendSome(): boolean {
     const { conditions, receiveBuffer } = this.#fabric;
     const capacity = Math.min(windowBytes - this.#inFlightBytes, receiveBuffer.length);
@@ -177,7 +193,7 @@ export class MemoryConnection implements Connection {
     return true;
   }
 
-  /** True when bytes can be delivered at once, in order. */
+  /** Whether bytes can be delivered to this side synchronously without overtaking earlier ones. */
   isReady(): boolean {
     return (
       this.#handlers !== undefined &&
@@ -223,7 +239,7 @@ export class MemoryConnection implements Connection {
     const { host, peerHost } = this.#ends;
     const delayMs = conditions === undefined ? 0 : conditions.streamDelayMs(host, peerHost);
     const peer = this.#peer;
-    // A reset is sent once; if it is lost, the next bytes from the other side are answered with another.
+    // A reset is not retransmitted. If it is lost, the peer's next bytes trigger another one.
     if (delayMs === undefined || peer === undefined) return;
     this.#travel(delayMs, () => peer.#close('reset'));
   }
@@ -249,7 +265,10 @@ export class MemoryConnection implements Connection {
     this.#tell(this.#pump);
   }
 
-  /** Delivers the bytes that arrived, then the end, unless nobody listens or the connection is paused. */
+  /**
+   * Delivers the received bytes and then the end. Bytes are held while there are no handlers or the connection is
+   * paused.
+   */
   readonly #pump = (): void => {
     this.#pumpPlanned = false;
     if (this.#handlers === undefined) return;
@@ -264,7 +283,7 @@ export class MemoryConnection implements Connection {
     else if (this.#endArrived && this.#arrived.length === 0) this.#takeEnd();
   };
 
-  /** The other side took `count` bytes: there is capacity for more. */
+  /** Called by the peer when it has consumed `count` bytes, which opens the window. */
   confirm(count: number): void {
     this.#inFlightBytes -= count;
     if (this.#outgoing.length > 0) this.#planFlush();
@@ -300,7 +319,7 @@ export class MemoryConnection implements Connection {
     this.#handlers.onClosed(this.#closed);
   }
 
-  /** Calls `run` in a later turn, when the host of this side takes it. */
+  /** Calls `run` after this turn, once this side's host is able to process it. */
   #tell(run: () => void): void {
     this.#fabric.clock.afterTurn(() => this.#arriveAt(this.#ends.host, run));
   }
@@ -318,7 +337,7 @@ export class MemoryConnection implements Connection {
       clock.afterTurn(run);
       return;
     }
-    // An absolute time, because adding a difference again may round, and a later piece would arrive first.
+    // Use an absolute time. Adding a difference again could round, and let a later chunk arrive first.
     const at = toMonotonicMs(Math.max(this.#arrivesAt, clock.now() + delayMs));
     this.#arrivesAt = at;
     clock.setTimer(at, () => this.#arriveAt(this.#ends.peerHost, run));

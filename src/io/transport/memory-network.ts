@@ -8,17 +8,17 @@ import type { NetworkConditions } from './network-conditions.js';
 import { lingerDefaultMs, receiveBufferBytes } from './transport-defaults.js';
 import { bindError, dialError, targetToText } from './transport-errors.js';
 
-/** Options of a network in memory. */
+/** Options of an in-memory network. */
 export interface MemoryNetworkOptions {
-  /** Measures the delays of the network. */
+  /** The clock that times the network's delays. */
   readonly clock: Clock;
-  /** Faults and delays. Without, everything arrives in the next turn. */
+  /** Simulated faults and delays. If omitted, everything arrives in the next turn. */
   readonly conditions?: NetworkConditions;
   /** How long an ended connection waits for the other side. @defaultValue 5000 */
   readonly lingerMs?: number;
 }
 
-/** One host of the network: opens sockets there. */
+/** One host of the network, on which sockets can be opened. */
 export interface MemoryHost {
   /** The host's only address, for `Address.host`. */
   readonly name: string;
@@ -53,15 +53,19 @@ export class MemoryNetwork {
   }
 
   /**
-   * Crashes all processes of a host: none of their handlers is called again, and new ones can bind the same addresses. `reset`: the host's
-   * operating system resets their connections. `silent`: the others learn nothing; conditions should cut the host off too.
+   * Crashes all processes of a host: none of their handlers is called again, and new ones can bind the same addresses.
+   * `reset`: the host's operating system resets their connections. `silent`: peers are not notified; the network
+   * conditions should cut the host off too.
    */
   crash(name: string, how: 'reset' | 'silent'): void {
     this.#directory.find(name)?.crash(how);
   }
 }
 
-/** Finds hosts by name and address. One cache of parsed addresses serves the whole network: one for each socket would take far more. */
+/**
+ * Finds hosts by name and address. The whole network shares one cache of parsed addresses, because one per socket would
+ * use far more memory.
+ */
 class Directory {
   readonly #hosts = new Map<string, Host>();
   readonly #targets = new Map<string, Target>();
@@ -74,14 +78,14 @@ class Directory {
     this.#hosts.set(host.name, host);
   }
 
-  /** Reads `host:port`. An invalid address becomes a target without a socket. */
+  /** Parses `host:port`. An invalid address yields a target without a socket. */
   target(to: string): Target {
     const known = this.#targets.get(to);
     if (known !== undefined) return known;
     const colon = to.lastIndexOf(':');
     const host = to.startsWith('[') ? to.slice(1, colon - 1) : to.slice(0, colon);
     const target = new Target(this, host, Number(to.slice(colon + 1)));
-    // Addresses come from gossip, so their number has no limit.
+    // Bound the cache: addresses come from gossip, so their number is unlimited.
     if (this.#targets.size >= targetsMax) this.#targets.clear();
     this.#targets.set(to, target);
     return target;
@@ -191,7 +195,7 @@ class Host implements MemoryHost, Datagrams, Connections {
         () => {
           const own = this.#connect(to, peerHost, fate);
           if (own === undefined) answer(() => settle(() => reject(dialError(to, 'refused'))));
-          // After a timeout the connection is reset, so that the other side does not keep it open.
+          // If the dial has timed out meanwhile, reset the connection, so that the other side does not keep it open.
           else answer(() => (open ? settle(() => resolve(own)) : own.destroy()));
         },
         () => open,
@@ -215,7 +219,10 @@ class Host implements MemoryHost, Datagrams, Connections {
     this.#connections.clear();
   }
 
-  /** Answers a request to connect as the operating system of the other host does, without its processes. */
+  /**
+   * Handles a connection request as the remote operating system would, without involving its processes. Returns the
+   * dialer's side, or `undefined` if refused.
+   */
   #connect(to: Address, peerHost: string, fate: string): MemoryConnection | undefined {
     const other = this.#directory.find(peerHost);
     const server = other?.findServer(to.host.startsWith('/') ? to.host : String(to.port));
@@ -246,7 +253,9 @@ class Host implements MemoryHost, Datagrams, Connections {
     else conditions.arrive(host, 'stream', run);
   }
 
-  /** Sends one step of a handshake, again and again until it gets through or `isWanted` returns false. */
+  /**
+   * Sends one packet of the handshake, retransmitting with backoff until it gets through or `isWanted` returns false.
+   */
   #carry(from: string, to: string, run: () => void, isWanted: () => boolean): void {
     const { clock, conditions } = this.#fabric;
     if (conditions === undefined) {
@@ -282,13 +291,13 @@ interface MemoryServer extends ConnectionServer {
   readonly accept: (connection: Connection) => void;
 }
 
-/** Most parsed addresses that a network keeps. */
+/** Maximum number of parsed addresses that a network caches. */
 const targetsMax = 65_536;
 
 /** Start of the dynamic ports (RFC 6335). */
 const firstFreePort = 49_152;
 
-/** TCP's first wait for an answer to a SYN (RFC 6298). */
+/** TCP's initial retransmission timeout for a SYN (RFC 6298). */
 const handshakeRetryMs = 1000;
 
 const wildcards: ReadonlySet<string> = new Set(['0.0.0.0', '::', '']);

@@ -5,14 +5,13 @@ import { datagramBytesMax } from '../../base/limits.js';
 import type { DatagramHandler, DatagramSocket } from './datagrams.js';
 import type { Fabric } from './memory-connection.js';
 
-/** The target of datagrams. */
+/** The destination address of datagrams. */
 export interface DatagramTarget {
   readonly host: string;
-  /** The socket that is bound there now. */
+  /** Returns the socket that is currently bound to the address. */
   findSocket(): MemorySocket | undefined;
 }
 
-/** What a socket in memory needs from its host. */
 export interface MemorySocketDeps {
   readonly host: string;
   readonly local: Address;
@@ -20,7 +19,7 @@ export interface MemorySocketDeps {
   readonly forget: () => void;
 }
 
-/** A datagram socket in memory. It copies each datagram when it is sent. */
+/** An in-memory datagram socket. It copies each datagram when it is sent. */
 export class MemorySocket implements DatagramSocket {
   readonly local: Address;
   readonly #fabric: Fabric;
@@ -67,7 +66,7 @@ export class MemorySocket implements DatagramSocket {
     this.#open = false;
   }
 
-  /** Delivers the bytes, and overwrites them after the call, so that a test finds code that keeps a reference. */
+  /** Delivers the bytes and overwrites them afterwards, so that tests catch code that retains a reference. */
   deliver(from: string, bytes: Uint8Array): void {
     if (!this.#open || this.#handle === undefined) return;
     this.#handle(from, bytes);
@@ -76,7 +75,7 @@ export class MemorySocket implements DatagramSocket {
 
   #post(target: DatagramTarget, delayMs: number, bytes: Uint8Array): void {
     const { clock, conditions } = this.#fabric;
-    // Not `slice`, because that of a Buffer shares its memory.
+    // Do not use `slice`, which shares memory if `bytes` is a `Buffer`.
     const copy = new Uint8Array(bytes);
     if (conditions === undefined) {
       clock.afterTurn(() => target.findSocket()?.deliver(this.#from, copy));
@@ -88,5 +87,5 @@ export class MemorySocket implements DatagramSocket {
   }
 }
 
-/** Fills the bytes of a delivered datagram. */
+/** Poison value with which a delivered datagram is overwritten. */
 const overwritten = 0xdd;

@@ -3,20 +3,25 @@ import type { Logger } from '../../base/logger.js';
 import type { HostResolver } from './host-resolver.js';
 import { findSystemCode } from './transport-errors.js';
 
-/** The system's name service does not tell how long an answer holds, and a container gets a new address at any time. */
+/**
+ * Time for which a result is cached. It is short, because the system resolver reports no TTL, and a container can get a
+ * new address at any time.
+ */
 const freshMs = 2000;
-/** Pause after a look-up that failed. The name of a container appears about when the container starts. */
+/** Delay after a failed lookup. It is short, because a container's name appears at about the time it starts. */
 const retryMs = 500;
-/** Longest wait of a datagram. A look-up cannot be cancelled, so a later answer is still taken. */
+/** Longest time that a datagram waits for a lookup. A lookup cannot be cancelled, so a later result is still used. */
 const deadlineMs = 2000;
 const warnAfterMs = 10_000;
-/** Look-ups share a few threads, and those for new connections must not wait behind those for a whole cluster. */
+/**
+ * Maximum number of concurrent lookups. They share a small thread pool, and lookups for new connections must not queue
+ * behind those for a whole cluster.
+ */
 const runningMax = 4;
 const namesMax = 4096;
 const waitersMax = 8;
 const addressesMax = 4;
 
-/** What the cache of one socket needs. */
 export interface NameCacheDeps {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -24,24 +29,24 @@ export interface NameCacheDeps {
   readonly canReach: (address: string) => boolean;
 }
 
-/** Gets the addresses that are known when a look-up has ended or is overdue. */
+/** Receives the known addresses when a lookup has finished or timed out. */
 type Waiter = (addresses: readonly string[]) => void;
 
 interface Entry {
   readonly name: string;
   addresses: readonly string[];
   staleAt: number;
-  /** Set while a look-up waits or runs. */
+  /** Cancels the lookup's deadline. Set while a lookup is queued or running. */
   cancelDeadline: CancelTimer | undefined;
-  /** Set until that look-up is overdue. */
+  /** Callbacks that wait for the lookup. `undefined` once it has finished or timed out. */
   waiters: Waiter[] | undefined;
   failingSince: number | undefined;
   hasWarned: boolean;
 }
 
 /**
- * The addresses of the host names that a socket sends to. A name is looked up only while it is used, and once at a time. It keeps its last
- * addresses while look-ups fail, so that an outage of DNS does not split a cluster.
+ * DNS cache for the host names that a socket sends to. A name is resolved only while it is in use, with at most one
+ * lookup at a time. If lookups fail, the last addresses stay in use, so that a DNS outage does not split the cluster.
  */
 export class NameCache {
   readonly #deps: NameCacheDeps;
@@ -54,7 +59,7 @@ export class NameCache {
     this.#deps = deps;
   }
 
-  /** Returns the addresses that are known now, and starts a look-up if they are old. */
+  /** Returns the cached addresses, and starts a lookup if they are stale. */
   find(name: string): readonly string[] {
     const entry = this.#entries.get(name) ?? this.#add(name);
     if (entry === undefined) return [];
@@ -65,7 +70,10 @@ export class NameCache {
     return entry.addresses;
   }
 
-  /** Calls `waiter` once, after the look-up that `find` has started. Returns false if there is none, or if too many wait. */
+  /**
+   * Calls `waiter` once, after the lookup that `find` has started. Returns false if there is no such lookup, or it has
+   * too many waiters.
+   */
   wait(name: string, waiter: Waiter): boolean {
     const waiters = this.#entries.get(name)?.waiters;
     if (waiters === undefined || waiters.length >= waitersMax) return false;
@@ -73,7 +81,7 @@ export class NameCache {
     return true;
   }
 
-  /** Calls no waiter after this. */
+  /** Closes the cache. No waiter is called afterwards. */
   close(): void {
     this.#isClosed = true;
     for (const entry of this.#entries.values()) entry.cancelDeadline?.();
@@ -111,7 +119,7 @@ export class NameCache {
     else this.#queue.push(entry);
   }
 
-  /** Never rejects. */
+  /** Resolves one name, then starts the next queued lookup. Never rejects. */
   async #lookUp(entry: Entry): Promise<void> {
     const { clock, resolver, canReach } = this.#deps;
     let found: readonly string[] = [];

@@ -1,7 +1,7 @@
-/** The result of an attempt to connect. `swallow`: something in between accepts the connection, but passes no bytes on. */
+/** The result of an attempt to connect. `swallow`: a middlebox accepts the connection, but forwards no bytes. */
 export type DialFate = 'open' | 'refuse' | 'silence' | 'swallow';
 
-/** What arrives at a host. A busy host may drop datagrams; bytes of a stream wait. */
+/** The kind of traffic that arrives at a host. A busy host may drop datagrams, but queues the bytes of a stream. */
 export type ArrivalKind = 'datagram' | 'stream';
 
 /**
@@ -14,9 +14,12 @@ export interface NetworkConditions {
   /** Time until a second copy of that datagram arrives; `undefined` when there is none. */
   duplicateDelayMs(from: string, to: string): number | undefined;
   dialFate(from: string, to: string): DialFate;
-  /** Size of the next piece of a stream, at most `waitingBytes`. */
+  /** Size of the next chunk of a stream, at most `waitingBytes`. */
   chunkBytes(from: string, to: string, waitingBytes: number): number;
-  /** Time until a piece of a stream arrives, including retransmissions; `undefined`: nothing gets through now, try again later. */
+  /**
+   * Time until a chunk of a stream arrives, including retransmissions. `undefined` means that nothing gets through now,
+   * and the sender retries later.
+   */
   streamDelayMs(from: string, to: string): number | undefined;
   /** Calls `run` when the host processes what arrived: now, when it is free again, or never. Streams keep their order. */
   arrive(host: string, kind: ArrivalKind, run: () => void): void;

@@ -3,21 +3,29 @@ import { createServer, type ListenOptions, type Server } from 'node:net';
 import type { Address } from '../../base/address.js';
 import { readField } from '../../base/errors.js';
 
-/** With turns of 30 ms, these accept a thousand connections a second. */
+/** Number of listening sockets per port. With turns of 30 ms, they accept a thousand connections per second. */
 const socketCount = 32;
-/** The others open early, because what has queued up at the first socket stays there. */
+/**
+ * Number of connections after which the additional sockets are opened. It is low, because connections that have queued
+ * up at the first socket stay there.
+ */
 const fleetConnections = 20;
 
-/** Says whether the system can spread the connections of a port over several sockets. Node.js has `reusePort` since 22.12 and 23.1. */
+/**
+ * Whether the system can distribute the connections of a port over several sockets. Node.js supports `reusePort` since
+ * 22.12 and 23.1.
+ */
 export function canReusePort(): boolean {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   return process.platform === 'linux' && (major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12));
 }
 
 /**
- * Node.js accepts one connection from each listening socket in a turn of its event loop, so a busy node accepts about 50 a second. The others wait in
- * the system's FIFO queue, where admission control cannot see them, until their clients have given up. So a port that serves a fleet gets more
- * sockets, which pass their connections and errors to its server.
+ * Listens on one port with several sockets, which forward their connections and errors to one server.
+ *
+ * Node.js accepts one connection per listening socket per event loop turn, so a busy node accepts only about 50 per
+ * second. The rest wait in the kernel's FIFO backlog, where admission control cannot see them, until their clients time
+ * out. A port that serves a fleet therefore needs more sockets.
  */
 export class PortSockets {
   readonly #server: Server;
@@ -29,9 +37,10 @@ export class PortSockets {
 
   /** Makes the server listen. Rejects if the port is in use. */
   async listen(local: Address, backlog: number): Promise<void> {
-    // Some sandboxes refuse the option.
+    // Probe for `reusePort`, because some sandboxes reject it.
     const [reused] = await Promise.allSettled([tryPort({ host: local.host, port: 0, reusePort: true })]);
-    // With `reusePort` alone, a second node on the same port would silently take half of the clients.
+    // Check that the port is free. With `reusePort` alone, a second node on the same port would silently take half of
+    // the clients.
     const address = await tryPort({ host: local.host, port: local.port });
     const options = { ...address, backlog, exclusive: true, reusePort: reused.status === 'fulfilled' };
     let count = 0;
@@ -55,7 +64,7 @@ export class PortSockets {
   }
 }
 
-/** Listens for a moment. Resolves with the numeric address, for which a later `listen` needs no lookup. */
+/** Binds the address briefly. Resolves with the numeric address, so that a later `listen` needs no DNS lookup. */
 async function tryPort(options: Address & { readonly reusePort?: boolean }): Promise<Address> {
   const probe = createServer().listen({ ...options, exclusive: true });
   await once(probe, 'listening');

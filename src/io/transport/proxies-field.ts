@@ -6,10 +6,10 @@ const proxy = converted(text(), (given) => {
   throw new Error(`give an IP address, or a range such as 10.0.0.0/8, not ${given}`);
 });
 
-/** The proxies that may name the address of a client. */
+/** The trusted proxies, which may report the address of a client. */
 export const proxiesField = list(proxy, { expected: "a list of IP addresses or ranges, such as ['10.0.0.0/8']" });
 
-/** The ranges of a checked `proxiesField`. */
+/** Converts a validated `proxiesField` to IP ranges. */
 export function proxiesToRanges(proxies: readonly string[]): readonly IpRange[] {
   return proxies.flatMap((one) => findIpRange(one) ?? []);
 }

@@ -2,9 +2,9 @@ import { isIP, SocketAddress } from 'node:net';
 import { addressToText } from '../../base/address.js';
 import { textToBytes } from '../../base/text.js';
 
-/** What a load balancer sends before the bytes of a client. */
+/** A parsed PROXY protocol header, which a load balancer sends before the client's bytes. */
 export interface ProxyHeader {
-  /** Bytes of the header. */
+  /** Length of the header in bytes. */
   readonly length: number;
   /** `host:port` of the client; `undefined` for a connection of the load balancer itself. */
   readonly remote: string | undefined;
@@ -20,7 +20,7 @@ const textSignature = textToBytes('PROXY ');
 const binarySignature = textToBytes('\r\n\r\n\0\r\nQUIT\n');
 const textBytesMax = 107;
 const fixedBytes = 16;
-/** The protocol allows 64 KiB. Load balancers send a few hundred bytes. */
+/** Maximum size of a version 2 header. The protocol allows 64 KiB, but load balancers send a few hundred bytes. */
 const binaryBytesMax = 4096;
 
 function beginsLike(bytes: Uint8Array, signature: Uint8Array): boolean {
@@ -40,7 +40,7 @@ function readText(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
   return { length, remote: toRemote(host, Number(port)) };
 }
 
-/** Numbers have no leading zeros. */
+/** The version 1 header line. Port numbers must not have leading zeros. */
 const textLine = /^PROXY TCP([46]) ([\da-fA-F.:]+) ([\da-fA-F.:]+) (0|[1-9]\d{0,4}) (0|[1-9]\d{0,4})\r\n$/;
 
 function readBinary(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
@@ -48,11 +48,11 @@ function readBinary(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const [command, family, protocol] = [view.getUint8(12), view.getUint8(13) >> 4, view.getUint8(13) & 0x0f];
   const length = fixedBytes + view.getUint16(14);
-  // 0x20 is LOCAL, whose family means nothing. 0x21 is PROXY.
+  // 0x20 is LOCAL, for which the family is ignored. 0x21 is PROXY.
   const isKnown = command === 0x20 || (command === 0x21 && family <= 3 && protocol <= 2);
   if (!isKnown || length > binaryBytesMax) return 'malformed';
   if (bytes.length < length) return 'incomplete';
-  // The families 1 and 2 are IPv4 and IPv6. With the protocol 0 the addresses mean nothing.
+  // Families 1 and 2 are IPv4 and IPv6. With protocol 0 (unspecified), the addresses are ignored.
   if (command === 0x20 || protocol === 0 || (family !== 1 && family !== 2)) return { length, remote: undefined };
   const portAt = fixedBytes + (family === 1 ? 8 : 32);
   if (length < portAt + 4) return 'malformed';
@@ -63,7 +63,7 @@ function readBinary(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
   return { length, remote: toRemote(host, view.getUint16(portAt)) };
 }
 
-/** The same spelling as the address of a socket has. */
+/** Formats an address in the same canonical form as the remote address of a socket. */
 function toRemote(host: string, port: number): string {
   const short = host.includes(':') ? new SocketAddress({ address: host, family: 'ipv6' }).address : host;
   return addressToText({ host: short.replace(/^::ffff:(?=\d+\.)/, ''), port });

@@ -1,7 +1,10 @@
 import type { Layer } from './layered-listener.js';
 import { readProxyHeader } from './proxy-header.js';
 
-/** Takes the address of the client from the header of a load balancer. `isTrusted` says who may send such a header. */
+/**
+ * Creates a layer that reads the client's address from a PROXY protocol header. `isTrusted` decides which peers may
+ * send one.
+ */
 export function createProxyLayer(isTrusted: (remote: string) => boolean): Layer {
   return (arrival, { pass, refuse }) => {
     const { stream, remote } = arrival;

@@ -1,25 +1,29 @@
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { readingMsMax } from './transport-defaults.js';
 
-/** The first packets of a client cost several times as much as its CONNECT, so with less time the admitted clients would fall behind. */
+/**
+ * Minimum length of the reserved slice. A client's first packets cost several times as much as its CONNECT, so with
+ * less time the admitted clients would fall behind.
+ */
 const reservedMsMin = 12;
 
 /**
- * Limits the time that reading takes in one turn of the event loop, for all connections that share it. Without it, megabytes from many
- * busy peers are read in one turn, and timers, probes and answers wait for all of them. After the limit, connections take turns: at least
- * one of them is read in each turn of the loop.
+ * Limits the time that a group of connections spends reading in one event loop turn. Otherwise megabytes from many busy
+ * peers would be read in one turn, delaying timers, probes and responses. Once the limit is reached, connections queue
+ * up, and at least one of them is read in each turn.
  */
 export class ReadTimeSlice {
   readonly #clock: Clock;
   readonly #sliceMs: number;
   /**
-   * Reads within this time after `#begunAt` count for that slice, even in a later turn. So calls in quick succession need no `afterTurn` each.
-   * The short slices of clients have none.
+   * Reads within this time after `#begunAt` belong to the same slice, even in a later turn, so that calls in quick
+   * succession need no `afterTurn` each. It is 0 for the short slices of clients.
    */
   readonly #graceMs: number;
   #waiting: (() => void)[] = [];
   /** True from the first read of a turn that is beyond `#graceMs`, until the end of that turn. */
   #isTurn = false;
+  /** True once the current slice has used up its time. */
   #isSpent = false;
   #begunAt: MonotonicMs;
   #reserved: ReadTimeSlice | undefined;
@@ -31,19 +35,19 @@ export class ReadTimeSlice {
     this.#begunAt = clock.now();
   }
 
-  /** A second time slice, see `Connection.reserveReadTime`. */
+  /** A second, separate time slice for prioritized connections; see `Connection.reserveReadTime`. */
   get reserved(): ReadTimeSlice {
     this.#reserved ??= new ReadTimeSlice(this.#clock, Math.max(this.#sliceMs, reservedMsMin));
     return this.#reserved;
   }
 
-  /** Says whether a connection may deliver bytes now. After it did, it MUST call `mayReadMore`. */
+  /** Whether a connection may deliver bytes now. After delivering, it MUST call `mayReadMore`. */
   mayRead(): boolean {
     if (!this.#isTurn && !this.#isInGrace(this.#clock.now())) this.#beginTurn();
     return !this.#isSpent;
   }
 
-  /** Bytes were delivered. Says whether the connection may deliver more in this turn. */
+  /** Accounts for a delivery, and returns whether the connection may deliver more in this turn. */
   mayReadMore(): boolean {
     const now = this.#clock.now();
     if (!this.#isTurn && !this.#isInGrace(now)) this.#beginTurn(this.#begunAt);
@@ -51,13 +55,13 @@ export class ReadTimeSlice {
     return !this.#isSpent;
   }
 
-  /** Calls `read` after this turn or a later one, in the order of these calls. */
+  /** Queues `read` for the end of this turn or a later one, in FIFO order. */
   readLater(read: () => void): void {
     this.#waiting.push(read);
     if (!this.#isTurn) this.#beginTurn();
   }
 
-  /** Runs other work of a connection now if the turn has time left, and otherwise like `readLater`. */
+  /** Runs other work of a connection now if the slice has time left, and otherwise queues it like `readLater`. */
   runSoon(work: () => void): void {
     if (!this.mayRead()) return this.readLater(work);
     work();
@@ -65,7 +69,7 @@ export class ReadTimeSlice {
   }
 
   #isInGrace(now: MonotonicMs): boolean {
-    // The time goes back when a test removes its fake timers.
+    // Use the absolute value, because time jumps back when a test removes its fake timers.
     return Math.abs(now - this.#begunAt) < this.#graceMs;
   }
 
@@ -101,6 +105,9 @@ export class ReadTimeSlice {
     }
   };
 
-  /** `afterTurn` at the end of a turn still runs in the same turn. Calling it twice waits for the end of the next one. */
+  /**
+   * Waits for the end of the next turn. That takes two calls of `afterTurn`, because one at the end of a turn still
+   * runs in that turn.
+   */
   readonly #afterNextTurn = (): void => this.#clock.afterTurn(this.#takeTurns);
 }

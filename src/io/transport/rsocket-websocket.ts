@@ -3,16 +3,19 @@ import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
 
-/** Over TCP, each RSocket frame begins with its length in three bytes. */
+/** Size of the length prefix that each RSocket frame has over TCP. */
 const lengthBytes = 3;
 const frameBytesMax = 0xff_ffff;
 
-/** Opens a WebSocket to an RSocket server. The connection has the same bytes as one over TCP. Rejects with `unavailable`. */
+/**
+ * Opens a WebSocket to an RSocket server. The connection presents the same byte stream as one over TCP. Rejects with
+ * `unavailable`.
+ */
 export function dialRsocketWebsocket(url: string, timeoutMs: number): Promise<Connection> {
   return new Promise((resolve, reject) => {
     const options = { handshakeTimeout: timeoutMs, maxPayload: frameBytesMax, perMessageDeflate: false };
     const socket = new WebSocket(url, options);
-    // The URL may contain a password or a token.
+    // Use only the host in messages, because the URL may contain a password or a token.
     const { host } = new URL(url);
     socket.once('open', () => resolve(new FrameMessages(socket, host)));
     socket.once('error', (cause) => {
@@ -21,12 +24,15 @@ export function dialRsocketWebsocket(url: string, timeoutMs: number): Promise<Co
   });
 }
 
-/** Over WebSocket, each frame is one message without a length. This class removes and adds the lengths. */
+/**
+ * Adapts a WebSocket to a byte stream. Over WebSocket, each frame is one message without a length prefix, so this class
+ * strips the prefix on writes and adds it on reads.
+ */
 class FrameMessages implements Connection {
   readonly remote: string;
   readonly certificate = undefined;
   readonly #socket: WebSocket;
-  /** The beginning of a frame whose end was not written yet. */
+  /** The start of a frame that has not been written completely yet. */
   readonly #incomplete = new ByteWriter();
   #handlers: ConnectionHandlers | undefined;
   #bufferedBytes = 0;
@@ -101,5 +107,5 @@ class FrameMessages implements Connection {
   }
 }
 
-/** RFC 6455, 7.4.1. */
+/** Close code of an abnormal closure (RFC 6455, 7.4.1). */
 const closedWithoutHandshake = 1006;

@@ -3,14 +3,14 @@ import { ClusterError, errorText } from '../../base/errors.js';
 import { loadPeer } from '../nodejs/optional-peers.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
 
-/** How a serial line sends its characters of eight bits. */
+/** Settings of a serial line. It always uses eight data bits. */
 export interface SerialSettings {
   readonly baud: number;
   readonly parity: 'none' | 'even' | 'odd';
   readonly stopBits: 1 | 2;
 }
 
-/** Opens a port, such as `/dev/ttyUSB0` or `COM3`, for this process alone. Rejects with `unavailable`. */
+/** Opens a port, such as `/dev/ttyUSB0` or `COM3`, exclusively. Rejects with `unavailable`. */
 export type OpenSerialLine = (path: string, settings: SerialSettings) => Promise<Connection>;
 
 /** Loads the package `serialport`. Rejects with `invalid-options` if it is not installed. */
@@ -38,7 +38,7 @@ class SerialLine implements Connection {
     this.remote = port.path;
     this.#port = port;
     port.on('error', () => this.#close('failed'));
-    // Without a call of `close`, the adapter was pulled out.
+    // A `close` event without a call of `close` means that the adapter was unplugged.
     port.on('close', () => this.#onClosed());
   }
 
@@ -69,7 +69,7 @@ class SerialLine implements Connection {
     this.#port.resume();
   }
 
-  /** The system sends what it has taken. */
+  /** Closes the port. The operating system still sends the bytes that it has accepted. */
   end(): void {
     this.#close('ended');
   }
@@ -81,7 +81,7 @@ class SerialLine implements Connection {
   #close(end: ConnectionEnd): void {
     if (this.#end !== undefined) return;
     this.#end = end;
-    // A port that cannot be closed is gone as well.
+    // Ignore the error: a port that fails to close is unusable too.
     this.#port.close(() => this.#onClosed());
   }
 

@@ -8,35 +8,40 @@ import { findSystemCode } from './transport-errors.js';
 import { SlowReader, type UnreadBytes } from './unread-bytes.js';
 import { writeAtOnce } from './write-at-once.js';
 
-/** What a connection over a Node socket needs. */
 export interface SocketConnectionDeps {
   readonly socket: Duplex;
   readonly clock: Clock;
   readonly lingerMs: number;
-  /** Shared with the other connections of its kind. */
+  /** The read time budget, shared with the other connections of the same kind. */
   readonly reading: ReadTimeSlice;
-  /** Most bytes that are read from the socket and kept while the owner does not take them. */
+  /** Number of undelivered bytes at which reading from the socket stops. */
   readonly heldBytesMax: number;
-  /** Keeps the event loop awake for answers; `undefined` lets it sleep. */
+  /** Busy-polls for responses after a write. If undefined, the event loop may sleep. */
   readonly awake: AwakeLoop | undefined;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
-  /** A write up to this length is tried without the stream of the socket first. MUST NOT be set with TLS. */
+  /** A write up to this length first tries to bypass the socket's stream. MUST NOT be set with TLS. */
   readonly atOnceBytesMax?: number;
   readonly countBytes?: () => number;
-  /** Only for the connection of a client. */
+  /** Shared limit for bytes that slow readers have not read yet. Set only for client connections. */
   readonly unread?: UnreadBytes | undefined;
   /** Closes the socket with a reset, if this kind of socket has one. */
   readonly reset: () => void;
 }
 
 /**
- * A connection over a Node socket: TCP, TLS or a Unix socket. Its creator gives the bytes that the socket reads to `take`. Before `listen`
- * and after `pause` it keeps a limited number of bytes, so that it still notices an end or a reset behind them. Then it stops reading,
- * which slows the sender down.
+ * Implements `Connection` over a Node.js socket: TCP, TLS or a Unix socket. Its creator passes the bytes that the
+ * socket reads to `take`.
  *
- * States: `open` -> `ending` (`end` was called; the rest is sent) -> `closed` -> `reported` (`onClosed` was called). `destroy` goes from
- * `open` or `ending` to `destroyed`, and the socket then reports `closed`.
+ * Before `listen` and after `pause`, it buffers up to `heldBytesMax`, so that it still notices a FIN or reset that
+ * follows the bytes. Then it stops reading, which applies backpressure. It also stops reading when the shared
+ * `ReadTimeSlice` is used up, and continues in a later turn.
+ *
+ * States: `open` -> `ending` (`end` was called or the peer has ended; the rest is sent) -> `closed` -> `reported`
+ * (`onClosed` was called). `destroy` goes from `open` or `ending` to `destroyed`, and the socket then reports `closed`.
+ *
+ * Bytes are delivered in order. `onClosed` is called once, and after a graceful close only when all bytes have been
+ * delivered.
  */
 export class SocketConnection implements InnerConnection {
   readonly remote: string;
@@ -51,22 +56,25 @@ export class SocketConnection implements InnerConnection {
   readonly #awake: AwakeLoop | undefined;
   readonly #reset: () => void;
   readonly #atOnceBytesMax: number;
+  /** Received bytes that have not been delivered yet. */
   readonly #held = new ByteQueue();
   readonly #unread: UnreadBytes | undefined;
-  /** Made when the first bytes must wait. */
+  /** Accounts for this connection's unsent bytes in `#unread`. Created when the first write has to be buffered. */
   #reader: SlowReader | undefined;
-  /** The part of the waiting bytes that `#reader` holds as chunks. */
+  /** The part of the buffered bytes that belongs to shared packets, which `#reader` counts separately. */
   #sharedBytes = 0;
   #handlers: ConnectionHandlers | undefined;
   #state: 'open' | 'ending' | 'destroyed' | 'closed' | 'reported' = 'open';
-  /** How it ended, from `closed` on. */
+  /** How the connection ended. Valid from the state `closed` on. */
   #end: ConnectionEnd = 'ended';
   #failure: unknown;
   #cancelLinger: CancelTimer | undefined;
-  /** The system has not taken all bytes: `onDrain` follows when it has. */
+  /** True while the system has not accepted all written bytes. `onDrain` is called once it has. */
   #isDrainOwed = false;
   #isPaused = false;
+  /** Set by `readLater`: stop reading for a millisecond after the current delivery. */
   #readsLater = false;
+  /** True if `take` has stopped the socket, which `#deliver` must resume. */
   #isReadingStopped = false;
   #isDeliverPlanned = false;
 
@@ -91,7 +99,7 @@ export class SocketConnection implements InnerConnection {
   }
 
   get bufferedBytes(): number {
-    // Read for every frame, so the common case is fast: without an owed drain the system has taken every byte.
+    // Fast path, because this is read for every frame: if no drain is pending, the system has accepted every byte.
     return this.#isDrainOwed && this.#state !== 'closed' && this.#state !== 'reported'
       ? this.#socket.writableLength
       : 0;
@@ -104,7 +112,10 @@ export class SocketConnection implements InnerConnection {
     this.#awake?.onSent();
   }
 
-  /** A broker gives one long packet to all subscribers. Without TLS, nothing copies it. */
+  /**
+   * Writes the remaining bytes through the stream. A large packet is counted as shared: a broker passes the same one to
+   * all subscribers, and without TLS nothing copies it.
+   */
   #writeRest(bytes: Uint8Array, taken: number): void {
     const rest = taken === 0 ? bytes : bytes.subarray(taken);
     const isShared = bytes.length > sharedBytesMin && bytes.length <= this.#atOnceBytesMax;
@@ -164,7 +175,10 @@ export class SocketConnection implements InnerConnection {
     this.#endSocket();
   }
 
-  /** Further writes would be errors. Node would end its own side at once, also for thousands of sockets in one turn. */
+  /**
+   * Handles the peer's FIN, after which writes would fail. Ending this side is deferred to the read time slice, because
+   * Node.js would do it immediately, even for thousands of sockets in one turn.
+   */
   #onEnd(): void {
     if (this.#state !== 'open') return;
     this.#state = 'ending';
@@ -191,7 +205,10 @@ export class SocketConnection implements InnerConnection {
     else this.#reset();
   }
 
-  /** Takes bytes that the socket read; they are valid only during the call. Returning false stops reading until the socket is resumed. */
+  /**
+   * Receives bytes that the socket has read, which are valid only during the call. Returning false stops reading until
+   * the socket is resumed.
+   */
   take(bytes: Uint8Array): boolean {
     if (this.#isOver()) return true;
     this.#awake?.onReceived();
@@ -200,7 +217,7 @@ export class SocketConnection implements InnerConnection {
       if (isTaken) this.#handlers.onBytes(bytes);
       else this.#held.push(bytes.slice());
       if (isTaken && this.#reading.mayReadMore()) return !this.#readsLater || this.#restReading();
-      // The time limit of this turn is reached: this connection goes on when its turn comes.
+      // The time slice is used up, so this connection queues for a later turn.
       this.#isReadingStopped = true;
       this.#planDeliver();
       return false;
@@ -227,7 +244,7 @@ export class SocketConnection implements InnerConnection {
     this.#reading.readLater(this.#deliver);
   }
 
-  /** Delivers the kept bytes, starts reading again, and reports an end that came behind the bytes. */
+  /** Delivers the buffered bytes, resumes reading, and reports a close that followed the bytes. */
   readonly #deliver = (): void => {
     this.#isDeliverPlanned = false;
     if (this.#handlers === undefined) return;
@@ -260,7 +277,7 @@ export class SocketConnection implements InnerConnection {
     this.#reading.runSoon(() => this.#reportClosed());
   }
 
-  /** Reports the end. A graceful close is reported after the bytes before it, a failure without them. */
+  /** Calls `onClosed`. A graceful close is reported after the buffered bytes; after a failure, they are discarded. */
   #reportClosed(): void {
     if (this.#state !== 'closed' || this.#handlers === undefined || this.#held.length > 0) return;
     this.#state = 'reported';
@@ -268,14 +285,16 @@ export class SocketConnection implements InnerConnection {
   }
 }
 
-/** Shorter writes are copies for one connection. */
+/**
+ * Size above which a write may be a packet that is shared between connections. Shorter ones are per-connection copies.
+ */
 const sharedBytesMin = 16_384;
 
 const resetCodes: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED']);
 
 /**
- * libuv can report a reset behind unread bytes as an ordinary end. After a reset the system no longer knows the peer, and after a FIN it does.
- * `remoteAddress` cannot tell, because Node caches it.
+ * Distinguishes a FIN from a reset, because libuv can report a reset that follows unread bytes as a normal end.
+ * `getpeername` fails after a reset, but not after a FIN. `remoteAddress` is no use, because Node.js caches it.
  */
 function isConnected(socket: Duplex & { readonly _handle?: { getpeername?(out: object): unknown } | null }): boolean {
   const { _handle: handle } = socket;

@@ -11,9 +11,12 @@ export interface SocketDial<S extends Socket, T> {
   readonly timeoutMs: number;
   /** The event that reports a ready socket. */
   readonly event: 'connect' | 'secureConnect';
-  /** Starts to connect. */
+  /** Creates the socket and starts connecting. */
   readonly open: () => S;
-  /** Called inside that event, so that no later event of the socket is missed. */
+  /**
+   * Creates the connection. It is called synchronously in the ready event, so that no later event of the socket is
+   * missed.
+   */
   readonly wrap: (socket: S) => T;
 }
 
@@ -56,7 +59,10 @@ export function awaitDial<S extends Socket, T>(dial: SocketDial<S, T>): Promise<
   });
 }
 
-/** A refusal is evidence that a node is dead. So each address of a name that this machine can reach must have refused. */
+/**
+ * Classifies a connect error. A refusal is evidence that a node is dead, so the result is `refused` only if every
+ * routable address of the name has refused.
+ */
 function toFault(cause: unknown): DialFault {
   const found = listAttemptErrors(cause)
     .map((error) => findSystemCode(error) ?? '')
@@ -66,7 +72,7 @@ function toFault(cause: unknown): DialFault {
   return found.includes('silent') ? 'silent' : 'refused';
 }
 
-/** What an IPv6 address gives on a machine with only IPv4, and the other way round. */
+/** Errors for an IPv6 address on an IPv4-only machine, and vice versa. */
 const noRouteCodes: ReadonlySet<string> = new Set(['ENETUNREACH', 'EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 
 /** A missing socket file means the same as a refused connection: no program listens. */
@@ -77,8 +83,8 @@ const faults: Readonly<Record<string, DialFault>> = {
 };
 
 /**
- * Says whether a socket is connected to itself. A dial to a free local port can get the same port as its own source port (TCP's
- * simultaneous open). No program listens there.
+ * Whether a socket is connected to itself. A dial to an unused local port can get that same port as its source port
+ * (TCP simultaneous open), although nothing listens there.
  */
 function isSelfConnected(socket: Socket): boolean {
   return (

@@ -9,7 +9,7 @@ import { keepFileReserve, type PortUsers } from './file-reserve.js';
 import { canReusePort, PortSockets } from './port-sockets.js';
 import { bindError, findSystemCode, targetToText } from './transport-errors.js';
 
-/** Where the errors of a listening server go. */
+/** The counter and the log for the errors of a listening server. */
 export interface ListenFailures {
   readonly counter: Counter;
   readonly faults: FaultLog;
@@ -40,7 +40,7 @@ export function startListening(
     };
     server.once('listening', () => {
       server.off('error', fail);
-      // The connection stays in the system's queue, and the server goes on.
+      // After a failed accept, the connection stays in the backlog and the server keeps running.
       server.on('error', (error) => {
         failures.counter.add();
         const address = targetToText(local);
@@ -60,7 +60,7 @@ export function startListening(
   });
 }
 
-/** See `keepFileReserve`. Each refusal is counted and logged. */
+/** Applies `keepFileReserve` to a server, and counts and logs each refused connection. */
 export function refuseLastFiles(server: Server, users: PortUsers, { counter, faults }: ListenFailures): void {
   keepFileReserve(server, users, (filesMax) => {
     counter.add();
@@ -84,12 +84,12 @@ const acceptFailedText =
   'a connection could not be accepted, usually because too many files are open: raise the limit of open files of this process (ulimit -n)';
 
 /**
- * Connections that may wait until they are accepted; the system has its own limit too. Further clients, for example when all devices
- * reconnect at once, try again after 1, 3 and 7 seconds.
+ * Size of the listen backlog, which the system may cap. Further clients, for example when all devices reconnect
+ * simultaneously, retry after 1, 3 and 7 seconds.
  */
 const backlog = 4096;
 
-/** Says whether a socket path is too long for the system. libuv would cut it and use another file. */
+/** Whether a socket path is too long for the system. libuv would truncate it and use a different file. */
 export function isLongPath(address: Address): boolean {
   return address.host.startsWith('/') && textToBytes(address.host).length > pathBytesMax;
 }
@@ -103,7 +103,10 @@ function boundAddress(server: Server, local: Address): Address {
   return { host: local.host, port };
 }
 
-/** Does not wait for Node's callback: it comes after the last connection has ended, but the address is free at once. */
+/**
+ * Closes a server without waiting for Node's callback. That fires only after the last connection has ended, but the
+ * address is free immediately.
+ */
 async function closeServer(server: Server): Promise<void> {
   if (server.listening) server.close();
 }

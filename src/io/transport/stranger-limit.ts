@@ -8,7 +8,6 @@ import type { Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import { transportMetrics } from './transport-metrics.js';
 
-/** What a `StrangerLimit` needs. */
 export interface StrangerParts {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -19,41 +18,53 @@ export interface StrangerParts {
 export interface StrangerOptions {
   /** The kind of port, for logs and metrics. */
   readonly port: 'cluster' | 'console' | 'mqtt' | 'devices' | 'files';
-  /** Connections without a login. @defaultValue no limit: the owner calls `makeSpace` when its port is full */
+  /**
+   * Maximum number of unauthenticated connections. @defaultValue no limit: the owner calls `makeSpace` when its port is
+   * full
+   */
   readonly connectionsMax?: number;
-  /** Time until the login. @defaultValue none: the owner has a timer of its own */
+  /** Time within which a connection must log in. @defaultValue none: the owner has its own timer */
   readonly timeoutMs?: number;
-  /** What all strangers together may send beyond 4 KiB each. It is never less than 16 MiB. */
+  /**
+   * Total bytes that all unauthenticated connections may send beyond 4 KiB each. Values below 16 MiB are raised to
+   * that.
+   */
   readonly extraBytesMax?: number;
 }
 
-/** Why a connection is closed before its login. */
+/**
+ * Why a connection is closed before its login: the port is `full`, the budget of `bytes` is exceeded, or the login is
+ * `late`.
+ */
 export type StrangerEnd = 'full' | 'bytes' | 'late';
 
-/** A connection that has not logged in. */
+/** The handle of a connection that has not logged in yet. */
 export interface Stranger {
-  /** Counts bytes that came. */
+  /** Counts received bytes. */
   hear(bytes: number): void;
-  /** It has logged in, or has ended. Idempotent. */
+  /** Releases the slot, because the connection has logged in or ended. Idempotent. */
   leave(): void;
 }
 
-/** A stranger whose address may become known later. */
+/** An unauthenticated connection whose real address may become known later. */
 export interface MovableStranger extends Stranger {
-  /** Counts it for another address, which a proxy has named. Its bytes and its deadline stay. */
+  /** Moves the connection to the address that a proxy has reported. Its byte count and deadline are unchanged. */
   moveTo(remote: string): void;
 }
 
-/** A new connection. */
+/** A new connection that requests a slot. */
 export interface Newcomer {
   readonly remote: string;
-  /** Closes it at once. */
+  /** Closes the connection immediately. */
   readonly drop: (why: StrangerEnd) => void;
-  /** All bytes so far, for a connection that TLS, HTTP or WebSocket reads first. It is asked ten times a second. */
+  /**
+   * Returns the total bytes received, for a connection that TLS, HTTP or WebSocket reads first. It is polled ten times
+   * per second.
+   */
   readonly countBytes?: (() => number) | undefined;
 }
 
-/** Bytes that are enough for a usual login. Only what a stranger sends beyond them counts against `extraBytesMax`. */
+/** Allowance of each connection, enough for a typical login. Only bytes beyond it count against `extraBytesMax`. */
 const ownBytes = 4096;
 const extraBytesLeast = 16 * 1024 * 1024;
 const countEveryMs = 100;
@@ -65,7 +76,10 @@ interface Entry {
   cancelTimer: CancelTimer | undefined;
 }
 
-/** The strangers of one address, the oldest first. */
+/**
+ * The unauthenticated connections of one address, oldest first. `silent` holds those that are not known to have sent
+ * anything.
+ */
 interface Source {
   readonly name: string;
   readonly all: Set<Entry>;
@@ -73,20 +87,27 @@ interface Source {
 }
 
 /**
- * Limits the connections of one port that have not logged in. An address may use all free places, because a whole fleet can share one. When
- * none is free, the address with the most places gives one up, so no address can keep another one out.
+ * Limits the number, received bytes and lifetime of the unauthenticated connections of one port.
+ *
+ * One address may use all free slots, because a whole fleet can share an address. When no slot is free, the address
+ * with the most connections loses one, so no address can lock out another. A connection that has sent nothing is
+ * evicted first, otherwise the oldest. When the shared byte budget is exceeded, the connections above their allowance
+ * are closed, in the order in which they exceeded it.
  */
 export class StrangerLimit {
   readonly #parts: StrangerParts;
   readonly #options: StrangerOptions;
   readonly #log: FaultLog;
   readonly #sources = new Map<string, Source>();
+  /** The addresses, grouped by their number of connections. `#largestSize` is the highest key, or 0. */
   readonly #sourcesBySize = new Map<number, Set<Source>>();
-  /** Those above `ownBytes`. */
+  /** Connections that have sent more than `ownBytes`. */
   readonly #large = new Set<Entry>();
+  /** Connections whose `countBytes` is polled. */
   readonly #counted = new Set<Entry>();
   #largestSize = 0;
   #size = 0;
+  /** Sum over all connections of the bytes beyond `ownBytes`. */
   #extraBytes = 0;
   #cancelCounting: CancelTimer | undefined;
 
@@ -96,7 +117,10 @@ export class StrangerLimit {
     this.#log = new FaultLog(parts.clock, parts.logger);
   }
 
-  /** Gives a connection a place. Without one it returns `undefined`, and the caller closes the connection. */
+  /**
+   * Assigns a slot to a connection. Returns `undefined` if there is none, and the caller must then close the
+   * connection.
+   */
   enter(newcomer: Newcomer, timeoutMs: number | undefined = this.#options.timeoutMs): MovableStranger | undefined {
     const { clock } = this.#parts;
     const { connectionsMax = Infinity } = this.#options;
@@ -118,13 +142,17 @@ export class StrangerLimit {
     };
   }
 
-  /** Closes one stranger for a connection from `remote`. Returns false if all have as good a claim: then the new one has to go. */
+  /**
+   * Evicts one connection in favor of a new one from `remote`. Returns false if none can be evicted, so the new one
+   * must be closed.
+   */
   makeSpace(remote: string): boolean {
     const name = remoteToSource(remote);
     const own = this.#sources.get(name);
     const [largest] =
       (own?.all.size ?? 0) < this.#largestSize ? (this.#sourcesBySize.get(this.#largestSize) ?? []) : [own];
-    // Logins of one address do not push each other out, or none would finish when a fleet connects at once.
+    // An address evicts only its own silent connections, or no login would finish when a whole fleet connects
+    // simultaneously.
     const [oldest] = largest === own ? [] : (largest?.all ?? []);
     const found = (largest && this.#findSilent(largest)) ?? oldest;
     if (found === undefined) this.#report(name, 'full');
@@ -132,7 +160,7 @@ export class StrangerLimit {
     return found !== undefined;
   }
 
-  /** Says whether another address has many times more strangers than this one. */
+  /** Whether another address has more than 16 times as many unauthenticated connections as this one. */
   isOutnumbered(remote: string): boolean {
     return 16 * (this.#sources.get(remoteToSource(remote))?.all.size ?? 0) < this.#largestSize;
   }
@@ -150,7 +178,7 @@ export class StrangerLimit {
     this.#resize(source, 1);
   }
 
-  /** Returns false if the entry has no place any more. */
+  /** Removes an entry from its address. Returns false if it was already removed. */
   #leaveSource(entry: Entry): boolean {
     const { source } = entry;
     if (!source.all.delete(entry)) return false;
@@ -212,7 +240,7 @@ export class StrangerLimit {
     return true;
   }
 
-  /** A size changes by one, so the largest is known without a search. */
+  /** Updates the size index. Sizes change by one, so the maximum can be maintained without a search. */
   #resize(source: Source, change: 1 | -1): void {
     const bySize = this.#sourcesBySize;
     const { size } = source.all;
@@ -227,7 +255,7 @@ export class StrangerLimit {
     const { port } = this.#options;
     const { metrics = noMetrics } = this.#parts;
     transportMetrics.strangersDropped.in(metrics, { port, reason }).add();
-    // Port scans and browsers leave connections unused, and nobody has to act on that.
+    // Timeouts are not logged: port scans and browsers leave connections unused, which needs no action.
     if (reason !== 'late') this.#log.warn(texts[reason], port, { port, address });
   }
 }

@@ -24,28 +24,41 @@ export interface TcpConnectionsOptions {
   /** How long an ended connection waits for the other side. @defaultValue 5000 */
   readonly lingerMs?: number;
   readonly metrics?: Metrics;
-  /** Gets a warning when connections cannot be accepted, with cause and remedy. @defaultValue none */
+  /** Receives a warning, with cause and remedy, when connections cannot be accepted. @defaultValue none */
   readonly logger?: Logger;
-  /** Most bytes of one read, and most bytes that a connection keeps while it waits for its turn. @defaultValue 262144 */
+  /**
+   * Maximum size of one read, and of the bytes that a connection buffers while it waits to be served. @defaultValue
+   * 262144
+   */
   readonly receiveBytesMax?: number;
-  /** Time that reading all connections may take in one turn of the event loop, before they take turns. @defaultValue 25 */
+  /**
+   * Time that all connections together may spend reading in one event loop turn, before further reads are queued. @defaultValue
+   * 25
+   */
   readonly readingMsMax?: number;
-  /** Long writes also bypass the stream of the socket, as short ones do. That is slower when the other side is often full. @defaultValue false */
+  /**
+   * Makes long writes bypass the socket's stream, as short ones do. This is slower if the peer's buffer is often full. @defaultValue
+   * false
+   */
   readonly writesAtOnce?: boolean;
-  /** The processes of one machine share such ports. @defaultValue false */
+  /** Whether the ports are for clients. The processes of one machine share such ports. @defaultValue false */
   readonly isForClients?: boolean;
-  /** Limits what waits for all accepted connections together. @defaultValue undefined: no limit */
+  /** Limits the total bytes that are buffered for all accepted connections. @defaultValue undefined: no limit */
   readonly unread?: UnreadBytes | undefined;
-  /** Keeps the event loop awake for answers. @defaultValue undefined: it may sleep */
+  /** Busy-polls for responses after a write. @defaultValue undefined: the event loop may sleep */
   readonly awake?: AwakeLoop | undefined;
 }
 
-/** For a write up to this length, the stream of the socket is a noticeable part of the cost. */
+/**
+ * Largest write that bypasses the socket's stream by default. Up to this size, the stream is a noticeable part of the
+ * cost.
+ */
 const shortBytesMax = 16_384;
 
 /**
- * Connections over TCP, without Nagle's delay, and over Unix sockets (a host that begins with `/`). All sockets of one object read into
- * one buffer. That is safe because bytes are processed in the same call that reads them.
+ * Connections over TCP, with Nagle's algorithm disabled, and over Unix sockets (a host that begins with `/`). All
+ * sockets of one instance read into one shared buffer. That is safe because bytes are processed synchronously in the
+ * read callback.
  */
 export class TcpConnections implements Connections {
   readonly #clock: Clock;
@@ -81,12 +94,13 @@ export class TcpConnections implements Connections {
       return accept(this.#wrap(socket, intake, remote, this.#unread));
     };
     const clock = this.#clock;
-    // The clock has two rounds at the end of each turn.
+    // Call `afterTurn` twice, because the clock drains its queue twice at the end of each turn.
     const turns = { now: () => clock.now(), next: (run: () => void) => clock.afterTurn(() => clock.afterTurn(run)) };
     const take = this.#isForClients ? batchAccepts(turns, open) : open;
     // Paused, so that nothing is read before `adopt` has moved the handle.
     const server = createServer({ pauseOnConnect: true, noDelay: true }, (accepted) => {
-      // After a reset the system no longer knows the address, and the limits and rules for it would miss the bytes that have come.
+      // After a reset the system no longer knows the address. Use a placeholder, so that per-address limits and rules
+      // still apply to the bytes that have arrived.
       take([accepted, remoteOf(accepted) ?? `${local.host}#client`]);
     });
     return startListening(server, local, this.#failures, this.#isForClients);
@@ -147,7 +161,7 @@ export function remoteOf(socket: Socket): string | undefined {
   return addressToText({ host, port: remotePort });
 }
 
-/** Receives what a socket reads into the shared buffer, and gives it to the connection. */
+/** Passes the bytes that a socket reads into the shared buffer to its connection. */
 class Intake {
   connection: SocketConnection | undefined;
   readonly onread: { buffer: Uint8Array; callback: (length: number, buffer: Uint8Array) => boolean };
@@ -159,9 +173,9 @@ class Intake {
 }
 
 /**
- * Moves the handle of an accepted connection to a new socket that reads into the shared buffer. Node offers `onread` for dialed sockets
- * only, and it saves a third of a receiver's processor time. Node itself moves handles between processes in this way. If a version of Node
- * keeps its handles elsewhere, the accepted socket is read by events.
+ * Moves the handle of an accepted connection to a new socket that reads into the shared buffer. `onread` saves a third
+ * of a receiver's CPU time, but Node.js offers it only for outgoing sockets. Node.js itself moves handles between
+ * processes in this way. If a version of Node.js has no `_handle`, the accepted socket is read through `data` events.
  */
 function adopt(accepted: Socket, intake: Intake): Socket {
   const handle: unknown = Reflect.get(accepted, '_handle');
