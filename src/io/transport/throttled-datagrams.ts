@@ -1,13 +1,15 @@
 import type { DatagramHandler } from './datagrams.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 
-/** Bytes that wait in one port. Each datagram also counts for the objects that hold it. */
+/** Maximum size of the datagram queue of one port. Each datagram counts as its length plus `overheadBytes`. */
 const waitingBytesMax = 4 * 1024 * 1024;
+/** Estimated memory of the objects that hold one queued datagram. */
 const overheadBytes = 400;
 
 /**
- * Hands datagrams on within a time slice of the turn, in their order. Node reads dozens at once, and a socket for datagrams cannot be paused.
- * So the rest waits here, and `onDropped` gets the sender of each one for which there is no capacity.
+ * Wraps a datagram handler so that it runs only within the read time slice of each event loop turn, preserving order.
+ * Node.js reads dozens of datagrams per turn and a UDP socket cannot be paused, so the excess is queued here. When the
+ * queue is full, the datagram is dropped and `onDropped` is called with its sender.
  */
 export function throttleDatagrams(
   reading: ReadTimeSlice,

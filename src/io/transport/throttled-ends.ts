@@ -4,22 +4,29 @@ import { readField } from '../../base/errors.js';
 import { perClock } from '../../base/time/per-clock.js';
 import { TurnBudget } from '../../base/time/turn-budget.js';
 
-/** Closing a socket, with all that its listeners do, takes 50 to 200 µs. */
+/**
+ * Maximum number of remote closes handled per event loop turn. Closing a socket takes 50 to 200 µs, including its
+ * listeners.
+ */
 export const endsPerTurn = 128;
 
 const findThrottle = perClock((clock) => createThrottle(new TurnBudget(clock, endsPerTurn)));
-/** The sockets whose graceful close was read, and had to wait. */
+/** Sockets whose graceful close (EOF) was read and then deferred. */
 const endedSockets = new WeakSet<Socket>();
 
 /**
- * Makes an accepted socket wait for its turn when the other side ends or resets it. Node.js alone closes all such sockets in the turn in which it
- * finds them, and one client can end thousands at once. What this side does to the socket never waits. With TLS, give the TLS socket.
+ * Spreads the handling of remote closes and resets of accepted sockets over event loop turns. By default Node.js closes
+ * all such sockets in the turn in which it detects them, and one client can close thousands simultaneously. Closes by
+ * this side are never deferred. With TLS, pass the TLS socket.
  */
 export function throttleEnd(socket: Socket, clock: Clock): void {
   Object.assign(socket, findThrottle(clock));
 }
 
-/** Node.js calls these two methods for what it reads. All sockets of a node share them, so a connection needs no closure. */
+/**
+ * Creates overrides for the two methods through which Node.js delivers an EOF (`push`) or a read error (`destroy`). All
+ * sockets of a node share them, so a connection needs no closure.
+ */
 function createThrottle(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
   return {
     push(this: Socket, chunk: unknown, encoding?: BufferEncoding): boolean {
@@ -31,7 +38,8 @@ function createThrottle(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
     destroy(this: Socket, ...given: [error?: Error]): Socket {
       const [error] = given;
       const syscall = readField(error, 'syscall');
-      // The owner writes only because it does not know of the end yet. After an error it would drop the bytes that came before the end.
+      // The owner only wrote because it has not seen the deferred EOF yet. Destroy without the error, which would make
+      // the owner drop the bytes received before the EOF.
       if (syscall === 'write' && endedSockets.has(this)) return findInherited(this).destroy.call(this);
       if (syscall !== 'read' || budget.take(1)) return findInherited(this).destroy.apply(this, given);
       waitForTurn(budget, this, error);

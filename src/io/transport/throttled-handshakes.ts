@@ -6,23 +6,26 @@ import { remoteToSource } from '../../base/ip-range.js';
 import { throttleEnd } from './throttled-ends.js';
 import { remoteOf } from './tcp-connections.js';
 
-/** One step of a handshake takes up to some milliseconds. */
+/**
+ * Maximum number of handshaking sockets that are read concurrently. One handshake step takes up to a few milliseconds.
+ */
 export const handshakesReadMax = 8;
-/** After this time other connections are read. */
+/** Interval at which the sockets being read are swapped for waiting ones. */
 export const handshakeRotationMs = 2;
 
 /**
- * Lets only a few connections of a TLS server go on with their handshakes in one turn of the event loop. Node answers each hello while it reads, so
- * a thousand of them that come together would hold the loop for seconds. The addresses take turns, and so do the connections of each one.
- * So silent connections delay only the clients of their own address. After its handshake, the end of a connection waits for its turn too.
+ * Limits how many connections of a TLS server advance their handshakes in one event loop turn. Node.js responds to each
+ * ClientHello while it reads, so a thousand simultaneous handshakes would block the loop for seconds. Scheduling is
+ * round-robin over client addresses, and over the connections of each address, so silent connections delay only clients
+ * of the same address. After the handshake, `throttleEnd` throttles the closing of the connection too.
  *
- * @param findRemote - Names the client of a connection, where a proxy can be in between.
+ * @param findRemote - Returns the client address of a connection. Override it where a proxy may be in between.
  */
 export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemote: typeof remoteOf = remoteOf): void {
-  /** The address of each connection whose handshake has not ended. */
+  /** Client address of each connection whose handshake is in progress. */
   const sources = new Map<unknown, string>();
   const reading = new Set<unknown>();
-  /** By address, in the order of their turns. No set is empty. */
+  /** Paused sockets by client address, in round-robin order. No set is empty. */
   const waiting = new Map<string | undefined, Set<unknown>>();
   let cancel: CancelTimer | undefined;
   const hold = (socket: unknown): void => {
@@ -40,7 +43,7 @@ export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemot
     setReading(socket, true);
   };
   const fill = (): void => {
-    // An address that `release` has moved to the end comes again in this loop.
+    // An address that `release` moves to the end of the map is visited again by this loop.
     for (const [socket] of waiting.values()) {
       if (reading.size >= handshakesReadMax) break;
       release(socket);
@@ -72,12 +75,15 @@ export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemot
   });
 }
 
-/** TLS takes its bytes from the handle and not from the stream, so `pause` would not stop it. A closed socket has no handle. */
+/**
+ * Starts or stops reading on the socket's handle. TLS reads from the handle and not from the stream, so `pause` would
+ * not stop it. A closed socket has no handle.
+ */
 function setReading(socket: unknown, isReading: boolean): void {
   const handle = readField(socket, '_handle');
   const change = readField(handle, isReading ? 'readStart' : 'readStop');
   if (typeof change !== 'function') return;
   change.call(handle);
-  // Node starts a handle that does not have this mark.
+  // Without this flag, Node.js would start the handle again.
   Object.assign(Object(handle), { reading: true });
 }

@@ -7,17 +7,21 @@ import { readField } from '../../base/errors.js';
 import { TurnBudget } from '../../base/time/turn-budget.js';
 import { CrowdedReads } from './crowded-reads.js';
 
-/** Work is counted in lines. A header is one, and a chunk of a body is two. */
+/** Parsing budget per event loop turn, in lines. A header is one line, and a chunk of a chunked body is two. */
 const linesPerTurn = 2048;
+/** Maximum number of lines passed to the parser in one call. */
 const linesPerPiece = 256;
-/** What a piece costs besides its lines, because it may end the headers of a request. */
+/** Fixed cost in lines of each parser call, because the call may complete the headers of a request. */
 const requestLines = 24;
 const lineFeed = 10;
 
 /**
- * Spreads the requests and chunks of all connections of an HTTP server over turns of the event loop. Node.js alone parses all that has arrived,
- * which can be thousands of requests for each connection, and goes on after the connection is closed.
- * A connection with more than `openMax` unanswered requests is not read until an answer has left. Call it before the first connection.
+ * Spreads the parsing of requests and body chunks of all connections of an HTTP server over event loop turns. By
+ * default Node.js parses everything that has arrived, which can be thousands of requests per connection, and continues
+ * even after the connection is closed.
+ *
+ * A connection with more than `openMax` pending requests is not read until a response has been sent. Call this before
+ * the first connection.
  */
 export function throttleRequests(server: Server, clock: Clock, openMax: number): void {
   const budget = new TurnBudget(clock, linesPerTurn);
@@ -29,7 +33,10 @@ export function throttleRequests(server: Server, clock: Clock, openMax: number):
   server.prependListener('request', (request, response) => feeds.get(request.socket)?.onRequest(request, response));
 }
 
-/** Stands between a connection and its parser. Bytes that must wait go back into the stream, so the sender is slowed down and no order changes. */
+/**
+ * Sits between a connection and its HTTP parser. Bytes that cannot be parsed yet are put back into the paused stream,
+ * which applies backpressure and preserves order.
+ */
 class ParserFeed {
   readonly #stream: Duplex;
   readonly #budget: TurnBudget;
@@ -37,8 +44,9 @@ class ParserFeed {
   readonly #openMax: number;
   readonly #parse: (bytes: Buffer) => void;
   #state: 'reading' | 'waitsForTurn' | 'hasTurn' | 'waitsForAnswer' = 'reading';
+  /** Number of requests whose response has not finished. */
   #open = 0;
-  /** The rest of a body with a known length. Its lines cost nothing. */
+  /** Remaining bytes of a body with a known length. They are not charged to the budget. */
   #bodyBytes = 0;
 
   constructor(stream: Duplex, budget: TurnBudget, reads: CrowdedReads, openMax: number) {
@@ -49,7 +57,7 @@ class ParserFeed {
     const parse = stream.listeners('data').at(-1);
     assert(parse !== undefined, 'the HTTP server reads its new connection');
     this.#parse = (bytes) => void Reflect.apply(parse, stream, [bytes]);
-    // A new listener also ends the direct way from the socket to the parser.
+    // Adding a `data` listener also disables the fast path from the socket directly to the parser.
     stream.removeAllListeners('data').on('data', this.#onBytes).on('close', this.#leave);
     reads.add(stream);
   }
@@ -63,7 +71,7 @@ class ParserFeed {
   readonly #onBytes = (bytes: Buffer): void => {
     const stream = this.#stream;
     let rest = bytes;
-    // No answer can follow the last one, so further requests are not parsed.
+    // Once the writable side has ended, no response can be sent, so further requests are not parsed.
     while (rest.length > 0 && !stream.destroyed && !stream.writableEnded) {
       const length = this.#takePiece(rest);
       if (length === 0) return stream.pause().unshift(rest);
@@ -76,7 +84,9 @@ class ParserFeed {
     return undefined;
   };
 
-  /** The number of bytes that may be parsed now. After 0, the stream is resumed when more may. */
+  /**
+   * Returns the number of bytes that may be parsed now. If that is 0, the stream is resumed when parsing may continue.
+   */
   #takePiece(bytes: Buffer): number {
     if (this.#state === 'waitsForTurn') return 0;
     if (this.#bodyBytes > 0) {
@@ -115,7 +125,10 @@ class ParserFeed {
   };
 }
 
-/** A piece ends at an empty line, so it has at most one request, and nothing of its body or of the protocol after an upgrade. */
+/**
+ * Finds the next chunk to parse. A chunk ends at an empty line at the latest, so it contains at most one request, and
+ * nothing of that request's body or of the protocol after an upgrade.
+ */
 function findPiece(bytes: Buffer): { readonly length: number; readonly lines: number } {
   let length = 0;
   for (let lines = 1; lines <= linesPerPiece; lines += 1) {

@@ -46,7 +46,7 @@ import { transportMetrics } from './transport-metrics.js';
 /** Options of TLS connections. Certificates and keys are PEM text. */
 export interface TlsConnectionsOptions extends ConnectTls {
   readonly clock: Clock;
-  /** Asks clients for a certificate, and refuses those without one from `ca`. @defaultValue true */
+  /** Requests a certificate from clients, and refuses those without one from `ca`. @defaultValue true */
   readonly mutual?: boolean;
   /**
    * When this side dials: requires a certificate that names the dialed host. False checks only the authorities, for clusters whose
@@ -57,16 +57,16 @@ export interface TlsConnectionsOptions extends ConnectTls {
   readonly minVersion?: SecureVersion;
   /** Time that a client has to finish the handshake. @defaultValue 10000 */
   readonly handshakeMs?: number;
-  /** How long an ended connection waits for the other side. @defaultValue 5000 */
+  /** How long an ended connection waits for the other side to close. @defaultValue 5000 */
   readonly lingerMs?: number;
   readonly metrics?: Metrics;
   /** Gets a warning for each rejected certificate, with cause and remedy. @defaultValue none */
   readonly logger?: Logger;
-  /** Keeps the event loop awake for answers. @defaultValue undefined: it may sleep */
+  /** Keeps the event loop awake while responses are expected. @defaultValue undefined: it may sleep */
   readonly awake?: AwakeLoop | undefined;
 }
 
-/** Incoming handshakes at a time: enough for all members and guests of a node. */
+/** Maximum number of concurrent incoming handshakes: enough for all members and guests of a node. */
 const handshakesMax = 2048;
 
 /**
@@ -97,7 +97,10 @@ export class TlsConnections implements Connections {
     this.#handshakeFailures = transportMetrics.handshakeFailed.in(metrics);
   }
 
-  /** Uses these certificates for new connections. Throws `invalid-options`, and keeps the earlier ones, if they cannot be used. */
+  /**
+   * Uses these certificates for new connections. If they are unusable, throws `invalid-options` and keeps the previous
+   * ones.
+   */
   renew(certificates: Certificates): void {
     const options = { ...this.#options, ...certificates };
     this.#context = createContext(secureOptions(options));
@@ -120,7 +123,7 @@ export class TlsConnections implements Connections {
         noDelay: true,
       },
       (socket) => {
-        // Only the TCP socket below can be reset.
+        // Only the underlying TCP socket can be reset.
         const below: unknown = Reflect.get(socket, '_parent');
         if (isSocket(below)) handshakes.get(below)?.leave();
         const reset = isSocket(below) ? () => resetSocket(below) : () => void socket.destroy();
@@ -142,9 +145,9 @@ export class TlsConnections implements Connections {
     });
     server.on('tlsClientError', (error, socket) => {
       this.#handshakeFailures.add();
-      // A new port for each attempt would make each one a subject of its own.
+      // Omit the port: it changes with each attempt, which would defeat the per-address rate limit of the log.
       this.#report(socket.remoteAddress ?? 'unknown', error, socket);
-      // Node leaves the socket open when the time is over.
+      // Node.js leaves the socket open after a handshake timeout.
       socket.destroy();
     });
     server.once('listening', () => this.#servers.add(server)).once('close', () => this.#servers.delete(server));
@@ -154,7 +157,8 @@ export class TlsConnections implements Connections {
   async dial(to: Address, options: DialOptions): Promise<Connection> {
     const { clock } = this.#options;
     const until = after(clock.now(), options.timeoutMs);
-    // First plain TCP: Node cannot start TLS on a socket that still tries several addresses of one name.
+    // Connect with plain TCP first: Node.js cannot start TLS on a socket that is still trying several addresses of one
+    // host name.
     const below = await awaitDial({
       to,
       clock,
@@ -229,7 +233,10 @@ export class TlsConnections implements Connections {
   }
 }
 
-/** Dials servers outside of the cluster. Unlike links, it accepts TLS 1.2, because many of them have nothing newer. */
+/**
+ * Creates a dialer for servers outside the cluster. Unlike links, it accepts TLS 1.2, because many such servers support
+ * nothing newer.
+ */
 export function createTlsDialer(clock: Clock, tls: ConnectTls): Pick<Connections, 'dial'> {
   return new TlsConnections({ ...tls, clock, minVersion: DEFAULT_MIN_VERSION });
 }
@@ -250,9 +257,9 @@ function isSocket(value: unknown): value is Socket {
   return typeof value === 'object' && value !== null && 'resetAndDestroy' in value && 'destroyed' in value;
 }
 
-/** The certificate of the other side. */
+/** Returns the names in the peer's certificate, and whether it was verified. */
 export function toCertificate(socket: TLSSocket): PeerCertificate {
-  // Without a certificate of the other side, Node returns an empty object.
+  // Node.js returns an empty object if the peer sent no certificate.
   const certificate: Partial<NodeCertificate> = socket.getPeerCertificate();
   const names = new Set<string>();
   for (const name of [certificate.subject?.CN ?? []].flat()) names.add(name);
@@ -260,7 +267,10 @@ export function toCertificate(socket: TLSSocket): PeerCertificate {
   return { authorized: socket.authorized, names: [...names] };
 }
 
-/** Node prints alternative names as `DNS:a, IP Address:1.2.3.4`, with a value in JSON quotes when it has odd characters. */
+/**
+ * Parses subject alternative names. Node.js formats them as `DNS:a, IP Address:1.2.3.4`, and JSON-quotes a value that
+ * contains special characters.
+ */
 function alternativeNames(text: string): readonly string[] {
   const found = text.matchAll(/(?:DNS|IP Address|URI|email):("(?:[^"\\]|\\.)*"|[^,]*)/g);
   return [...found].map(([, name = '']) => (name.startsWith('"') ? unquote(name) : name));
@@ -270,7 +280,7 @@ function unquote(text: string): string {
   try {
     return String(JSON.parse(text));
   } catch {
-    // Not valid JSON: the quoted text stays and matches no name.
+    // Invalid JSON: keep the quoted string, which matches no name.
     return text;
   }
 }

@@ -1,19 +1,20 @@
 import { findSystemCode } from './transport-errors.js';
 
-/** Why a TLS connection failed, if a person must change something. */
+/** The cause of a TLS connection failure that requires action by an operator. */
 export interface TlsFault {
   /** Cause and remedy, for the log. */
   readonly text: string;
-  /** Node's or OpenSSL's word for it, such as `CERT_HAS_EXPIRED`. */
+  /** The error code of Node.js or OpenSSL, such as `CERT_HAS_EXPIRED`. */
   readonly reason: string;
 }
 
 /**
- * Finds the reason why a TLS connection failed. `authorization` is the `authorizationError` of its socket. Returns `undefined` for what needs
- * no person: a lost connection, a port check of a load balancer, or an HTTP request.
+ * Diagnoses a failed TLS connection. `authorization` is the `authorizationError` of its socket. Returns `undefined` for
+ * failures that need no operator action: a lost connection, a port check by a load balancer, or an HTTP request.
  */
 export function findTlsFault(error: unknown, authorization?: unknown): TlsFault | undefined {
-  // Node does not report a rejected client certificate as an error, but as a lost connection with this field.
+  // Node.js reports a rejected client certificate not as an error, but as a lost connection with `authorizationError`
+  // set.
   if (typeof authorization === 'string') return { text: texts.rejectedOther, reason: authorization };
   const reason = findSystemCode(error) ?? '';
   if (reason === 'ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE') return { text: texts.noCertificate, reason };
@@ -32,9 +33,9 @@ const texts = {
   noTls: 'a connection failed, because only one side uses TLS: give every node the option tls, or none',
 } as const;
 
-/** Alerts about a certificate, as OpenSSL names them. */
+/** OpenSSL codes of the alerts with which the peer rejects our certificate. */
 const rejectedByOther = /^ERR_SSL_\w+_ALERT_(?:UNKNOWN_CA|BAD_CERTIFICATE|UNSUPPORTED_CERTIFICATE|CERTIFICATE_\w+)$/;
 
-/** Results of the verification of a certificate, as Node names them. */
+/** Node.js codes for a peer certificate that failed verification here. */
 const rejectedHere =
   /^(?:(?:CERT|CRL|UNABLE_TO|ERROR_IN_CERT|ERROR_IN_CRL|INVALID_(?:CA|PURPOSE))(?:_\w+)?|(?:DEPTH_ZERO_)?SELF_SIGNED_CERT\w*|PATH_LENGTH_EXCEEDED|HOSTNAME_MISMATCH|ERR_TLS_CERT_ALTNAME_INVALID)$/;

@@ -5,13 +5,16 @@ import { throttleHandshakes } from './throttled-handshakes.js';
 import { toCertificate } from './tls-connections.js';
 import { findSystemCode } from './transport-errors.js';
 
-/** TLS for clients, with certificates that can be replaced. Unlike links, it accepts TLS 1.2, because many devices have nothing newer. */
+/**
+ * TLS termination for client connections, with replaceable certificates. Unlike links, it accepts TLS 1.2, because many
+ * devices support nothing newer.
+ */
 export class TlsLayer {
   readonly #server: Server;
-  /** By the stream below the TLS socket. */
+  /** Connections whose handshake is in progress, keyed by the stream underlying the TLS socket. */
   readonly #waiting = new WeakMap<object, { readonly arrival: Arrival; readonly exit: LayerExit }>();
 
-  /** `clients` says whether clients present a certificate. */
+  /** @param clients - Whether clients must present a certificate. */
   constructor(clients: 'none' | 'optional' | 'required', clock: Clock) {
     this.#server = createServer({ requestCert: clients !== 'none', rejectUnauthorized: false }, (socket) => {
       const waiting = this.#take(socket);
@@ -23,13 +26,13 @@ export class TlsLayer {
     throttleHandshakes(this.#server, clock, (socket) => this.#waiting.get(socket)?.arrival.remote);
     this.#server.on('tlsClientError', (error, socket) => {
       const code = findSystemCode(error) ?? error.message;
-      // Probes of load balancers connect and close.
+      // Load balancer probes connect and close, which is not worth reporting.
       if (code !== 'ECONNRESET') this.#take(socket)?.exit.refuse(`TLS failed: ${code}`);
       socket.destroy();
     });
   }
 
-  /** Uses these certificates for new connections. Throws, and keeps the earlier ones, if they cannot be used. */
+  /** Uses these certificates for new connections. If they are unusable, throws and keeps the previous ones. */
   use(certificates: SecureContextOptions): void {
     this.#server.setSecureContext({ minVersion: 'TLSv1.2', ...certificates });
   }

@@ -1,23 +1,26 @@
-/** How long `end()` waits until the other side has taken the rest and closed too. After it the connection is destroyed. */
+/**
+ * How long `end()` waits for the other side to read the remaining bytes and close too. After that, the connection is
+ * destroyed.
+ */
 export const lingerDefaultMs = 5000;
 
 /**
- * Size of a receive buffer. One system call takes many frames. Reusing the buffer saves a third of a receiver's processor time, compared
- * with a new buffer for each read.
+ * Size of a receive buffer. One system call reads many frames. Reusing the buffer saves a third of a receiver's CPU
+ * time, compared with allocating one for each read.
  */
 export const receiveBufferBytes: number = 256 * 1024;
 
 /**
- * Time that reading may take in one turn of the event loop. 8,192 answers that come at once take at least 6 ms; interrupted in the middle
- * they take a twelfth more.
+ * Time budget for reading in one event loop turn. A burst of 8,192 responses takes at least 6 ms, and a twelfth longer
+ * if it is interrupted in the middle.
  */
 export const readingMsMax: number = 25;
 
-/** Bytes that a paused connection still reads, so that it notices an end behind them. */
+/** Bytes that a paused connection still reads, so that it detects a close that follows them. */
 export const pausedBytesMax: number = 64 * 1024;
 
 /**
- * Devices are many and send small messages, so their buffers are small. The time for reading in a turn is short, because each turn also
- * accepts only one new connection on each listening socket.
+ * Read settings for device connections. Devices are numerous and send small messages, so their buffers are small. The
+ * read budget per turn is short, because each turn accepts only one new connection per listening socket.
  */
 export const deviceReading = { receiveBytesMax: 16_384, readingMsMax: 4 } as const;

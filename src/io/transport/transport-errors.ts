@@ -2,7 +2,7 @@ import { type Address, addressToText } from '../../base/address.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import type { DialFault } from './connections.js';
 
-/** Creates the error of a failed dial, with the fault as its `details`. */
+/** Creates the error for a failed dial, with the kind of failure as its `details`. */
 export function dialError(to: Address, fault: DialFault, cause?: unknown): ClusterError {
   const what = {
     refused: 'no program listens there',
@@ -20,7 +20,7 @@ export function dialError(to: Address, fault: DialFault, cause?: unknown): Clust
   );
 }
 
-/** Creates the error of an address that cannot be bound. */
+/** Creates the error for an address that cannot be bound. */
 export function bindError(local: Address, cause: unknown): ClusterError {
   const where = targetToText(local);
   if (findSystemCode(cause) === 'EADDRINUSE') {
@@ -32,13 +32,19 @@ export function bindError(local: Address, cause: unknown): ClusterError {
   return new ClusterError('unavailable', `cannot listen on ${where}: ${causeToText(cause)}`, { cause });
 }
 
-/** The code of an error of the operating system, such as `ECONNREFUSED`. In Jest, such an error is no instance of `Error`. */
+/**
+ * Returns the code of a system error, such as `ECONNREFUSED`. Does not use `instanceof`, because in Jest such an error
+ * is not an instance of `Error`.
+ */
 export function findSystemCode(cause: unknown): string | undefined {
   const code = readField(cause, 'code');
   return typeof code === 'string' ? code : undefined;
 }
 
-/** The error of each address of a name, which Node tries in turn. Any other error is the only one. */
+/**
+ * Unwraps the aggregate error of a host name whose addresses Node.js tried in turn. Any other error is returned as a
+ * list of one.
+ */
 export function listAttemptErrors(cause: unknown): readonly unknown[] {
   const errors = readField(cause, 'errors');
   return Array.isArray(errors) ? errors : [cause];
@@ -49,7 +55,7 @@ function causeToText(cause: unknown): string {
   return typeof cause === 'string' ? cause : '';
 }
 
-/** A socket path, or `host:port`. */
+/** Formats an address as a socket path or as `host:port`. */
 export function targetToText(address: Address): string {
   return address.host.startsWith('/') ? address.host : addressToText(address);
 }

@@ -12,7 +12,7 @@ export const transportMetrics = {
     'scalebus_slow_clients_closed_total',
     'Clients disconnected because the total of all send buffers was too large',
   ),
-  /** The operating system failed to pass them on, or they would have taken the last open files. */
+  /** The operating system failed to accept them, or they would have used up the last file descriptors. */
   acceptFailed: declareCounter('scalebus_accept_failed_total', 'Connections that could not be accepted'),
   handshakeFailed: declareCounter(
     'scalebus_tls_handshake_failed_total',

@@ -15,20 +15,19 @@ import { bindError, findSystemCode } from './transport-errors.js';
 import { transportMetrics } from './transport-metrics.js';
 
 /**
- * Size of the system's receive buffer, which keeps datagrams while the event loop is blocked. The system may grant less (Linux:
- * `net.core.rmem_max`). On Linux each small datagram takes about 800 bytes of it.
+ * Size of the kernel's receive buffer, which holds datagrams while the event loop is blocked. The system may grant less
+ * (Linux: `net.core.rmem_max`). On Linux each small datagram occupies about 800 bytes of it.
  */
 const systemBufferBytes = 1_048_576;
 
-/** Options of UDP sockets. */
 export interface UdpDatagramsOptions {
   readonly metrics?: Metrics;
   /** Gets a warning when datagrams cannot be sent, at most once a minute for each reason. @defaultValue none */
   readonly logger?: Logger;
-  /** The text of that warning. @defaultValue one about gossip */
+  /** Message of the warning about a failed send. @defaultValue one about gossip */
   readonly sendFailedText?: string;
   readonly clock: Clock;
-  /** Looks up host names. @defaultValue none, so that a name cannot be bound, and datagrams to one are dropped */
+  /** Resolves host names. @defaultValue none, so that a name cannot be bound, and datagrams to one are dropped */
   readonly resolver?: Pick<HostResolver, 'resolveHost'>;
 }
 
@@ -49,7 +48,7 @@ export class UdpDatagrams implements Datagrams {
   async bind(local: Address): Promise<DatagramSocket> {
     const host = await this.#findIp(local);
     return new Promise((resolve, reject) => {
-      // Node would cut a larger port to 16 bits.
+      // Node.js would truncate a larger port to 16 bits.
       if (!(isIPv4(host) || isIPv6(host)) || local.port < 0 || local.port > 65_535) {
         reject(bindError(local, 'a UDP socket needs an IP address and a port up to 65535'));
         return;
@@ -104,9 +103,12 @@ class UdpSocket implements DatagramSocket {
   readonly #socket: Socket;
   readonly #failures: SendFailures;
   readonly #clock: Clock;
+  /** DNS cache for destinations given by host name. Undefined without a resolver. */
   readonly #names: NameCache | undefined;
   readonly #isIPv6: boolean;
+  /** Cache of parsed destination addresses. */
   readonly #targets = new Map<string, Target | undefined>();
+  /** Recent senders, by IP address. */
   readonly #origins = new Map<string, Origin>();
   #handle: DatagramHandler | undefined;
   #closing: Promise<void> | undefined;
@@ -132,13 +134,16 @@ class UdpSocket implements DatagramSocket {
       this.#failures.counter.add();
       return;
     }
-    // A copy, because Node keeps the bytes while the system's buffer is full.
+    // Copy the bytes, because Node.js holds on to them while the kernel's send buffer is full.
     const copy = Buffer.from(bytes);
     if (target.names === undefined) this.#socket.send(copy, target.port, target.host, this.#onSent);
     else this.#sendToName(target.names, target, copy);
   }
 
-  /** Never delays a datagram to a name that has an address. If a look-up then finds a new one, the datagram goes there too. */
+  /**
+   * Sends to the cached addresses of a host name without delay. If a lookup then finds new addresses, the datagram is
+   * sent to those too.
+   */
   #sendToName(names: NameCache, { host: name, port }: Target, bytes: Buffer): void {
     const sendTo = (hosts: readonly string[]): void => {
       for (const host of this.#choose(hosts, port)) this.#socket.send(bytes, port, host, this.#onSent);
@@ -152,7 +157,10 @@ class UdpSocket implements DatagramSocket {
     if (known.length === 0 && !isWaiting) this.#failures.counter.add();
   }
 
-  /** UDP does not tell which address of a name works. So all are used, unless one was heard from lately. */
+  /**
+   * Chooses among the addresses of a host name. UDP does not reveal which one works, so all are used, unless a datagram
+   * recently arrived from one of them.
+   */
   #choose(addresses: readonly string[], port: number): readonly string[] {
     const hosts = addresses.map((address) => this.#toOwnFamily(address));
     if (hosts.length < 2) return hosts;
@@ -200,12 +208,15 @@ class UdpSocket implements DatagramSocket {
 
   readonly #onMessage = (message: Buffer, from: RemoteInfo): void => {
     if (this.#handle === undefined) return;
-    // Not the Buffer itself: its `slice` shares memory, that of a Uint8Array copies.
+    // Do not pass the Buffer itself: `Buffer.slice` shares memory, whereas `Uint8Array.slice` copies.
     const bytes = new Uint8Array(message.buffer, message.byteOffset, message.length);
     this.#handle(this.#originText(from), bytes);
   };
 
-  /** Returns the same string object for the same sender, so that a Map with it as key does not hash it again for each datagram. */
+  /**
+   * Records the sender and returns its `host:port`. The same sender gets the same string object, so that a Map keyed by
+   * it does not hash it again for each datagram.
+   */
   #originText(from: RemoteInfo): string {
     const known = this.#origins.get(from.address);
     const heardAt = this.#clock.now();
@@ -215,7 +226,7 @@ class UdpSocket implements DatagramSocket {
     }
     const host = from.address.startsWith(mappedPrefix) ? from.address.slice(mappedPrefix.length) : from.address;
     const text = host.includes(':') ? `[${host}]:${from.port}` : `${host}:${from.port}`;
-    // Sender addresses can be forged, so their number has no limit. Clearing the table is simple and cheap.
+    // Sender addresses can be forged, so their number is unbounded. Clearing the table is simple and cheap.
     if (this.#origins.size >= addressesMax) this.#origins.clear();
     this.#origins.set(from.address, { port: from.port, text, heardAt });
     return text;
@@ -247,27 +258,30 @@ const sendFailedText =
 interface Target {
   readonly host: string;
   readonly port: number;
-  /** Set if `host` is a name. */
+  /** The cache that resolves `host`. Set only if `host` is a name and not an IP address. */
   readonly names?: NameCache;
 }
 
-/** The last port of an address, and the text of both. */
+/** A sender's most recent port, its formatted `host:port`, and the time of its last datagram (`heardAt`). */
 interface Origin {
   readonly port: number;
   readonly text: string;
   heardAt: number;
 }
 
-/** How long a datagram from an address shows that this address works. */
+/** How long an address is assumed to work after a datagram was received from it. */
 const heardMs = 2000;
 
-/** Most addresses whose parsed or printed form is kept. */
+/** Maximum size of the caches of parsed and formatted addresses. */
 const addressesMax = 4096;
 
 /** Prefix of an IPv4 address on an IPv6 socket (RFC 4291, 2.5.5.2). */
 const mappedPrefix = '::ffff:';
 
-/** Replaces the DNS lookup: every host here is an IP address already. Answering at once makes `send` send at once. */
+/**
+ * Replaces the DNS lookup, because every host here is already an IP address. Calling back synchronously makes `send`
+ * synchronous too.
+ */
 function lookupNothing(
   host: string,
   _options: unknown,

@@ -1,14 +1,19 @@
-/** The bytes that wait for all clients of a node. They lie outside the heap, so the heap guard does not see them. */
+/**
+ * Tracks and limits the total size of the send buffers of all clients of a node. These bytes are off-heap, so the heap
+ * guard does not see them.
+ */
 export class UnreadBytes {
   readonly #bytesMax: number;
   readonly #onClosed: (bytes: number) => void;
   readonly #readers = new Set<SlowReader>();
-  /** How many readers wait for each chunk. */
+  /** Reference count of each shared chunk: the number of readers that have it queued. */
   readonly #chunks = new Map<Uint8Array, number>();
   #bytes = 0;
   #isClosing = false;
 
-  /** `onClosed` gets the bytes that have waited for a client that was closed. */
+  /**
+   * `onClosed` is called for each client that is closed because of the limit, with the bytes that were queued for it.
+   */
   constructor(bytesMax: number, onClosed: (bytes: number) => void = () => undefined) {
     this.#bytesMax = bytesMax;
     this.#onClosed = onClosed;
@@ -18,12 +23,14 @@ export class UnreadBytes {
     return this.#bytes;
   }
 
-  /** Half of the capacity is taken. A client that is behind should get nothing that it can do without. */
+  /** True if more than half of the capacity is used. A slow client should then be sent only essential data. */
   get isCrowded(): boolean {
     return this.#bytes > this.#bytesMax / 2;
   }
 
-  /** For `SlowReader`. Above the limit it closes readers, perhaps this one. */
+  /**
+   * Called by `SlowReader` when its queued bytes change. Above the limit this closes readers, possibly the calling one.
+   */
   change(reader: SlowReader, addedBytes: number): void {
     this.#bytes += addedBytes;
     if (reader.bytes > 0) this.#readers.add(reader);
@@ -31,7 +38,10 @@ export class UnreadBytes {
     if (this.#bytes > this.#bytesMax && !this.#isClosing) this.#closeLargest();
   }
 
-  /** For `SlowReader`. Returns the bytes by which the memory changes: only the first and the last reader of a chunk change it. */
+  /**
+   * Called by `SlowReader` to change the reference count of a chunk. Returns the change in memory, which is nonzero
+   * only for the first and the last reference.
+   */
   share(chunk: Uint8Array, change: 1 | -1): number {
     const before = this.#chunks.get(chunk) ?? 0;
     const count = before + change;
@@ -40,12 +50,12 @@ export class UnreadBytes {
     return before === 0 || count === 0 ? change * chunk.length : 0;
   }
 
-  /** For `SlowReader`. The bytes of a chunk, divided among its readers. */
+  /** Called by `SlowReader`. Returns the size of a chunk divided by the number of its readers. */
   partOf(chunk: Uint8Array): number {
     return chunk.length / (this.#chunks.get(chunk) ?? 1);
   }
 
-  /** It frees a quarter, so that the readers are rarely sorted. */
+  /** Closes the largest readers until a quarter of the capacity is free, so that the readers rarely need sorting. */
   #closeLargest(): void {
     this.#isClosing = true;
     try {
@@ -62,9 +72,12 @@ export class UnreadBytes {
   }
 }
 
-/** The part of `UnreadBytes` that waits for one connection. It MUST be ended with the connection. */
+/** One connection's share of `UnreadBytes`. `end` MUST be called when the connection closes. */
 export class SlowReader {
-  /** Closes the connection at once. It is called during a write to any connection, so it MUST tell its owner later. */
+  /**
+   * Closes the connection immediately. It can be called during a write to any connection, so it MUST notify its owner
+   * asynchronously.
+   */
   readonly close: () => void;
   readonly #all: UnreadBytes;
   readonly #chunks: Uint8Array[] = [];
@@ -81,12 +94,15 @@ export class SlowReader {
     return this.#ownBytes + this.#chunkBytes;
   }
 
-  /** Its part of the memory. To close one of many readers of a chunk frees nothing, so each has only a part of it. */
+  /**
+   * Returns this reader's share of the memory. A shared chunk counts only proportionally, because closing one of its
+   * many readers frees nothing.
+   */
   weigh(): number {
     return this.#chunks.reduce((sum, chunk) => sum + this.#all.partOf(chunk), this.#ownBytes);
   }
 
-  /** Says how many bytes wait now, without those of `hold`. */
+  /** Sets the number of bytes queued now, excluding the chunks passed to `hold`. */
   count(bytes: number): void {
     const addedBytes = bytes - this.#ownBytes;
     if (addedBytes === 0 || this.#isEnded) return;
@@ -94,7 +110,7 @@ export class SlowReader {
     this.#all.change(this, addedBytes);
   }
 
-  /** Counts a chunk that may wait for other connections too. It takes its memory only once. */
+  /** Counts a chunk that may be queued for other connections too. Its memory counts only once in the total. */
   hold(chunk: Uint8Array): void {
     if (this.#isEnded) return;
     this.#chunks.push(chunk);
@@ -102,7 +118,7 @@ export class SlowReader {
     this.#all.change(this, this.#all.share(chunk, 1));
   }
 
-  /** A chunk of `hold` is sent. */
+  /** Releases a chunk passed to `hold`, after it has been sent. */
   release(chunk: Uint8Array): void {
     const at = this.#chunks.indexOf(chunk);
     if (at < 0) return;
@@ -111,7 +127,7 @@ export class SlowReader {
     this.#all.change(this, this.#all.share(chunk, -1));
   }
 
-  /** Gives everything back, and counts nothing more. Idempotent. */
+  /** Releases all bytes and stops counting. Idempotent. */
   end(): void {
     this.count(0);
     this.#isEnded = true;

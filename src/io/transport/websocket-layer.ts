@@ -12,14 +12,14 @@ import { answerPings, limitFrames } from './websocket-limits.js';
 export interface WebSocketLayerOptions {
   /** The subprotocols of this side, the preferred one first. */
   readonly protocols: readonly string[];
-  /** `undefined` accepts every path. */
+  /** The required URL path. `undefined` accepts every path. */
   readonly path: string | undefined;
   /** Says whether a page of this origin may connect. */
   readonly allowsOrigin: (origin: string) => boolean;
   readonly frameBytesMax: number;
 }
 
-/** Carries a stream of bytes in binary WebSocket frames. The borders of frames mean nothing. */
+/** Creates a layer that carries a byte stream in binary WebSocket frames. Frame boundaries have no meaning. */
 export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOptions): Layer {
   const waiting = new WeakMap<Duplex, { readonly arrival: Arrival; readonly exit: LayerExit }>();
   const reading = new ReadTimeSlice(clock, deviceReading.readingMsMax);
@@ -38,7 +38,7 @@ export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOption
   const http = createServer((_request, response) => {
     response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('connect with WebSocket\n');
   });
-  // The first answer closes the connection.
+  // The first response closes the connection, so one pending request is enough.
   throttleRequests(http, clock, 1);
   http.on('clientError', (error, stream) => {
     if (stream.writable) refuse(stream, '400 Bad Request', `this listener expects WebSocket: ${error.message}`);

@@ -1,18 +1,25 @@
-/** What keeps a WebSocket client from holding the event loop with frames that carry little or nothing. */
+/** Limits that keep a WebSocket client from blocking the event loop with frames that carry little or no data. */
 import type { Writable } from 'node:stream';
 import type { WebSocket } from 'ws';
 import { assert } from '../../base/assert.js';
 import { readField } from '../../base/errors.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 
-/** A message may have this many fragments of any size. Beyond them, they must have `bytesLeast` on average. */
+/**
+ * A message may have this many fragments of any size. With more, the fragments must average at least `bytesLeast`
+ * bytes.
+ */
 const freeFragments = 64;
 const bytesLeast = 64;
 
 /**
- * Parses the frames of a client within a time slice of the turn. Pings and empty frames never reach the reader of the messages, so its pauses do not slow them down.
- * It also closes a client that sends a message in very many tiny fragments. The package `ws` keeps an object for each, which costs far more than the bytes that
- * limits count, and its option `maxFragments` cannot tell them from the many large fragments of an honest client. It has no hook for either, so this wraps its receiver.
+ * Parses a client's frames only within the read time slice of each event loop turn. Pings and empty frames never reach
+ * the consumer of the messages, so its backpressure does not slow them down.
+ *
+ * Also closes a client that splits a message into very many tiny fragments. The `ws` package allocates an object per
+ * fragment, which costs far more than the bytes that the limits count, and its `maxFragments` option cannot distinguish
+ * them from the many large fragments of a legitimate client. `ws` has no hook for either purpose, so this wraps its
+ * receiver.
  */
 export function limitFrames(socket: Pick<WebSocket, 'terminate'>, reading: ReadTimeSlice): void {
   const receiver = readField(socket, '_receiver');
@@ -37,13 +44,14 @@ function hasTinyFragments(receiver: unknown): boolean {
 const unsentPongsMax = 16;
 
 /**
- * Answers pings for a socket without `autoPong`. While some answers are not sent yet, only the latest further ping gets one (RFC 6455, 5.5.3).
- * Otherwise each ping of six bytes would cost a write, and the answers to a client that does not read would fill the memory.
+ * Responds to pings on a socket without `autoPong`. Once `unsentPongsMax` pongs are unsent, only the latest further
+ * ping gets one (RFC 6455, 5.5.3). Otherwise each six-byte ping would cost a write, and pongs for a client that does
+ * not read would fill the memory.
  */
 export function answerPings(socket: WebSocket): void {
   let unsent = 0;
   let latest: Buffer | undefined;
-  // A write that fails closes the socket, and its owner hears of that.
+  // Errors are ignored here: a failed write closes the socket, which notifies its owner.
   const onSent = (): void => {
     unsent -= 1;
     const data = latest;

@@ -5,58 +5,82 @@ import { endTurnWith } from '../../base/time/slices.js';
 /** Writes some bytes to one client. Returns true if it must be called again. */
 export type ClientWrite = () => boolean | void;
 
+/** Time budget for writing to clients in one event loop turn. */
 const writingMsMax = 15;
-/** How long the packets of one read may make messages for others. */
+/** Time budget for turning the packets of one read into messages for other clients. */
 const makingMsMax = 25;
+/** `mustWait` reads the clock after this many outgoing messages. */
 const messagesPerLook = 256;
-/** A report makes no message, but its decoder and its rules take time. */
+/**
+ * `mustWait` also reads the clock after this many packets. A device report produces no message, but its decoder and
+ * rules take time.
+ */
 const packetsPerLook = 8;
-/** After this many bytes of messages, senders wait until those are written. */
+/** After producing this many bytes of messages, senders are paused until those messages are written. */
 const madeBytesMax = 16 * 1024 * 1024;
-/** Programs and other nodes do not wait, and no limit for slow clients counts what waits here. Beyond this it is written in one step. */
+/**
+ * Above this many produced bytes, the write queue is flushed regardless of the time budget. Applications and other
+ * nodes are never paused, and the limits for slow clients do not count this queue.
+ */
 const waitingBytesMax = 64 * 1024 * 1024;
-/** A shorter chunk counts for each of its clients. */
+/** Minimum size for tracking a chunk as shared. A smaller chunk counts once for each of its clients. */
 const sharedBytesMin = 1024;
 
-/** One message can go to MQTT clients, browsers and edges, so they have one time slice. */
+/**
+ * Returns the node's single `WriteTimeSlice`. One message can go to MQTT clients, browsers and edges, so they share it.
+ */
 export const findWriteTimeSlice: (clock: Clock) => WriteTimeSlice = perClock((clock) => new WriteTimeSlice(clock));
 
 /**
- * Limits the time that writing to clients takes in one turn of the event loop. One message for thousands of them takes as many system calls.
- * Time and bytes add up over turns until a limit is reached, so light traffic plans no end of a turn.
+ * Limits the time spent writing to clients in one event loop turn. One message for thousands of clients takes as many
+ * system calls.
+ *
+ * Writes run immediately until `writingMsMax` is used up. Further writes are queued, and run in order in later turns.
+ * If senders (connections whose packets produce messages) use too much time or produce too many bytes, `isBehind`
+ * pauses them until the writes queued so far have run. They are then resumed in order.
+ *
+ * Time and bytes accumulate across turns until a limit is reached, so light traffic schedules no end-of-turn callback.
  */
 export class WriteTimeSlice {
   readonly #clock: Clock;
+  /** Queued writes in FIFO order. The steps that resume senders are queued here too. */
   readonly #waiting = new Set<ClientWrite>();
+  /** Callbacks that resume the paused senders, in FIFO order. */
   readonly #senders = new Set<() => void>();
   #isBehind = false;
+  /** Time spent writing since `#runWaiting` last started. */
   #spentMs = 0;
+  /** True while `#runWaiting` is scheduled or running. New writes are then queued. */
   #isPlanned = false;
+  /** Bytes of the messages produced since senders were last resumed. */
   #madeBytes = 0;
-  /** The part of `#madeBytes` that takes no memory, because an earlier client has got the same chunk. */
+  /**
+   * The part of `#madeBytes` that takes no extra memory, because the same chunk was already counted for another client.
+   */
   #repeatedBytes = 0;
   #chunks = new WeakSet<Uint8Array>();
   #messagesToLook = messagesPerLook;
   #packetsToLook = packetsPerLook;
+  /** Time accumulated by `countBacklog`. Reset when it reaches `makingMsMax`. */
   #backlogMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Senders must wait. */
+  /** True while senders must pause. */
   get isBehind(): boolean {
     return this.#isBehind;
   }
 
-  /** Calls `write` now if the turn has time for it, and otherwise after the writes that wait. */
+  /** Calls `write` now if this turn has budget left, and otherwise queues it. */
   write(write: ClientWrite): void {
     let hasMore = true;
     while (hasMore && !this.#isPlanned) hasMore = this.#run(write);
     if (hasMore) this.#waiting.add(write);
   }
 
-  /** Calls `write` after the writes that wait, and never inside this call. */
+  /** Queues `write`. It is never called synchronously. */
   writeLater(write: ClientWrite): void {
     this.#waiting.add(write);
     this.#plan();
@@ -69,7 +93,7 @@ export class WriteTimeSlice {
     if (this.#madeBytes > madeBytesMax) this.#holdSenders();
   }
 
-  /** The same for bytes that other clients may get too. */
+  /** Like `count`, for a chunk that other clients may receive too. */
   countChunk(chunk: Uint8Array): void {
     this.count(chunk.length);
     if (chunk.length < sharedBytesMin) return;
@@ -77,14 +101,14 @@ export class WriteTimeSlice {
     else this.#chunks.add(chunk);
   }
 
-  /** Says whether a sender must wait after a packet. It has been reading since `begunAt`. */
+  /** Called by a sender after each packet. Returns true if it must pause. `begunAt` is when its current read began. */
   mustWait(begunAt: MonotonicMs): boolean {
     this.#packetsToLook -= 1;
     if (this.#messagesToLook <= 0 || this.#packetsToLook === 0) {
       this.#packetsToLook = packetsPerLook;
       this.#messagesToLook = messagesPerLook;
       if (this.#clock.now() - begunAt >= makingMsMax) {
-        // This turn is long enough without the writing.
+        // This turn is already long enough, so defer the writes to the next one.
         this.#planNextTurn();
         this.#holdSenders();
       }
@@ -92,7 +116,10 @@ export class WriteTimeSlice {
     return this.#isBehind;
   }
 
-  /** Counts the time for packets that had waited. One stored batch lets all of its senders go on in the same turn, and no read limits that. */
+  /**
+   * Counts time spent on packets that had been queued. When a batch is stored, all its senders resume in the same turn,
+   * outside the time budget of any read.
+   */
   countBacklog(durationMs: number): void {
     this.#backlogMs += durationMs;
     if (this.#backlogMs < makingMsMax) return;
@@ -100,7 +127,10 @@ export class WriteTimeSlice {
     this.#holdSenders();
   }
 
-  /** Handles a message that had waited outside its connection, now or when senders may go on. Settles like `work`, which MUST NOT throw. */
+  /**
+   * Handles a message that was queued outside its connection, either now or when senders are resumed. Settles like
+   * `work`, which MUST NOT throw.
+   */
   runBacklog<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
     if (this.#isBehind) return new Promise((resolve) => this.readLater(() => resolve(this.runBacklog(work))));
     const begunAt = this.#clock.now();
@@ -109,7 +139,7 @@ export class WriteTimeSlice {
     return result;
   }
 
-  /** Calls `read` when senders may go on, in the order of these calls. Only while `isBehind`. */
+  /** Calls `read` when senders are resumed, in FIFO order. Call this only while `isBehind`. */
   readLater(read: () => void): void {
     this.#senders.add(read);
   }
@@ -122,10 +152,10 @@ export class WriteTimeSlice {
       this.#madeBytes = 0;
       this.#repeatedBytes = 0;
       this.#chunks = new WeakSet();
-      // The first one goes on at once, so that new senders cannot always be faster.
+      // Resume the first sender synchronously, so that new senders cannot starve the paused ones.
       if (this.#serveSender()) this.#waiting.add(this.#serveSender);
     };
-    // By then the writes of this turn are done, or have their places.
+    // By the end of the turn, its writes have either run or been queued ahead of `release`.
     endTurnWith(this.#clock, () => {
       this.#waiting.add(release);
       if (!this.#isPlanned) this.#runWaiting();
@@ -153,7 +183,10 @@ export class WriteTimeSlice {
     this.#isPlanned = true;
   }
 
-  /** Before the end of a turn, `#plan` would give the same turn a second time slice. */
+  /**
+   * Schedules `#runWaiting` for the next turn. Before the end of a turn, `#plan` would give the same turn a second time
+   * slice.
+   */
   #planNextTurn(): void {
     if (!this.#isPlanned) this.#clock.afterTurn(() => endTurnWith(this.#clock, this.#runWaiting));
     this.#isPlanned = true;
@@ -161,7 +194,7 @@ export class WriteTimeSlice {
 
   readonly #runWaiting = (): void => {
     this.#spentMs = 0;
-    // New writes go behind those that wait.
+    // Make new writes queue behind the existing ones.
     this.#isPlanned = true;
     try {
       this.#runFirst();
