@@ -6,17 +6,20 @@ import { type AuditSubject, subjectPartMax } from './operations/audit-rule.js';
 import { LimitedLog } from '../base/limited-log.js';
 import { Listeners, type Unlisten } from '../base/listeners.js';
 
-/** What an entry is made of. A subject that is a list makes one entry for each of its texts. */
+/** Input of `AuditLog.record`. If `subject` is a list, each of its strings gets its own entry. */
 export type AuditChange = Omit<AuditEntry, 'atMs' | 'node' | 'subject'> & {
   readonly subject: AuditSubject;
-  /** The account of `user`, whose tenant may read the entry. Empty if it has none. @defaultValue `user` */
+  /** The account of `user`, whose tenant may read the entry. Empty if the user has no account. @defaultValue `user` */
   readonly account?: string;
 };
 
 const entriesMax = 1000;
 const charactersMax = 300;
 
-/** Gives each entry to the logger and to the bus, where a stream can record it. The node keeps the newest ones. */
+/**
+ * Writes each audit entry to the logger and publishes it on the bus, where a stream can record it. The node also
+ * retains the newest entries.
+ */
 export class AuditLog {
   readonly #node: AuditHost;
   readonly #clock: Clock;
@@ -33,7 +36,10 @@ export class AuditLog {
     this.#warnings = new LimitedLog(logger, clock);
   }
 
-  /** Listeners come before the node has opened its storage. Entries and questions come after that. */
+  /**
+   * Opened lazily: listeners are added before the node has opened its storage, whereas entries and queries come
+   * afterwards.
+   */
   get #store(): AuditStore {
     return (this.#opened ??= new AuditStore(this.#node, entriesMax));
   }
@@ -42,7 +48,8 @@ export class AuditLog {
     const subjects = typeof subject === 'string' ? [cut(subject)] : subject.map((one) => cut(one, subjectPartMax));
     const [user, from, action, result] = [cut(given.user), cut(given.from), cut(given.action), cut(given.result)];
     const owner = this.#node.parts.access.findTenantOf(account ?? given.user);
-    // Its old devices go on trying to log in, which must not hold up its removal.
+    // The devices of a tenant that is being removed keep trying to log in, and their entries must not delay the
+    // removal.
     const tenant = owner?.phase === 'removing' ? undefined : owner?.name;
     for (const one of subjects) this.#add({ user, from, action, subject: one, result }, kind, tenant);
   }
@@ -55,7 +62,7 @@ export class AuditLog {
     try {
       this.#node.bus.publish('/audit/console', entry);
     } catch (error) {
-      // The change is made already, so it must not fail. A node that stops cannot always publish.
+      // The audited change has already happened, so do not throw. A stopping node cannot always publish.
       if (this.#node.state !== 'running') return;
       this.#warnings.warn('an audit entry was not published: let the hooks of the bus allow /audit/console', { error });
     }
@@ -65,7 +72,10 @@ export class AuditLog {
     return this.#listeners.add(listener);
   }
 
-  /** The newest entries that contain a text, the newest first. A tenant gets only its own, and the search sees no more than the tenant does. */
+  /**
+   * Returns the newest entries that contain `search`, newest first. A tenant gets only its own entries, and the search
+   * matches only what that tenant can see.
+   */
   read(search: string, limit: number, tenant?: string): readonly AuditEntry[] {
     return this.#store
       .list()
@@ -84,19 +94,21 @@ export class AuditLog {
     return new Set(this.#store.list().flatMap(({ tenant }) => tenant ?? []));
   }
 
-  /** See `AuditStore.disown`. */
+  /**
+   * Detaches all entries from a tenant, so that only the operator can read them. Rejects unless the change is on disk.
+   */
   disown(tenant: string): Promise<void> {
     return this.#store.disown(tenant);
   }
 }
 
-/** A revision counts the commits of all tenants, so a tenant gets none. */
+/** Converts an entry to the tenant's view. The revision is removed, because it counts the commits of all tenants. */
 function toOwnEntry(tenant: string, entry: AuditEntry): AuditEntry {
   const subject = toOwnText(tenant, entry.subject.replace(/^revision \d+: /, ''));
   return { ...entry, user: toOwnText(tenant, entry.user), subject, result: toOwnText(tenant, entry.result) };
 }
 
-/** The copy does not keep a long text in memory, as a slice would. */
+/** Truncates a string. The result is copied, because a slice would keep the long original in memory. */
 function cut(text: string, most = charactersMax): string {
   return text.length > most ? [...text.slice(0, most).split(''), '…'].join('') : text;
 }

@@ -5,7 +5,7 @@ import { bytesToText, textToBytes } from '../base/text.js';
 import type { StateChange, StateStore } from '../io/storage/state-store.js';
 import type { HostNode } from './host-node.js';
 
-/** A change or a login that somebody has tried. It never holds values or passwords. */
+/** An attempted change or login. It never contains values or passwords. */
 export interface AuditEntry {
   readonly atMs: number;
   readonly node: string;
@@ -20,25 +20,33 @@ export interface AuditEntry {
   readonly result: string;
 }
 
-/** The kinds are kept apart, so that a busy publisher or wrong passwords do not push out the changes of administrators. */
+/**
+ * Each kind of entry has its own limit, so that a busy publisher or failed logins do not evict the changes of
+ * administrators.
+ */
 export type AuditKind = 'administration' | 'other';
 
-/** What the audit log takes from its node. */
 export type AuditHost = Pick<HostNode, 'name' | 'bus' | 'state' | 'parts'>;
 
-/** `sequence` counts the entries of one kind. */
+/** An entry with its sequence number, which is counted per kind. */
 interface NumberedEntry {
   readonly sequence: number;
   readonly entry: AuditEntry;
-  /** The tenant that may read it. */
+  /** The tenant that may read the entry. */
   readonly tenant: string | undefined;
 }
 
-/** Other entries can come by the thousand in a second. Only those that are still kept after this time are written. */
+/**
+ * Delay before writing entries of the kind `other`. Thousands can arrive per second, and only those still retained
+ * after the delay are written.
+ */
 const otherDelayMs = 1000;
 const table = 'audit-1';
 
-/** The newest entries of each kind, in memory and in the state store. A new entry takes the key of the one that it pushes out. */
+/**
+ * Ring buffers with the newest audit entries of each kind, in memory and in the state store. A new entry reuses the key
+ * of the entry that it evicts.
+ */
 export class AuditStore {
   readonly #node: AuditHost;
   readonly #entriesMax: number;
@@ -60,7 +68,7 @@ export class AuditStore {
     node.parts.onStop('audit log', async () => this.#write());
   }
 
-  /** Never throws, because the change is made already. */
+  /** Never throws, because the audited change has already happened. */
   add(entry: AuditEntry, kind: AuditKind, tenant: string | undefined): void {
     const kept = this.#kept[kind];
     const numbered = { sequence: (kept.at(-1)?.sequence ?? -1) + 1, entry, tenant };
@@ -77,14 +85,16 @@ export class AuditStore {
     return [...this.#kept.other, ...this.#kept.administration];
   }
 
-  /** Leaves the entries of a tenant to the operator alone. Rejects unless that is on the disk. */
+  /**
+   * Detaches all entries from a tenant, so that only the operator can read them. Rejects unless the change is on disk.
+   */
   async disown(tenant: string): Promise<void> {
     for (const kind of ['administration', 'other'] as const) {
       const kept = this.#kept[kind];
       for (const [at, one] of kept.entries()) {
         if (one.tenant !== tenant) continue;
         const next = { ...one, tenant: undefined };
-        // The disk comes first, so that a search finds the entry again after a failure.
+        // Write to disk before updating memory, so that a retry after a failure finds the entry again.
         this.#state?.write([toChange(this.#toKey(kind, next), next)], 'exempt');
         this.#unwritten.delete(this.#toKey(kind, next));
         kept[at] = next;
@@ -105,7 +115,7 @@ export class AuditStore {
     }
   }
 
-  /** After a failure, the entries wait for the next write. */
+  /** Writes the pending entries. After a failure, they stay pending until the next write. */
   #write(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;

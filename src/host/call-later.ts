@@ -1,7 +1,10 @@
 /** An object whose methods `Name` return promises. */
 type WithAsyncMethods<Name extends string> = Readonly<Record<Name, (...input: never[]) => Promise<unknown>>>;
 
-/** Makes methods that wait for `load` and then call the method of the same name. So an `api` loads no code until it is used. */
+/**
+ * Creates proxy methods that await `load` and then call the method of the same name, so that a feature's `api` loads no
+ * code until it is used.
+ */
 export function callLater<Name extends string, Target extends WithAsyncMethods<Name>>(
   load: () => Promise<Target>,
   names: readonly Name[],

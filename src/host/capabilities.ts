@@ -1,9 +1,11 @@
 /**
- * Nodes of all releases form one cluster, so a feature may have to wait until all nodes have it, or go to one that has. A node shows what it can do
- * by a tag or a method of a service, or in the hello of its links. Versions are never compared, because several releases call themselves 0.1.0.
+ * Capability detection. Nodes of different releases can form one cluster, so a feature may have to wait until all nodes
+ * support it, or choose a node that does. A node advertises a capability by a tag or method of a service, or in the
+ * hello message of its links. Versions are never compared, because several releases call themselves 0.1.0.
  *
- * The caller's list decides who counts. The instances of a service leave out the nodes that do not run it, and those whose table has not arrived.
- * The members include suspects, nodes of `scalebus/core` and nodes without a link. Guests are in neither list.
+ * The list that the caller passes decides which nodes count. A service's instances exclude nodes that do not run it,
+ * and nodes whose service table has not arrived. The members include suspects, nodes of `scalebus/core` and nodes
+ * without a link. Guests are in neither list.
  */
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 
@@ -19,7 +21,9 @@ interface Hellos {
 
 const none: readonly string[] = [];
 
-/** The node of each candidate that lacks a capability, in their order. If all have it, the list is empty and nothing is allocated. */
+/**
+ * Returns the node names of the candidates without the capability, in their order. Allocates nothing if all have it.
+ */
 export function findLacking<One extends Candidate>(
   all: readonly One[],
   has: Capability<NoInfer<One>>,
@@ -27,7 +31,7 @@ export function findLacking<One extends Candidate>(
   return all.every(has) ? none : findCapable(all, (one) => !has(one));
 }
 
-/** The node of each candidate that has a capability, in their order. */
+/** Returns the node names of the candidates with the capability, in their order. */
 export function findCapable<One extends Candidate>(
   all: readonly One[],
   has: Capability<NoInfer<One>>,
@@ -35,17 +39,20 @@ export function findCapable<One extends Candidate>(
   return all.filter(has).map((one: Candidate) => ('node' in one ? one.node : one.name));
 }
 
-/** An instance has this tag, with any value. */
+/** Matches an instance that has this tag, with any value. */
 export function byTag(tag: string): Capability<Pick<ServiceInstance, 'tags'>> {
   return ({ tags }) => tag in tags;
 }
 
-/** An instance has this method. */
+/** Matches an instance that has this method. */
 export function byMethod(method: string): Capability<{ readonly service: { readonly methods: object } }> {
   return ({ service }) => method in service.methods;
 }
 
-/** A member has named this capability in its hello. `unlinked` is the verdict on a member without a link, which includes this node. */
+/**
+ * Matches a member that advertised this capability in its hello. `unlinked` is the result for a member without a link,
+ * which includes this node.
+ */
 export function byHello(
   links: Hellos,
   capability: string,

@@ -13,21 +13,28 @@ import { type Concern, concernsOf } from './concerns.js';
 import type { NodeEnvironment } from './environment.js';
 import type { FeatureHost } from './feature.js';
 
-/** Says in hello that a node tells its time. */
+/** Hello capability of a node that responds to time requests. */
 export const clockCapability = 'clock';
-/** The table of the state in which a node keeps the time for its next start. */
+/** State table in which a node stores the time for its next start. */
 export const clockTable = 'clock';
 
-/** With its own, a node knows five clocks, of which two may be wrong. */
+/**
+ * Maximum number of other machines to poll. With its own, a node then knows five clocks, which tolerates two wrong
+ * ones.
+ */
 const machinesMax = 4;
+/** Poll interval while the clock seems correct. */
 const calmMs = 600_000;
-/** The pause while a clock is in doubt or an answer is missing, and the time that an answer may take. */
+/** Poll interval while the clock is suspect or a response is missing. Also the timeout of a time request. */
 const soonMs = 5000;
 const remedy = 'check the time on all machines, and run NTP on them';
 
 type WatchParts = Pick<NodeEnvironment, 'clock' | 'logger' | 'metrics' | 'isTimeFake'>;
 
-/** Gives the `ClockCheck` of a node the time of its last run and those of other machines, and reports what it finds. */
+/**
+ * Drives the `ClockCheck` of a node: supplies it with the stored time of the node's last run and with the times of
+ * other machines, and reports a wrong clock as a warning, a metric and a log line.
+ */
 export class ClockWatch {
   readonly #host: FeatureHost;
   readonly #parts: WatchParts;
@@ -35,11 +42,13 @@ export class ClockWatch {
   readonly #check: ClockCheck;
   readonly #alarm: Alarm;
   #cluster: { readonly links: Links; readonly machine: string } | undefined;
+  /** The wall time and its uncertainty, as last written to disk. */
   #stored: { readonly wallMs: number; readonly doubtMs: number } | undefined;
+  /** Kind of the clock error at the last `#report`, so that only changes are logged. */
   #reportedKind: ClockFault['kind'] | undefined;
   #isStopped = false;
 
-  /** The storage of the node MUST be open, and none of its logs yet. */
+  /** The node's storage MUST be open, and none of its logs may be open yet. */
   constructor(host: FeatureHost, parts: WatchParts) {
     const { clock, isTimeFake = () => false } = parts;
     this.#host = host;
@@ -54,7 +63,7 @@ export class ClockWatch {
     clockChecks.set(clock, this.#check);
   }
 
-  /** `address` is that of this node. */
+  /** @param address - The address of this node. */
   start(links: Links, address: string): void {
     this.#cluster = { links, machine: addressToMachine(address) };
     links.serve('clock', (incoming) => this.#answer(incoming));
@@ -79,7 +88,10 @@ export class ClockWatch {
     this.#alarm.set(nextOnGrid(this.#clock, calmMs));
   }
 
-  /** One link for each machine. Nodes on one machine have one clock, so they cannot confirm each other. */
+  /**
+   * Chooses the links to poll, one per machine. Nodes on the same machine share a clock, so they cannot confirm each
+   * other.
+   */
   #choose(): readonly Link[] {
     const chosen = new Map<string, Link>();
     const able = this.#cluster?.links.links().filter(({ peer }) => peer.capabilities.has(clockCapability)) ?? [];
@@ -97,7 +109,7 @@ export class ClockWatch {
     this.#cluster?.links.exchange({ name, address, kind: 'clock', data: emptyBytes, timeoutMs: soonMs }, (answer) => {
       if (this.#isStopped) return;
       const [wallMs] = bytesToTimes(answer);
-      // After a pause of this process, an old answer can come before its deadline is noticed.
+      // After a pause of this process, a stale response can arrive before its timeout fires.
       if (wallMs === undefined || clock.now() - askedAt > soonMs) return this.#alarm.set(after(clock.now(), soonMs));
       this.#check.hear(addressToMachine(address), wallMs);
       this.#report();
@@ -111,7 +123,10 @@ export class ClockWatch {
     return ignoringSink;
   }
 
-  /** It writes each hour, in doubt each ten minutes, and when the doubt changes. */
+  /**
+   * Stores the time for the next start: hourly, every ten minutes while the clock is uncertain, whenever the
+   * uncertainty changes, and at shutdown (`isLast`).
+   */
   #store(isLast: boolean): void {
     if (this.#parts.isTimeFake?.() === true) return;
     const { wallMs, believedMs, nextMs, servedMs } = this.#check.memory;
@@ -123,12 +138,15 @@ export class ClockWatch {
       this.#host.storage?.state.table(clockTable).put('times', timesToBytes([wallMs, believedMs, nextMs, servedMs]));
       this.#stored = { wallMs, doubtMs };
     } catch (error) {
-      // The storage reports its faults itself. An older time only makes the next start more careful.
+      // The storage reports its own errors. An older stored time only makes the next start more cautious.
       this.#parts.logger.debug('the time was not stored', { error });
     }
   }
 
-  /** Nobody must act because a machine was off for a weekend, or was alone and asleep for a night. */
+  /**
+   * Returns the clock error if it needs an operator. A machine that was off for a weekend, or was alone and suspended
+   * overnight, does not.
+   */
   #findFault(): ClockFault | undefined {
     const { fault } = this.#check;
     if (fault === undefined || fault.aheadMs < 0) return fault;
@@ -151,7 +169,7 @@ export class ClockWatch {
     this.#reportedKind = fault?.kind;
     clockMetrics.error.in(metrics).set(Math.round((fault?.aheadMs ?? 0) / 1000));
     if (fault === undefined || !isNew) return;
-    // A machine that was asleep looks as if it had jumped.
+    // A resume from suspend is indistinguishable from a jump, so a jump is only logged as info.
     logger[fault.kind === 'jumped' ? 'info' : 'warn'](`this clock may be wrong: ${remedy}`, { ...fault });
   }
 }
@@ -188,7 +206,7 @@ function timesToBytes(times: readonly number[]): Uint8Array {
   return textToBytes(times.map((timeMs) => Math.round(timeMs)).join(' '));
 }
 
-/** Empty if it cannot be read. */
+/** Parses the output of `timesToBytes`. Returns an empty list if the input is missing or invalid. */
 function bytesToTimes(bytes: Uint8Array | undefined): readonly number[] {
   const times = bytes === undefined ? [] : bytesToText(bytes).split(' ').map(Number.parseFloat);
   return times.every(Number.isFinite) ? times : [];

@@ -9,24 +9,29 @@ import type { SharedTable } from '../cluster/table/api.js';
 import type { EchoSocket } from '../io/transport/echo-socket.js';
 import type { GuessLimit } from '../cluster/access/guess-limit.js';
 
-/** What connects a node with the others. Features are built on it. */
+/** The components that connect a node to the cluster. Features are built on them. */
 export interface ClusterParts {
   readonly address: string;
   readonly ports: { readonly datagrams: EchoSocket };
   /** Without a `keyRing`, gossip is not encrypted. */
   readonly membership: Membership & { readonly keyRing: KeyRing | undefined };
   readonly links: LinkManager;
-  /** Limits wrong secrets at all ways in. */
+  /** Rate limit for wrong secrets, shared by all entry points. */
   readonly guesses: GuessLimit;
   readonly rpc: RpcManager;
   readonly bus: FeatureBus;
-  /** Only on a node with the option `context` or `middleware`. */
+  /** Defined only on a node with the option `context` or `middleware`. */
   readonly contexts: NodeContexts | undefined;
-  /** Who keeps which stream. It is open from the start, so that streams are known when a program asks for one. */
+  /**
+   * Records which nodes store which stream. It is open from the start, so that streams are known by the time the
+   * application requests one.
+   */
   readonly streamTable: SharedTable;
-  /** Who owns which keys. Open from the start too: a node that joins must know who takes part. */
+  /**
+   * Records which nodes own which keys. It is open from the start, because a joining node must know the participants.
+   */
   readonly placementTable: SharedTable;
   readonly zoneOf: ZoneOf;
-  /** Where the voters of the registry are. */
+  /** Records where the voters of the registry are. */
   readonly registryTable: SharedTable;
 }

@@ -2,12 +2,12 @@ import { call } from '../cluster/rpc/contract.js';
 import type { Notice, RaisedConcern } from './concerns.js';
 import { defineWire, idempotent } from './operations/wire.js';
 
-/** Gives the warnings of a node, also without a registry. Earlier releases lack it. */
+/** Returns the warnings of a node, even without a registry. Earlier releases do not have this method. */
 export const concernsWire = defineWire(
   { name: 'scalebus.operations', version: '1.0.0' },
   'concerns',
   call<void, readonly RaisedConcern[]>(idempotent),
 );
 
-/** The same for its notices. */
+/** Returns the notices of a node. */
 export const noticesWire = defineWire(concernsWire.service, 'notices', call<void, readonly Notice[]>(idempotent));

@@ -5,7 +5,7 @@ import { perNode } from './host-of.js';
 
 /** A warning: something about stored data, or about the work on it, that an operator must know. */
 export interface Concern {
-  /** `stopped`: work does not continue. `lost`: data was given up. `at-risk`: one more failure can lose data. */
+  /** `stopped`: work does not continue. `lost`: data was discarded. `at-risk`: one more failure can lose data. */
   readonly kind: 'stopped' | 'lost' | 'at-risk';
   /** What it is about, such as `consumer billing of stream orders`. */
   readonly subject: string;
@@ -23,10 +23,13 @@ export interface RaisedConcern extends Concern {
   readonly sinceMs: number;
 }
 
-/** A single point of failure: something that one failure can lose, because of how it is set up. Unlike a warning, it needs no fault to appear. */
+/**
+ * A single point of failure: something that one failure can lose, because of how it is set up. Unlike a warning, it is
+ * reported before anything has gone wrong.
+ */
 export type WeakPoint = Omit<Concern, 'kind' | 'tenant'>;
 
-/** The names of the health checks. `data` has all warnings about stored data that name no other one. */
+/** The names of the health checks. `data` is the default for warnings that name no other check. */
 export const healthChecks = [
   'backlog',
   'bridge',
@@ -57,7 +60,7 @@ export type HealthCheck = (typeof healthChecks)[number];
 /** Something that will fail unless a person acts, such as a certificate that expires next week. It changes no exit code. */
 export type Notice = Pick<Concern, 'subject' | 'message' | 'remedy'>;
 
-/** What a health check finds. */
+/** A warning or a notice returned by a health check. */
 export type HealthFinding = Concern | (Notice & { readonly kind: 'notice'; readonly tenant?: undefined });
 
 /** A finding with the name of its check. */
@@ -68,10 +71,13 @@ type OpenConcern = RaisedConcern & { readonly check: HealthCheck };
 const concernsMax = 200;
 const charactersMax = 500;
 
-/** The one list of what is wrong on a node. `status`, the console, the log and the metric all read it, so a check needs to know none of them. */
+/**
+ * Collects everything that is wrong on a node. `status`, the console, the log and the metric all read from here, so a
+ * health check needs to know none of them.
+ */
 export class Concerns {
   readonly #clock: { wallMs(): number };
-  /** Each kind has its own limit, so that many risks do not push out one loss. */
+  /** Raised warnings by kind and subject. Each kind has its own limit, so that many risks cannot evict a loss. */
   readonly #open: Readonly<Record<Concern['kind'], BoundedMap<string, OpenConcern>>> = {
     stopped: new BoundedMap(concernsMax),
     lost: new BoundedMap(concernsMax),
@@ -99,22 +105,28 @@ export class Concerns {
     };
   }
 
-  /** The newest 200 of each kind; what has stopped comes first. */
+  /** Returns the raised warnings: the newest 200 of each kind, with `stopped` first. */
   list(): readonly RaisedConcern[] {
     return this.#listRaised().map((concern) => toRaised(concern, concern.sinceMs));
   }
 
-  /** Adds a function that reads warnings from the present state, for a cause whose begin and end nobody announces. It runs every few seconds, so it MUST be cheap. */
+  /**
+   * Adds a function that derives warnings from the current state, for a condition that has no start and end events. It
+   * runs every few seconds, so it MUST be cheap.
+   */
   addCheck(find: () => readonly HealthFinding[], check: HealthCheck = 'data'): Unlisten {
     this.#checks.set(find, check);
     return () => void this.#checks.delete(find);
   }
 
-  /** The warnings of `list`, and the first 200 that the checks find now. Those of tenants come last, so that they push out none of the operator. */
+  /**
+   * Returns the warnings of `list`, plus the first 200 that the checks find now. Tenant warnings are sorted last, so
+   * that they cannot displace the operator's.
+   */
   examine(): readonly RaisedConcern[] {
     const nowMs = this.#clock.wallMs();
     const found = this.#runChecks()
-      // A report has fields of their own for these.
+      // A status report has separate fields for notices and failed resources.
       .flatMap((one) => (one.kind === 'notice' || one.check === 'resource' ? [] : one))
       .toSorted((left, right) => Number(left.tenant !== undefined) - Number(right.tenant !== undefined))
       .slice(0, concernsMax)
@@ -137,12 +149,12 @@ export class Concerns {
     return [...this.#listRaised(), ...this.#runChecks()].filter(isForOperator);
   }
 
-  /** Names the function that finds the single points of failure of this node. It runs only when somebody asks. */
+  /** Sets the function that finds this node's single points of failure. It runs only on request. */
   watch(find: () => readonly WeakPoint[]): void {
     this.#findWeakPoints = find;
   }
 
-  /** The first 200 single points of failure, and then one that counts the others. */
+  /** The first 200 single points of failure, followed by an entry that counts the rest. */
   weakPoints(): readonly WeakPoint[] {
     const all = this.#findWeakPoints();
     if (all.length <= concernsMax) return all;
@@ -161,7 +173,10 @@ export class Concerns {
   }
 }
 
-/** A check can call code of the program, such as `trouble` of a resource. Its error must not hide what the others find. */
+/**
+ * Runs a check and turns an exception into a finding, so that it does not hide the other checks. A check can call
+ * application code, such as `trouble` of a resource.
+ */
 function runCheck(find: () => readonly HealthFinding[], check: HealthCheck): readonly HealthFinding[] {
   try {
     return find();
@@ -171,7 +186,7 @@ function runCheck(find: () => readonly HealthFinding[], check: HealthCheck): rea
   }
 }
 
-/** The load of a tenant is its own affair. */
+/** False for the `at-risk` findings of a tenant, because a tenant's load is its own responsibility. */
 export function isForOperator({ kind, tenant }: HealthFinding): boolean {
   return kind !== 'at-risk' || tenant === undefined;
 }
@@ -180,13 +195,13 @@ function toRaised({ kind, subject, message, remedy, tenant }: Concern, sinceMs: 
   return { kind, subject, message, remedy, sinceMs, ...(tenant !== undefined && { tenant }) };
 }
 
-/** Each single point of failure once, although several nodes name it. */
+/** Merges the lists of several nodes and removes duplicates. */
 export function mergeWeakPoints(lists: readonly (readonly WeakPoint[] | undefined)[]): readonly WeakPoint[] {
   const all = lists.flatMap((list) => list ?? []);
   return [...new Map(all.map((one) => [`${one.subject}\n${one.message}`, one])).values()];
 }
 
-/** The first ten names in order, and the number of the others. */
+/** Formats the first ten names in sorted order, followed by the number of the rest. */
 export function listNames(names: readonly string[]): string {
   const shown = names.toSorted().slice(0, 10).join(', ');
   return names.length > 10 ? `${shown} and ${names.length - 10} more` : shown;

@@ -5,7 +5,10 @@ import { hostOf } from './host-of.js';
 /** The values of the node option `copies` that turn replication on. */
 export type Copies = 2 | 3;
 
-/** All values of that option. With each of them an acknowledgement waits for the sinks. With 1, data is kept as without the option. */
+/**
+ * All values of the node option `copies`. With any of them, an acknowledgement waits for the sinks. With 1, data is
+ * stored as it is without the option.
+ */
 export type CopiesOption = 1 | Copies;
 
 /** The option `copies` of a node. */
@@ -14,7 +17,10 @@ export function copiesOptionOf(node: Pick<HostNode, 'parts'>): CopiesOption | un
   return copies === 1 || copies === 2 || copies === 3 ? copies : undefined;
 }
 
-/** The replication factor of a node: the default of all that it defines or holds. Without it, each feature keeps its own default. */
+/**
+ * The replication factor of a node: the default for all data that it defines or stores. If undefined, each feature uses
+ * its own default.
+ */
 export function copiesOf(node: Pick<HostNode, 'parts'>): Copies | undefined {
   const copies = copiesOptionOf(node);
   return copies === 1 ? undefined : copies;

@@ -6,7 +6,6 @@ import type { Cipher, Secrets } from '../base/secrets.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 import type { Concerns } from './concerns.js';
 
-/** What the keys need from their node. */
 export interface DataKeysDeps {
   readonly nodeName: string;
   readonly secrets: Secrets;
@@ -17,32 +16,37 @@ export interface DataKeysDeps {
 
 /** A feature that stores secrets. */
 export interface SecretHolder {
-  /** Says whether all that it is in charge of is encrypted with this key. */
+  /** Resolves with true if all secrets that this feature is responsible for are encrypted with this key. */
   isConverted(key: string): Promise<boolean>;
-  /** Encrypts the rest with this key. Resolves with whether it has written anything. */
+  /** Encrypts the remaining secrets with this key. Resolves with true if anything was written. */
   convert(key: string): Promise<boolean>;
 }
 
-/** What the cluster decides about the keys of a node. */
+/** The cluster-wide decision on which data key a node uses. */
 export interface KeyChoice {
-  /** The id of the key for new values; `undefined`, with a warning, while a member could not read them. */
+  /**
+   * Returns the id of the key for new values. Returns `undefined`, and warns, while some member could not decrypt them.
+   */
   keyToWrite(): string | undefined;
-  /** A value with this key exists, so nothing may be plain text from now on. */
+  /** Called when a value encrypted with this key is seen. From then on, nothing may be stored as plain text. */
   onUsed(key: string): void;
 }
 
-/** The keys that encrypt stored secrets. A key is named by an id, which shows nothing of it. See docs/decisions/0053-secrets-at-rest.md. */
+/**
+ * The keys that encrypt stored secrets. Each key has an id that reveals nothing about it. See
+ * docs/decisions/0053-secrets-at-rest.md.
+ */
 export class DataKeys {
-  /** The first one is the option `dataKey`. */
+  /** The key ids. The first is that of the option `dataKey`. */
   readonly ids: readonly string[];
   readonly holders: Set<SecretHolder> = new Set();
-  /** Each removes values that were replaced from a log of this node. */
+  /** Functions that each erase superseded values from one of this node's logs. */
   readonly erasers: Set<() => Promise<void>> = new Set();
-  /** A holder tells them when it gets a value that is not encrypted with the first key. */
+  /** Notified by a `SecretHolder` when it receives a value that is not encrypted with the first key. */
   readonly oldValues: Listeners<void> = new Listeners();
-  /** A node without a key has none. */
+  /** Undefined on a node without a data key. */
   choice: KeyChoice | undefined;
-  /** The node has started with a data key for which it has not finished a conversion. */
+  /** True if the node started with a data key to which it has not finished converting its secrets. */
   isNew = false;
   readonly #deps: DataKeysDeps;
   readonly #keys = new Map<string, Uint8Array>();
@@ -64,21 +68,23 @@ export class DataKeys {
     return this.ids.length === 0 && !this.#hasWarned;
   }
 
-  /** This node holds a secret as plain text. Without a key it warns, once. */
+  /** Called when this node holds a secret as plain text. Logs a warning once if the node has no data key. */
   notePlain(): void {
     if (!this.wouldWarn) return;
     this.#hasWarned = true;
     this.#deps.logger.warn('secrets are stored as plain text: give all nodes the same dataKey (SCALEBUS_DATA_KEY)');
   }
 
-  /** Encrypts with one of `ids`. The result can be opened only with the same `place`. */
+  /** Encrypts with one of `ids`. The result can be decrypted only with the same `place`. */
   seal(key: string, text: string, place: string): string {
     const sealed = this.#deps.cipher.seal(this.#find(key), textToBytes(text), textToBytes(place));
     this.choice?.onUsed(key);
     return `${key}:${bytesToBase64(sealed)}`;
   }
 
-  /** Throws `incompatible` if this node lacks the key, and `damaged` if the value was changed. */
+  /**
+   * Decrypts a value. Throws `incompatible` if this node does not have the key, and `damaged` if the value is corrupt.
+   */
   open(sealed: string, place: string): string {
     const key = keyOfSealed(sealed);
     const plain = this.#deps.cipher.open(this.#find(key), base64ToBytes(sealed.slice(9)), textToBytes(place));
@@ -109,7 +115,7 @@ export class DataKeys {
   }
 }
 
-/** The id of the key that has encrypted a value. */
+/** Returns the id of the key with which a value was encrypted. */
 export function keyOfSealed(sealed: string): string {
   return sealed.slice(0, 8);
 }

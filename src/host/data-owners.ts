@@ -1,50 +1,53 @@
-/** What the stores of a node know about the resources that own their data. See docs/decisions/0142-grace-period.md. */
+/** Lets the stores of a node query the resources that own their data. See docs/decisions/0142-grace-period.md. */
 import type { Clock } from '../base/clock.js';
 import { cautiousMs } from '../base/time/cautious-time.js';
 import { perNode } from './host-of.js';
 import type { KeptLimits } from './resource-kind.js';
 
-/** How long the data that a commit gives up stays on disk. */
+/** Grace period: how long data stays on disk after a commit has discarded it. */
 export const graceMs = 86_400_000;
 
-/** The state table with this node's copy of the resources. */
+/** State table with this node's replica of the resources. */
 export const resourcesTable = 'resources';
 
-/** A commit has made a resource give up data. */
+/** The grace period that starts when a commit makes a resource discard data. */
 export interface Grace {
   readonly id: string;
   readonly revision: number;
   readonly untilMs: number;
-  /** The limits before the commit. Without them the data is purged, also that of earlier commits. */
+  /** The retention limits before the commit. If undefined, the data is purged, including that of earlier commits. */
   readonly limits?: KeptLimits;
 }
 
-/** A time in which a resource did not exist. */
+/** A period in which a resource did not exist. */
 export interface Absence {
-  /** Missing if the known commits do not have its deletion. */
+  /** Undefined if the deletion is not among the known commits. */
   readonly fromMs: number | undefined;
-  /** `Infinity` while it lasts. */
+  /** `Infinity` if the resource is still absent. */
   readonly toMs: number;
 }
 
-/** The resources as this node has them now. */
+/** This node's current view of the resources. */
 export interface OwnerSource {
   /** False for the resources of a tenant that is being removed. */
   exists(id: string): boolean;
   gracesOf(id: string): readonly Grace[];
-  /** The last rollback that has changed the resource. `to` is the revision that it has restored. */
+  /** Returns the last rollback that changed the resource. `to` is the revision that it restored. */
   findRollback(id: string): { readonly revision: number; readonly atMs: number; readonly to: number } | undefined;
-  /** The oldest first. */
+  /** Returns the periods in which the resource did not exist, oldest first. */
   listAbsences(id: string): readonly Absence[];
   catchUp(): Promise<unknown>;
 }
 
-/** Stores open before the resources are read, and on nodes that have none, so they ask this object. */
+/**
+ * Indirection between the stores and `OwnerSource`, because stores open before the resources are loaded, and also on
+ * nodes without resources.
+ */
 export class DataOwners {
   source: OwnerSource | undefined;
   readonly isDiskLow: () => boolean;
   readonly #clock: Clock;
-  /** Until the resources are read, any of them may be in a grace period. */
+  /** While the resources are not loaded, any of them is assumed to be in a grace period until this time. */
   readonly #unknownUntilMs: number;
 
   constructor(clock: Clock, hadResources: boolean, isDiskLow: () => boolean) {
@@ -57,18 +60,24 @@ export class DataOwners {
     return this.source?.exists(id) === true;
   }
 
-  /** Like `exists`, but the registry confirms a yes, because the resource may have been deleted a moment ago. Without its answer, the copy counts. */
+  /**
+   * Like `exists`, but first catches up with the registry to confirm a positive result, because the resource may just
+   * have been deleted. If the registry does not respond, the local replica decides.
+   */
   async stillExists(id: string): Promise<boolean> {
     if (this.exists(id)) await Promise.allSettled([this.source?.catchUp()]);
     return this.exists(id);
   }
 
-  /** The grace periods of a resource that have not expired, also purged ones. */
+  /** Returns the unexpired grace periods of a resource, including purged ones. */
   listGraces(id: string): readonly Grace[] {
     return this.source?.gracesOf(id).filter(({ untilMs }) => untilMs > cautiousMs(this.#clock)) ?? [];
   }
 
-  /** The widest limits that these resources have had during their grace periods. A store MUST keep what they allow. */
+  /**
+   * Returns the widest retention limits among the grace periods of these resources. A store MUST retain the data that
+   * they allow.
+   */
   findEarlierLimits(ids: readonly string[], place: 'disk' | 'database' = 'disk'): KeptLimits | undefined {
     if (ids.length === 0 || (place === 'disk' && this.isDiskLow())) return undefined;
     if (this.source === undefined) return this.#clock.now() < this.#unknownUntilMs ? {} : undefined;
@@ -80,7 +89,7 @@ export class DataOwners {
     return Object.fromEntries(Object.keys(all[0]).map((name) => [name, widest(name)]));
   }
 
-  /** The revisions whose losses this node still keeps, the oldest first. */
+  /** Returns the revisions whose discarded data this node still retains, oldest first. */
   listKeptRevisions(id: string): readonly number[] {
     return this.listGraces(id).flatMap(({ limits, revision }) =>
       limits === undefined || this.isDiskLow() ? [] : revision,
@@ -92,14 +101,14 @@ export class DataOwners {
     return !this.exists(id) && (this.source?.gracesOf(id).length ?? 0) > 0 && this.listKeptRevisions(id).length === 0;
   }
 
-  /** True if a rollback has taken the resource back to the time before this revision. */
+  /** True if a rollback has restored the resource to a state before this revision. */
   isUndone(id: string, revision: number): boolean {
     const rollback = this.source?.findRollback(id);
     return rollback !== undefined && rollback.to < revision && revision < rollback.revision;
   }
 }
 
-/** The one of a node. */
+/** Returns the `DataOwners` of a node. */
 export const dataOwnersOf = perNode('owners of data', ({ environment, storage }) => {
   const hadResources = (storage?.state.table(resourcesTable).size ?? 0) > 0;
   return new DataOwners(environment.clock, hadResources, () => storage?.isLow?.() === true);

@@ -21,77 +21,90 @@ import type { MemoryReading } from '../cluster/access/memory-guard.js';
 /** Everything that a node takes from its machine. `createNode()` passes the real one, the simulator a simulated one. */
 export interface NodeEnvironment {
   readonly clock: Clock;
-  /** The same time, with timers that keep the process alive: for the deadlines of a guest's calls. Default: `clock`. */
+  /**
+   * Like `clock`, but its timers keep the process alive. Used for the deadlines of a guest's calls. Default: `clock`.
+   */
   readonly callClock?: Clock;
   readonly random: Random;
   readonly secrets: Secrets;
   readonly cipher: Cipher;
-  /** Simulations give one that needs no real time. Default: on other threads. */
+  /** Password hashing. Simulations inject one that takes no real time. Default: scrypt on other threads. */
   readonly scrypt?: Scrypt;
-  /** Resolves the names of seeds. Without it the names go to the sockets as they are. */
+  /** Resolves the host names of seeds. If undefined, the names are passed to the sockets unresolved. */
   readonly resolver?: HostResolver;
   readonly datagrams: Datagrams;
   readonly connections: Connections;
   /** Connections without TLS for devices, also when the links use TLS. */
   readonly deviceConnections: Connections;
-  /** Default: `datagrams`. */
+  /** UDP sockets for devices. Default: `datagrams`. */
   readonly deviceDatagrams?: Datagrams;
-  /** Limits the bytes that wait for all clients together. Without it, only each connection has a limit. */
+  /** Limits the total size of the send buffers of all clients. If undefined, only the per-connection limits apply. */
   readonly unread?: UnreadBytes;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Packs what an edge sends to its hub. Simulations give one that needs no real time. Default: deflate, on other threads. */
+  /**
+   * Compresses what an edge sends to its hub. Simulations inject one that takes no real time. Default: deflate on other
+   * threads.
+   */
   readonly compressor?: Compressor;
-  /** Opens what the node keeps over restarts. Without it the node has no storage. */
+  /** Opens the node's persistent storage. If undefined, the node has no storage. */
   readonly openStorage?: () => Promise<OpenStorage>;
-  /** Slots of the device directory, the same on every node and for ever. Only simulations give it, because few are fast. */
+  /**
+   * Number of slots of the device directory. It must be the same on all nodes and never change. Only simulations set
+   * it, because fewer slots are faster.
+   */
   readonly deviceSlots?: number;
-  /** @internal The same for each type of keyed objects that has no `slots`. */
+  /** @internal Like `deviceSlots`, for each type of keyed object that does not set `slots`. */
   readonly objectSlots?: number | undefined;
   /** Wire versions of this node, for simulations of clusters with several releases. Default: those of this release. */
   readonly wireVersions?: WireVersions;
-  /** Facts about this machine that other nodes can read as tags, such as `host.os`. */
+  /** Metadata about this machine that other nodes can read as tags, such as `host.os`. */
   readonly hostTags?: Readonly<Record<string, string>>;
-  /** What the service directory says about a simulated process. Default: the facts of this process. */
+  /** Process metadata that the service directory shows for a simulated process. Default: that of this process. */
   readonly processFacts?: ProcessFacts;
   /** Memory and CPU time of this process, for the console. */
   readonly processUsage?: () => ProcessUsage;
-  /** True if a test sets the wall clock, so that the node believes its jumps unless other machines disagree. */
+  /** True if a test sets the wall clock. The node then trusts its jumps unless other machines disagree. */
   readonly isTimeFake?: () => boolean;
-  /** Reads the heap of this process. Without it a node refuses nothing for its heap. */
+  /** Reads the heap usage of this process. If undefined, the node never refuses work for heap pressure. */
   readonly readHeap?: () => HeapReading;
-  /** Reads all memory of the process. Without it, only quotas limit the payloads that wait for MQTT clients. */
+  /**
+   * Reads the total memory usage of the process. If undefined, only quotas limit the payloads queued for MQTT clients.
+   */
   readonly readMemory?: () => MemoryReading;
-  /** Tells of each full collection of garbage. Without it a node closes no connection for its heap. */
+  /**
+   * Calls the listener after each full garbage collection. If undefined, the node never closes connections for heap
+   * pressure.
+   */
   readonly watchHeap?: (listener: (reading: HeapReading) => void) => () => void;
   /** True in a worker of PM2 or `node:cluster`, whose siblings run the same program with the same options. */
   readonly hasSiblings?: () => boolean;
-  /** Tells that this process exits. Only synchronous work is possible then. */
+  /** Calls the listener when this process exits. Only synchronous work is possible then. */
   readonly listenExit?: (listener: () => void) => () => void;
   /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */
   readonly publicHost: (seeds: readonly string[]) => string | Promise<string>;
 }
 
-/** The storage of a node, and what releases it when the node has stopped. */
+/** The storage of a node, with `close` to release it after the node has stopped. */
 export interface OpenStorage extends NodeStorage {
-  /** Only a data folder has it. */
+  /** Defined only for a data directory. */
   readonly pause?: () => FolderPause;
-  /** True while the disk has little space. Only a data folder has it. */
+  /** True while the disk is low on space. Defined only for a data directory. */
   readonly isLow?: () => boolean;
-  /** Only a data folder has it. */
+  /** Defined only for a data directory. */
   readonly lastSpace?: () => DiskSpace;
-  /** Only a data folder has it. */
+  /** Defined only for a data directory. */
   readonly readHeadroom?: () => Promise<DiskHeadroom>;
-  /** Only a data folder has it. */
+  /** Defined only for a data directory. */
   readonly readSpeed?: () => DiskSpeed;
-  /** No node has opened it before. Only a data folder says so. */
+  /** True if no node has opened this storage before. Set only for a data directory. */
   readonly isNew?: boolean;
-  /** What the opening has found to be missing in the state. */
+  /** Describes the state that was found to be missing when the storage was opened. */
   readonly loss?: string | undefined;
   close(): Promise<void>;
 }
 
-/** The wire versions of the environment, as options that leave them out when they are not set. */
+/** Returns the environment's wire versions as options to spread. The property is omitted if they are not set. */
 export function versionsOf({ wireVersions }: NodeEnvironment): Pick<NodeEnvironment, 'wireVersions'> {
   return wireVersions === undefined ? {} : { wireVersions };
 }

@@ -6,46 +6,57 @@ import type { HostNode } from './host-node.js';
 import type { DocumentKind, ResourceKind } from './resource-kind.js';
 import type { Entry } from './operations/operation.js';
 
-/** What a feature gets from its node. `Options` is the part of the node's checked options that it reads. */
+/** The node as a feature sees it. `Options` is the part of the node's validated options that the feature reads. */
 export interface FeatureHost<Options = unknown> extends HostNode {
   readonly options: Options;
   readonly environment: NodeEnvironment;
   /** Throws `not-started` until the node has joined. Unlike `bus` and `rpc`, it works during the rest of the start. */
   readonly clusterParts: ClusterParts;
   readonly storage: OpenStorage | undefined;
-  /** Cancelled by `stop()`, so that a start which still waits for other nodes ends. */
+  /** Cancelled by `stop()`, to end a start that is still waiting for other nodes. */
   readonly stopAsked: CancelToken;
   /** Aborted when the shutdown begins. */
   readonly stopping: AbortSignal;
-  /** Starts a feature, once and after its needs. The node stops it before them. */
+  /** Starts a feature once, after the features in its `needs`. The node stops it before them. */
   use<Running>(feature: FeatureRef<Running, unknown>): Promise<Running>;
-  /** The feature if it has started. It starts nothing. */
+  /** Returns the feature if it is running. Never starts it. */
   find<Running>(feature: FeatureRef<Running, unknown>): Running | undefined;
-  /** What programs get of a feature, such as `node.streams`. Its first call starts the feature. */
+  /**
+   * Returns the application-facing API of a feature, such as `node.streams`. The first call into that API starts the
+   * feature.
+   */
   api<Api>(feature: FeatureRef<unknown, Api>): Api;
-  /** The kinds of resources of all features. */
+  /** Creates the resource kinds of all features. */
   createKinds(context: KindContext): Promise<ReadonlyMap<string, ResourceKind>>;
-  /** The declarations of these kinds. */
+  /** Loads the declarations of the resource kinds of all features. */
   loadDocumentKinds(): Promise<ReadonlyMap<string, DocumentKind>>;
-  /** What later features add at this point. It loads their code, and starts none of them. */
+  /**
+   * Returns the values that later features contribute to an extension point. Loads their code, but starts none of them.
+   */
   loadExtensions<Value>(point: ExtensionPoint<Value>): Promise<readonly Value[]>;
-  /** One value for each name, which lives as long as the node. See `perNode`. */
+  /** Returns the node's singleton with this name, and creates it on first use. See `perNode`. */
   keep<Value>(name: string, create: () => Value): Value;
-  /** A stop waits a short time for this function's result to be called, once. For work of the program that may never end, such as a lock. */
+  /**
+   * Makes a stop wait for a short time until the returned function is called, which must happen only once. Meant for
+   * application work that may never end, such as holding a lock.
+   */
   holdStop(): Unlisten;
   /** Aborted when a stop no longer waits for handlers. Work that needs `holdStop` must not begin afterwards. */
   readonly drained: AbortSignal;
-  /** The node option `drain`. */
+  /** The node option `drain`, in milliseconds. */
   readonly drainMs: number;
-  /** Lets the running handlers end, and takes no new work from other nodes. The node runs on for its own calls and events. For a framework that destroys its objects next. */
+  /**
+   * Lets the running handlers finish, and accepts no new work from other nodes. The node keeps running for its own
+   * calls and events. Meant for a framework that is about to destroy its objects.
+   */
   endHandlers(): Promise<void>;
-  /** Stops the node by its own decision. Later calls of programs name the reason. */
+  /** Stops the node on its own initiative. Later calls by the application fail with this reason. */
   stopFor(reason: string): void;
 }
 
 /**
- * Names a feature and its types. Every `Feature` is one. The files of a feature cannot import their own `feature.ts`,
- * because it imports them, so they use such a reference.
+ * A typed reference to a feature. Every `Feature` is one. The files of a feature use such a reference, because
+ * importing their own `feature.ts` would be circular.
  */
 export interface FeatureRef<Running, Api> {
   readonly name: string;
@@ -54,16 +65,17 @@ export interface FeatureRef<Running, Api> {
 }
 
 /**
- * When a feature stops. The modules of the program, listeners and rules stop after the stage `first`. Within a stage,
- * later features of the list stop first.
- * - `first`: it runs code of the program, which may use everything else. It stops when the running handlers have ended.
- * - `work`: the usual stage.
- * - `storage`: it records events, which the others may publish until they have stopped.
- * - `last`: the others may hold its locks.
+ * The shutdown stage in which a feature stops. The application's modules, listeners and rules stop after the stage
+ * `first`. Within a stage, features stop in reverse list order.
+ * - `first`: the feature runs application code, which may use everything else. It stops when the running handlers have
+ *   ended.
+ * - `work`: the default stage.
+ * - `storage`: the feature records events, which other features may publish until they have stopped.
+ * - `last`: other features may hold its locks.
  */
 export type StopStage = 'first' | 'work' | 'storage' | 'last';
 
-/** What the kinds of resources can ask about the documents of the cluster. */
+/** Lets resource kinds query the documents of the cluster. */
 export interface KindContext {
   /** Says whether there is a document such as `rule/cool`, on any node. */
   readonly exists: (id: string) => boolean;
@@ -71,24 +83,30 @@ export interface KindContext {
   readonly findCommitMs: () => number | undefined;
 }
 
-/** A place where later features add something to an earlier one, which may not import them. */
+/** Lets later features contribute values to an earlier feature, which must not import them. */
 export interface ExtensionPoint<Value> {
   readonly name: string;
   /** Never set: it only carries the type. */
   readonly type?: Value;
 }
 
-/** See `extend`. */
+/** A feature's contribution to an `ExtensionPoint`. Created by `extend`. */
 export interface Extension<Options> {
   readonly point: string;
   readonly load: () => Promise<{ readonly extend: (host: FeatureHost<Options>) => unknown }>;
 }
 
-/** What `start` returns. */
+/** A started feature, as returned by its `start`. All shutdown hooks are optional. */
 export type RunningFeature = object & {
-  /** The first step of a stop: resolves when the running handlers of the program have ended. The node waits up to `drain`. */
+  /**
+   * The first step of a stop. Resolves when the application's running handlers have ended. The node waits up to the
+   * option `drain`.
+   */
   drain?(): Promise<void>;
-  /** Then: moves to other nodes what those handlers might have needed. `drainMs` is what is left of `drain`. */
+  /**
+   * Runs after `drain`, and moves to other nodes what the drained handlers might still have needed. `drainMs` is the
+   * remaining drain time.
+   */
   handOver?(drainMs: number): Promise<void>;
   /** Runs while bus and calls still work. The node waits up to 15 s for it. */
   stop?(): void | Promise<void>;
@@ -98,7 +116,7 @@ export type RunningFeature = object & {
   close?(): void;
 };
 
-/** The declaration of a feature. It is loaded with every node, so all that has weight comes by `import()`. */
+/** The declaration of a feature. Every node loads it, so anything heavy must be loaded with `import()`. */
 export interface Feature<Running = RunningFeature, Api = unknown, Options = never> extends FeatureRef<Running, Api> {
   /** Features that start before this one. */
   readonly needs?: readonly Feature[];
@@ -106,22 +124,28 @@ export interface Feature<Running = RunningFeature, Api = unknown, Options = neve
   readonly uses?: readonly Feature[];
   /** @defaultValue 'work' */
   readonly stops?: StopStage;
-  /** Calls that a stopping node still serves may use the feature for the first time. */
+  /** If true, calls that a stopping node still serves may start the feature. */
   readonly startsWhileDraining?: boolean;
   /** Loads `start.ts`. A feature without it has nothing that runs by itself. */
   readonly load?: () => Promise<{ readonly start: (host: FeatureHost<Options>) => Running | Promise<Running> }>;
-  /** See `FeatureHost.api`. It must work before the node has started. */
+  /** Creates the object that `FeatureHost.api` returns. It must work before the node has started. */
   readonly api?: (host: FeatureHost<Options>) => Api;
   /** Loads `kinds.ts`, on every node of a cluster that has a registry. */
   readonly kinds?: () => Promise<{
     readonly createKinds: (host: FeatureHost<Options>, context: KindContext) => Readonly<Record<string, ResourceKind>>;
   }>;
-  /** Loads the fields of its kinds, for `scalebus schema` and `scalebus check`. They need no node. */
+  /**
+   * Loads the declarations of the feature's resource kinds, for `scalebus schema` and `scalebus check`, which run
+   * without a node.
+   */
   readonly documents?: () => Promise<{ readonly documentKinds: Readonly<Record<string, DocumentKind>> }>;
   /** Loads `operations.ts`, for a console and for the command line. */
   readonly operations?: () => Promise<{ readonly operations: readonly Entry[] }>;
   readonly extensions?: readonly Extension<Options>[];
-  /** Runs in `node.start()` before the node waits for the tables of the others, so they know its services when it ends. */
+  /**
+   * Runs in `node.start()` before the node waits for the tables of the other nodes, so that they know its services when
+   * the start ends.
+   */
   readonly onLinked?: (host: FeatureHost<Options>) => void;
   /** Runs in `node.start()` when the node knows the cluster. If it rejects, the start fails. */
   readonly onJoined?: (host: FeatureHost<Options>) => Promise<void>;
@@ -142,7 +166,7 @@ export function defineFeature<Running extends RunningFeature, Api, Options>(
   };
 }
 
-/** Adds what a module makes to the extension point of an earlier feature. */
+/** Declares that the module returned by `load` contributes a value to the extension point of an earlier feature. */
 export function extend<Value, Options>(
   point: ExtensionPoint<Value>,
   load: () => Promise<{ readonly extend: (host: FeatureHost<Options>) => NoInfer<Value> }>,
@@ -150,7 +174,7 @@ export function extend<Value, Options>(
   return { point: point.name, load: loadOnce(load) };
 }
 
-/** Loads the code of features now. The simulator does that first, because loading takes real time. */
+/** Preloads the code of features. The simulator does this first, because loading takes real time. */
 export async function loadFeatures(features: readonly Feature[]): Promise<void> {
   const loaders = features.flatMap(({ load, kinds, documents, extensions = [] }) => [
     load,
@@ -161,7 +185,7 @@ export async function loadFeatures(features: readonly Feature[]): Promise<void> 
   await Promise.all(loaders.map(async (load) => load?.()));
 }
 
-/** The declarations of the kinds of resources that these features have. */
+/** Loads the declarations of the resource kinds of these features. */
 export async function documentKindsOf(
   features: readonly Pick<Feature, 'documents'>[],
 ): Promise<ReadonlyMap<string, DocumentKind>> {
@@ -169,7 +193,7 @@ export async function documentKindsOf(
   return new Map(modules.flatMap((module) => Object.entries(module?.documentKinds ?? {})));
 }
 
-/** Even `import()` of a loaded module may take a turn of the real event loop. */
+/** Memoizes a loader, because even `import()` of an already loaded module may take a turn of the real event loop. */
 function loadOnce<Module>(load: () => Promise<Module>): () => Promise<Module> {
   let loading: Promise<Module> | undefined;
   return () => (loading ??= load());

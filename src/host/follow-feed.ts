@@ -6,14 +6,16 @@ import type { Metrics } from '../io/metrics/api.js';
 import { traceTopicHeader } from '../io/metrics/tracing.js';
 import { telemetryMetrics } from './telemetry-metrics.js';
 
-/** What a feed takes from its node. */
 export interface FeedDeps {
   readonly bus: Pick<BusApi, 'publish'> & { readonly followers: Followers };
   readonly clock: Clock;
   readonly metrics: Metrics;
 }
 
-/** Publishes spans or log lines to those who follow them. The next entry says how many were omitted before it. */
+/**
+ * Publishes spans or log lines to their followers, with a rate limit. After entries were dropped, the next one carries
+ * their number in `omitted`.
+ */
 export class FollowFeed {
   readonly #deps: FeedDeps;
   readonly #budget: WindowLimit;
@@ -33,12 +35,12 @@ export class FollowFeed {
     if (!this.#budget.take(this.#deps.clock.now())) return this.#omit();
     const entry = { ...create(), ...(this.#omitted === 0 ? {} : { omitted: this.#omitted }) };
     this.#omitted = 0;
-    // A line may come from the middle of the bus or of a link.
+    // Defer the publish, because the entry may have been logged from inside the bus or a link.
     this.#deps.clock.afterTurn(() => {
       try {
         this.#deps.bus.publish(topic, entry, untraced);
       } catch {
-        // The bus has stopped, or refuses the topic. A log line about that would come here again.
+        // The bus has stopped or refuses the topic. Do not log this: the log line would come back here.
         this.#omit();
       }
     });

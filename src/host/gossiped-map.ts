@@ -10,41 +10,54 @@ import type { HostNode } from './host-node.js';
 
 const comparePeriodMs = 5000;
 
-/** The entries of one map in memory, and its messages. */
+/** The part of a gossiped map that its owner supplies: the in-memory entries and the messages to peers. */
 interface MapParts<Entry> {
-  /** The table of the state that has the entries, as JSON. */
+  /** State table that stores the entries as JSON. */
   readonly table: string;
   /** The peers are the other nodes that serve this method. */
   readonly peers: { readonly service: string; readonly method: string };
   readonly logLines: { readonly notStored: string; readonly notCompared: string };
   readonly warningsPerMinute?: number;
-  /** Whether a change rejects if the disk refuses it. In both cases it holds in memory, and is stored later. */
+  /**
+   * If true, a change rejects when the disk write fails. Either way, the change takes effect in memory and the write is
+   * retried later.
+   */
   readonly needsDisk: boolean;
   parse(json: string): Entry;
   keyOf(entry: Entry): string;
-  /** Returns false if the entry says nothing new. The outcome MUST NOT depend on the order of the entries. */
+  /**
+   * Merges an entry into the map, and returns false if that changed nothing. The resulting map MUST NOT depend on the
+   * order of the entries.
+   */
   merge(entry: Entry): boolean;
-  /** Forgets the entries that have expired, and returns their keys. */
+  /** Removes the expired entries, and returns their keys. */
   sweep(): readonly string[];
   send(node: string, entry: Entry): Promise<unknown>;
-  /** Gives the entries of a peer to `take`, unless both have the same digest. */
+  /** Compares digests with a peer and, if they differ, passes the peer's entries to `take`. */
   compare(node: string): Promise<void>;
-  /** While true, this node begins no comparison after its start. So `compare` MUST also send what the peer lacks. */
+  /**
+   * While true, this node initiates no comparisons after its start. `compare` MUST therefore also send the entries that
+   * the peer is missing.
+   */
   readonly isIdle?: () => boolean;
   onChange(changes: readonly Entry[]): Promise<void> | void;
   onRound?(): void;
 }
 
 /**
- * Keeps a small map equal on several nodes and on their disks. It has no leader, so both sides of a partition can change it. A change is sent to all
- * peers at once. Anti-entropy repairs what was lost: a node compares with all peers at its start, with each new one, and with one in each round.
+ * Replicates a small map across several nodes and their disks. It has no leader, so both sides of a partition can
+ * change it. A change is sent to all peers immediately. Anti-entropy repairs lost updates: a node compares with all
+ * peers when it starts, with each new peer, and with one peer in each round.
  */
 export class GossipedMap<Entry> {
   readonly #node: HostNode;
   readonly #parts: MapParts<Entry>;
   readonly #log: LimitedLog;
   readonly #table: StateTable | undefined;
-  /** What the disk has not taken yet; no entry deletes the key. The memory has these changes, so no peer would send them again. */
+  /**
+   * Changes not yet written to disk; `undefined` deletes the key. They are already merged in memory, so no peer would
+   * send them again.
+   */
   readonly #unstored = new Map<string, Entry | undefined>();
   #unlisten: Unlisten | undefined;
   #cancelRounds: CancelTimer | undefined;
@@ -58,7 +71,7 @@ export class GossipedMap<Entry> {
     this.#table = node.parts.storage && createExemptTable(node.parts.storage.state, parts.table);
   }
 
-  /** Reads the stored entries. It MUST come before the node answers its peers. */
+  /** Loads the stored entries. MUST be called before the node responds to its peers. */
   load(): void {
     for (const [key, bytes] of this.#table?.entries() ?? []) {
       if (!this.#parts.merge(this.#parts.parse(bytesToText(bytes)))) this.#unstored.set(key, undefined);
@@ -66,7 +79,7 @@ export class GossipedMap<Entry> {
     void this.#storeOrWarn();
   }
 
-  /** Resolves when this node has the entries of its peers, or they do not answer. */
+  /** Starts anti-entropy. Resolves when the first comparison with each peer has finished or failed. */
   async start(): Promise<void> {
     const { rpc, name } = this.#node;
     const { peers, isIdle } = this.#parts;
@@ -84,7 +97,7 @@ export class GossipedMap<Entry> {
     this.#cancelRounds?.();
   }
 
-  /** Makes a change on all nodes. Returns those that did not answer. */
+  /** Applies a change on all nodes. Returns the peers that did not confirm it. */
   async spread(entry: Entry): Promise<readonly string[]> {
     const peers = this.#findPeers();
     const sent = Promise.allSettled(peers.map((node) => this.#parts.send(node, entry)));
@@ -93,7 +106,7 @@ export class GossipedMap<Entry> {
     return peers.filter((_peer, index) => answers[index]?.status === 'rejected');
   }
 
-  /** Resolves when the entries hold on this node, and are stored. */
+  /** Merges entries. Resolves when they are in effect on this node and stored. */
   async take(entries: readonly Entry[]): Promise<void> {
     const changes = entries.filter((entry) => this.#parts.merge(entry));
     if (changes.length === 0) return;

@@ -8,11 +8,18 @@ type Waiting = Omit<Lag, 'oldestMs'>;
 export const samplePeriodMs = 60_000;
 const periodsMin = 5;
 
-/** Finds the queues that have not been empty for five minutes, have grown since they last were, and are no shorter than five minutes ago. */
+/**
+ * Detects growing queues. A queue is growing if it has been non-empty for five minutes, is longer than its minimum
+ * since it was last empty, and is no shorter than five minutes ago.
+ */
 export class GrowingBacklogs {
+  /** For each non-empty queue, its last `periodsMin` sampled lengths and its minimum length since it was last empty. */
   #seen = new Map<string, { readonly recent: readonly number[]; readonly least: number }>();
 
-  /** Takes the queues that are not empty, each once. Returns the subjects of those that grow. The queues of a tenant are its own affair. */
+  /**
+   * Takes a sample of the non-empty queues, each listed once, and returns the subjects of the growing ones. Tenant
+   * queues are skipped, because they are the tenant's responsibility.
+   */
   sample(lags: readonly Waiting[]): ReadonlySet<string> {
     const [earlier, growing] = [this.#seen, new Set<string>()];
     this.#seen = new Map();
@@ -30,7 +37,10 @@ export class GrowingBacklogs {
   }
 }
 
-/** A busy queue is never empty either, but its events are young. */
+/**
+ * Creates a notice for each growing queue whose oldest event is at least five minutes old. A healthy busy queue is
+ * never empty either, but its events are recent.
+ */
 export function backlogsToNotices(lags: readonly Lag[], growing: ReadonlySet<string>): readonly HealthFinding[] {
   return lags
     .filter((lag) => growing.has(subjectOf(lag)) && lag.oldestMs >= periodsMin * samplePeriodMs)

@@ -7,7 +7,7 @@ export const healthMetrics = {
     'scalebus_health',
     '0 if a health check passes, 1 if it has a notice, and 2 if it fails',
   ),
-  /** It is negative afterwards. The label has the field, and the file or else the subject. */
+  /** It is negative after the expiry. The label has the field, and the file or else the subject. */
   certificate: declareGauge<'certificate'>(
     'scalebus_certificate_expiry_seconds',
     'Time until a certificate of this node expires',

@@ -13,7 +13,7 @@ export type NodeState = 'idle' | 'starting' | 'running' | 'stopping' | 'stopped'
 export interface HostNode {
   /** The name of the node, which is unique in the cluster. */
   readonly name: string;
-  /** Where the node is between its start and its stop. */
+  /** The lifecycle state of the node. */
   readonly state: NodeState;
   /** The address that other nodes use for this node, as `host:port`. */
   readonly address: string;
@@ -23,18 +23,19 @@ export interface HostNode {
   readonly bus: EventBus;
   /** Typed calls between nodes. */
   readonly rpc: RpcManager;
-  /** What must be ready before this node accepts devices. */
+  /** Tracks what must be ready before this node accepts devices. */
   readonly startup: Startup;
   /** All members of the cluster, including this node. */
   members(): readonly Member[];
-  /** All members first, then each change. It completes when the node stops. */
+  /** Emits all members first, then each change. It completes when the node stops. */
   readonly members$: Observable<MembersEvent>;
   /** The health of this node, whether a part of the cluster is lost, and quorum. */
   readonly cluster: ClusterWatch;
-  /** What a module on this node can use: clock, logger, metrics, connections, and a hook for its stop. */
+  /** The facilities for modules on this node: clock, logger, metrics, connections, and a stop hook. */
   readonly parts: HostParts;
   /**
-   * Takes no new work, lets running handlers finish for up to `drainMs`, stops the modules and features, tells the other nodes, and closes. Idempotent. A stopped node cannot start again.
+   * Accepts no new work, lets running handlers finish for up to `drainMs`, stops the modules and features, notifies the
+   * other nodes, and closes. Idempotent. A stopped node cannot start again.
    */
   stop(): Promise<void>;
 }

@@ -5,7 +5,10 @@ import type { HostNode } from './host-node.js';
 /** The field of `node.parts` that holds the host. The symbol is global, because a process may have loaded this package twice. */
 export const hostKey: unique symbol = Symbol.for('scalebus.host');
 
-/** The host of a node that a program has given. Throws `invalid-options` for a node that the program has made itself. */
+/**
+ * Returns the host of a node passed in by the application. Throws `invalid-options` for a node object that the
+ * application built itself.
+ */
 export function hostOf({ parts }: Pick<HostNode, 'parts'>): FeatureHost {
   const holder: HostNode['parts'] & { readonly [hostKey]?: FeatureHost } = parts;
   const host = holder[hostKey];
@@ -13,13 +16,19 @@ export function hostOf({ parts }: Pick<HostNode, 'parts'>): FeatureHost {
   return host;
 }
 
-/** The node as a built-in module must use it, so that its subscriptions do not count as the program's. */
+/**
+ * Returns the view of a node that built-in modules must use, so that their subscriptions do not count as the
+ * application's.
+ */
 export function toBuiltInNode(node: HostNode): HostNode {
   const holder: HostNode['parts'] & { readonly [hostKey]?: FeatureHost } = node.parts;
   return holder[hostKey] ?? node;
 }
 
-/** Returns a function that gives the one value of a node, and creates it at the first call. `name` must be unique. */
+/**
+ * Defines a per-node singleton. The returned function creates the value on its first call for a node. `name` must be
+ * unique.
+ */
 export function perNode<Value>(
   name: string,
   create: (host: FeatureHost) => Value,

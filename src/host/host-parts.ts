@@ -11,7 +11,10 @@ import type { Links } from '../cluster/link/api.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { NodeStorage } from '../io/storage/api.js';
 
-/** What every feature and module takes from its node. Programs see it as `node.parts`, so it and the types behind it are frozen. */
+/**
+ * The facilities that a node provides to every feature and module. Applications see them as `node.parts`, so this type
+ * and the types reachable from it are frozen.
+ */
 export interface HostParts {
   readonly clock: Clock;
   readonly random: Random;
@@ -23,18 +26,19 @@ export interface HostParts {
   readonly deviceConnections: Connections;
   /** UDP sockets for devices. */
   readonly deviceDatagrams: Datagrams;
-  /** Limits the bytes that wait for all clients together. */
+  /** Limits the total size of the send buffers of all clients. */
   readonly unread?: UnreadBytes | undefined;
-  /** The accounts of this node, for whatever lets in others than members. */
+  /** The accounts of this node, for modules that admit clients other than members. */
   readonly access: Access;
-  /** What survives a restart. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */
+  /** Persistent storage. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */
   readonly storage: NodeStorage | undefined;
   /** The links to other nodes, for the modules of scalebus itself. Throws `not-started` before `start()` has resolved. */
   links(): Links<ReleasableView>;
   /**
-   * Registers what must stop with the node. `stop` runs after the handlers have ended, or before with the option `stopOrder`. It can
-   * still publish and call. Newer modules stop before older ones. It MUST be idempotent. The node waits up to 15 s for it.
-   * The returned function removes it again, for a module that stops first.
+   * Registers a module that must stop with the node. `stop` runs after the handlers have ended, or before that with the
+   * option `stopOrder`. It can still publish and call. Newer modules stop before older ones. `stop` MUST be idempotent,
+   * and the node waits up to 15 s for it. The returned function unregisters it, for a module that stops before its
+   * node.
    */
   onStop(name: string, stop: () => Promise<void>): Unlisten;
 }

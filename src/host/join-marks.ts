@@ -2,23 +2,29 @@ import { emptyBytes } from '../base/bytes.js';
 import { readField } from '../base/errors.js';
 import type { FeatureHost } from './feature.js';
 
-/** What a node without the option `copies` remembers of its first join. */
+/** State table in which a node without replication (the option `copies`) records how it first joined. */
 export const joinTable = 'joined-1';
 
-/** `alone`: it has met no peer yet. `without-copies`: it was new when it met one with that option. */
+/**
+ * `alone`: the node has not met a peer yet. `without-copies`: the node was new when it met a peer that has the option
+ * `copies`.
+ */
 type Mark = 'alone' | 'without-copies';
 
-/** Call it before the join, so that the folder still counts as new after one that fails. */
+/**
+ * Marks a new data directory as `alone`. Call this before joining, so that the directory still counts as new after a
+ * failed join.
+ */
 export function markNewFolder(host: FeatureHost): void {
   if (host.storage?.isNew === true && readField(host.options, 'copies') === undefined) setMark(host, 'alone', true);
 }
 
-/** False without a data folder. */
+/** Always false on a node without a data directory. */
 export function hasMark({ storage }: FeatureHost, key: Mark): boolean {
   return storage?.state.table(joinTable).has(key) === true;
 }
 
-/** A full disk only causes a warning, because the node must still start. */
+/** Sets or clears a mark. A full disk only logs a warning, because the node must still start. */
 export function setMark(host: FeatureHost, key: Mark, isSet: boolean): void {
   if (hasMark(host, key) === isSet) return;
   const marks = host.storage?.state.table(joinTable);

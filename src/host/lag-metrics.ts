@@ -13,7 +13,7 @@ const lagMetrics = {
 
 const periodMs = 5000;
 
-/** Copies the lags of a node to its metrics, until the result is called. */
+/** Periodically exports the lags of a node as metrics, until the returned function is called. */
 export function showLags(metrics: Metrics, clock: Clock, list: () => Promise<readonly Lag[]>): CancelTimer {
   if (metrics === noMetrics) return () => undefined;
   let shown: readonly Lag[] = [];
@@ -26,7 +26,7 @@ export function showLags(metrics: Metrics, clock: Clock, list: () => Promise<rea
     const next = isStopped ? [] : lags;
     for (const { kind, name } of shown) {
       if (next.some((lag) => lag.name === name && lag.kind === kind)) continue;
-      // Some metrics cannot forget a series.
+      // Set it to zero first, because some metrics backends cannot delete a series.
       set({ kind, name, waiting: 0, oldestMs: 0 });
       for (const metric of Object.values(lagMetrics)) metrics.forget?.(metric.name, { kind, name });
     }

@@ -5,11 +5,11 @@ export interface Lag {
   readonly name: string;
   /** The events that it has not finished. For a rule these are its backlog, and the outputs whose actions have not ended. For a job they are its waiting runs. */
   readonly waiting: number;
-  /** The age of the oldest one; 0 if it cannot be read. */
+  /** The age of the oldest waiting event; 0 if it cannot be read. */
   readonly oldestMs: number;
 }
 
-/** Adds up the lags of one thing, which several nodes can have. The oldest comes first. */
+/** Sums the lags with the same kind and name, which several nodes can report. The result is sorted oldest first. */
 export function mergeLags(lags: readonly Lag[]): readonly Lag[] {
   const merged = new Map<string, Lag>();
   for (const lag of lags) {

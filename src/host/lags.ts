@@ -9,21 +9,25 @@ import { perNode } from './host-of.js';
 import { showLags } from './lag-metrics.js';
 import type { Metrics } from '../io/metrics/api.js';
 
-/** A lag as its source knows it at once. */
+/** The part of a lag that its source knows synchronously. */
 export interface FoundLag extends Omit<Lag, 'oldestMs'> {
-  /** It is called only if something waits, and may read the disk. */
+  /** Returns the age of the oldest event. Called only for a non-empty queue, and may read the disk. */
   readonly findOldestMs: () => number | Promise<number>;
 }
 
 const lagsMax = 100;
-/** A disk that hangs must not hold up `status`. */
+/** Timeout for reading the ages, so that a hanging disk does not block `status`. */
 const readMs = 500;
 
-/** What waits on one node for rules, bridges, histories, consumers and jobs. It is read only from time to time, so an event costs nothing. */
+/**
+ * Collects the lags of the rules, bridges, histories, consumers and jobs of one node. The sources are only polled from
+ * time to time, so there is no cost per event.
+ */
 export class Lags {
   readonly #clock: Clock;
   readonly #metrics: Metrics;
   readonly #sources = new Set<() => readonly FoundLag[]>();
+  /** Stops the polling, which runs while there is at least one source. */
   #hide: CancelTimer | undefined;
   #notices: readonly HealthFinding[] = [];
 
@@ -32,7 +36,7 @@ export class Lags {
     this.#metrics = metrics;
   }
 
-  /** One for each backlog that grows. */
+  /** One notice for each growing backlog. */
   get notices(): readonly HealthFinding[] {
     return this.#sources.size === 0 ? [] : this.#notices;
   }
@@ -45,14 +49,14 @@ export class Lags {
     };
   }
 
-  /** Those for which most events wait. It never rejects. */
+  /** Returns the lags of the longest queues. Never rejects. */
   async list(): Promise<readonly Lag[]> {
     const found = this.#find();
     if (found.length === 0) return [];
     const longest = found.toSorted((left, right) => right.waiting - left.waiting).slice(0, lagsMax);
     const ages = new Map<FoundLag, number>();
     const readings = longest.map(async (lag) => ages.set(lag, Math.max(0, Math.round(await lag.findOldestMs()))));
-    // The stream reports a disk that fails.
+    // Failed reads are ignored, because the stream reports a failing disk itself.
     await endsInTime(this.#clock, readMs, Promise.allSettled(readings));
     return mergeLags(
       longest.map((lag) => ({ kind: lag.kind, name: lag.name, waiting: lag.waiting, oldestMs: ages.get(lag) ?? 0 })),
@@ -70,7 +74,7 @@ export class Lags {
       const growing = backlogs.sample(
         mergeLags(this.#find().map(({ kind, name, waiting }) => ({ kind, name, waiting, oldestMs: 0 }))),
       );
-      // The ages cost a read of the disk.
+      // Reading the ages costs disk I/O, so do it only if a backlog is growing.
       this.#notices = growing.size === 0 ? [] : backlogsToNotices(await this.list(), growing);
     };
     const hide = showLags(this.#metrics, this.#clock, () => this.list());

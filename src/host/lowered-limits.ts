@@ -1,6 +1,9 @@
 import type { DataLoss, KeptLimits } from './resource-kind.js';
 
-/** The loss of a change that lowers limits. `describe` says, for each limit, what goes at its new value. */
+/**
+ * Describes the data loss of a change that lowers retention limits. For each limit, `describe` says which data is
+ * deleted at its new value.
+ */
 export function limitsToLoss(
   before: KeptLimits,
   after: KeptLimits,

@@ -1,5 +1,5 @@
 import { AuditLog } from './audit-log.js';
 import { perNode } from './host-of.js';
 
-/** The one audit log of a node, for its consoles and its guests. */
+/** Returns the audit log of a node, which its consoles and guests share. */
 export const auditOf = perNode('audit log', (host) => new AuditLog(host));

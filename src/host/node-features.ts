@@ -17,13 +17,17 @@ type OwnFeature<Options> = Feature<RunningFeature, unknown, Options>;
 /** Runs one step of a stop. It reports a failure and does not reject. */
 export type StopStep = (name: string, stop: () => Promise<void>) => Promise<void>;
 
-/** The features of one node: it starts each once, and stops them in order. See `FeatureHost` for the methods. */
+/**
+ * Manages the features of one node: starts each once, and stops them in order. The methods are documented in
+ * `FeatureHost`.
+ */
 export class NodeFeatures<Options> {
   readonly #host: FeatureHost<Options>;
   readonly #features: readonly OwnFeature<Options>[];
   readonly #starts = new Map<string, Promise<RunningFeature>>();
   readonly #running = new Map<string, RunningFeature>();
   readonly #kept = new Map<string, unknown>();
+  /** Features whose stop stage has been reached, whether or not they were started. */
   readonly #stopped = new Set<string>();
 
   constructor(host: FeatureHost<Options>, features: readonly OwnFeature<Options>[]) {
@@ -37,14 +41,14 @@ export class NodeFeatures<Options> {
     if (known !== undefined) return known;
     const feature = this.#declared(name);
     const { state } = this.#host;
-    // These refusals are not remembered: the node may start later.
+    // These rejections are not cached in `#starts`, because the node may start later.
     if (state === 'idle') {
       return Promise.reject(new ClusterError('not-started', `node ${this.#host.name} is idle; await start() first`));
     }
     if (state === 'stopped' || (this.#stopped.has(name) && feature.startsWhileDraining !== true)) {
       return Promise.reject(new ClusterError('stopped', 'the node has stopped', { ran: false }));
     }
-    // A handler may be the first to use a feature.
+    // A handler may be the first to use a feature, and the feature must not inherit the context of that call.
     const start = beginOutsideCalls(() => this.#start(feature));
     this.#starts.set(name, start);
     return start;
@@ -83,7 +87,10 @@ export class NodeFeatures<Options> {
     return this.#features.some(({ name, stops = 'work' }) => stages.includes(stops) && this.#starts.has(name));
   }
 
-  /** Stops the features of these stages, one after the other. A feature that is still starting is stopped when it runs. */
+  /**
+   * Stops the features of these stages sequentially. A feature that is still starting is stopped once its start has
+   * finished.
+   */
   async stop(stages: readonly StopStage[], step: StopStep): Promise<void> {
     for (const stage of stages) {
       for (const { name, stops = 'work' } of this.#features.toReversed()) {
@@ -92,7 +99,7 @@ export class NodeFeatures<Options> {
         const start = this.#starts.get(name);
         if (start === undefined) continue;
         await step(name, async () => {
-          // The caller of a failed start has its error.
+          // A failed start was already reported to its caller.
           await Promise.allSettled([start]);
           await this.#running.get(name)?.stop?.();
         });
@@ -100,7 +107,7 @@ export class NodeFeatures<Options> {
     }
   }
 
-  /** Runs one step of a stop for all running features at once. */
+  /** Runs one shutdown step for all running features concurrently. */
   runAll(step: StopStep, run: (feature: RunningFeature) => Promise<void> | undefined): Promise<unknown> {
     return Promise.all(Array.from(this.#running, ([name, running]) => step(name, async () => run(running))));
   }

@@ -13,7 +13,7 @@ export const moduleStopMsMax = 15_000;
  */
 export type Evacuate = (extraMs: number) => Promise<void> | undefined;
 
-/** Those of the modules of a node. */
+/** Returns the `Evacuate` functions of a node's modules. */
 export const evacuationsOf = perNode('evacuations', () => new Set<Evacuate>());
 
 interface NodeModule {
@@ -21,7 +21,7 @@ interface NodeModule {
   readonly stop: () => Promise<void>;
 }
 
-/** What was built on a node and stops with it: gateways, rules, modules of the program. */
+/** The modules that were built on a node and stop with it: gateways, rules and the application's own modules. */
 export class NodeModules {
   readonly #clock: Clock;
   readonly #modules = new Set<NodeModule>();
@@ -41,7 +41,9 @@ export class NodeModules {
     return this.#modules.size === 0;
   }
 
-  /** Stops every module, the newest first. A module that fails or is too slow is reported, and the next one stops. */
+  /**
+   * Stops every module, newest first. A failure or timeout is reported, and the remaining modules are still stopped.
+   */
   async stop(steps: StopSteps): Promise<void> {
     for (const own of [...this.#modules].toReversed()) {
       // A module may have stopped another one meanwhile.

@@ -3,7 +3,7 @@ import { nodeScrypt } from '../io/nodejs/node-scrypt.js';
 import type { HostNode } from './host-node.js';
 import { perNode } from './host-of.js';
 
-/** What makes and checks the hashes of passwords for all ways into a node. */
+/** Returns the node's password hasher and verifier, shared by all its entry points. */
 export const passwordsOf: (node: Pick<HostNode, 'parts'>) => Passwords = perNode(
   'passwords',
   ({ environment: { secrets, scrypt = nodeScrypt } }) => new Passwords(secrets, scrypt),

@@ -6,7 +6,6 @@ import { checkInteger, optionError } from '../base/option-checks.js';
 import { isThenable } from '../base/thenable.js';
 import type { Startup, StartupPart } from './startup.js';
 
-/** See `Startup`. */
 export class NodeStartup implements Startup {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -64,7 +63,7 @@ export class NodeStartup implements Startup {
     return this.#changes.add(listener);
   }
 
-  /** Ends every wait. */
+  /** Rejects every pending `whenReady` with `stopped`. */
   stop(): void {
     this.#isStopped = true;
     this.#notify();

@@ -12,7 +12,10 @@ const remedy =
 const closedText = 'a connection was closed, because the heap stays near its limit';
 const lossRemedy = 'raise the limit that the log names, or let the subscribers fetch their messages';
 
-/** The one count of what principals use on a node. It reports refusals, and keeps a warning open while the heap is the reason. */
+/**
+ * Returns the node's tracker of resource usage per principal. It reports refusals, and keeps a warning raised while
+ * heap pressure is their cause.
+ */
 export const usageOf = perNode('usage', (host): Usage => {
   const { clock, logger, metrics, readHeap, readMemory, watchHeap } = host.environment;
   const log = new LimitedLog(logger, clock);
@@ -45,7 +48,7 @@ export const usageOf = perNode('usage', (host): Usage => {
       remedy: lossRemedy,
     });
   };
-  // Refusals must not use up the lines for this.
+  // A separate log, so that refusals cannot exhaust the rate limit for these lines.
   const closedLog = new LimitedLog(logger, clock, 5);
   const onClosed = (owner: string): void => {
     accessMetrics.heapClosed.in(metrics).add();

@@ -10,10 +10,10 @@ export interface NodeVersion {
   readonly commit?: string;
 }
 
-/** What an instance of a service says about its node. */
+/** The fields of a service instance that identify its node and version. */
 export type VersionSource = Pick<ServiceInstance, 'node' | 'epoch' | 'tags'>;
 
-/** The service that the nodes of every release have. Its instances have the tags of their nodes. */
+/** A service that nodes of every release provide. Its instances carry the tags of their nodes. */
 export const nodeServiceName = 'scalebus.node';
 
 /** The tag with the version of a node. Earlier releases pass on tags that begin with `host.`, and otherwise ignore them. */
@@ -28,21 +28,21 @@ export const ownVersion: NodeVersion = {
   ...(buildCommit !== undefined && { commit: buildCommit }),
 };
 
-/** One word, with the commit as the build metadata of Semantic Versioning: `0.2.0+87f39656`. */
+/** Formats a version with the commit as Semantic Versioning build metadata, such as `0.2.0+87f39656`. */
 export function versionToText({ version, commit }: NodeVersion): string {
   return commit === undefined ? version : `${version}+${commit}`;
 }
 
-/** The version of the node of an instance. All releases that lack the tag call themselves 0.1.0. */
+/** Returns the version of an instance's node. All releases without the tag call themselves 0.1.0. */
 export function readVersion({ tags }: Pick<VersionSource, 'tags'>): NodeVersion {
   const [version = '', commit] = (tags[versionTag] ?? '0.1.0').split('+');
   return commit === undefined ? { version } : { version, commit };
 }
 
 /**
- * Adds its version to each member. A member to which the answering node has no link stays without one.
+ * Adds the version to each member. A member to which the responding node has no link gets none.
  *
- * @param instances - Those of `nodeServiceName`.
+ * @param instances - The instances of `nodeServiceName`.
  */
 export function withVersions<Member extends Partial<NodeVersion> & { readonly name: string; readonly epoch?: number }>(
   members: readonly Member[],

@@ -5,8 +5,9 @@ import type { Startup } from './startup.js';
 export type Readiness = { readonly isReady: true } | { readonly isReady: false; readonly reason: string };
 
 /**
- * A running node is unready when it has been unable to serve for this long. An election, or the handover of a node that stops, is shorter.
- * All nodes feel those at the same time, and a load balancer would be left without any.
+ * A running node becomes unready after it has been unable to serve for this long. Elections and the handover of a
+ * stopping node take less time. They affect all nodes simultaneously, so reporting them would leave a load balancer
+ * without any backend.
  */
 export const outageMs = 7000;
 
@@ -20,26 +21,30 @@ interface Check {
 const checks = new WeakMap<StartupKey, Set<Check>>();
 
 /**
- * Keeps a starting node unready while `isOpening` says so, until the result is called. Ports for devices wait for all parts of the startup,
- * so they cannot be parts themselves. Neither can a voter, because devices need not wait for its vote.
+ * Keeps a starting node unready while `isOpening` returns true, until the returned function is called. This is for
+ * components that cannot be startup parts: device ports, which themselves wait for all parts, and voters, because
+ * devices need not wait for their vote.
  */
 export function noteOpening(startup: StartupKey, name: string, isOpening = (): boolean => true): Unlisten {
   return addCheck(startup, { kind: 'opening', find: () => (isOpening() ? name : undefined) });
 }
 
-/** The name of something that is not open yet. */
+/** Returns the name of a component from `noteOpening` that is not open yet. */
 export function findOpening(startup: StartupKey): string | undefined {
   return findFirst(startup, 'opening');
 }
 
-/** Keeps a node unready while `findOutage` gives a reason, until the result is called. Each probe calls it, so it MUST be cheap. */
+/**
+ * Keeps a node unready while `findOutage` returns a reason, until the returned function is called. Every probe calls
+ * `findOutage`, so it MUST be cheap.
+ */
 export function addReadinessCheck(startup: StartupKey, findOutage: () => string | undefined): Unlisten {
   return addCheck(startup, { kind: 'outage', find: findOutage });
 }
 
 /**
- * The answer of `/readyz`, for a program with a probe of its own. It asks no other node, and works in every state of the node. Nothing in a
- * node waits for it, so nodes that are not ready still form their cluster.
+ * Returns the result of `/readyz`, for a program with a probe of its own. It contacts no other node, and works in every
+ * state of the node. Nothing in a node waits for readiness, so nodes that are not ready still form their cluster.
  */
 export function readinessOf(node: { readonly state: string; readonly startup: Pick<Startup, 'parts'> }): Readiness {
   const reason = findReason(node.state, node.startup);

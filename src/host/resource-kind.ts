@@ -14,23 +14,29 @@ export interface ResourceDocument {
   readonly name: string;
   /** The tenant that it belongs to. Only some built-in kinds get such documents. */
   readonly tenant?: string;
-  /** @internal Only for the kind `tenant`. */
+  /** @internal Lifecycle phase of the tenant. Set only for the kind `tenant`. */
   readonly phase?: TenantPhase;
-  /** The document is checked before its commit, and not before a start. */
+  /** True if the document is being checked before its commit, and not before a start. */
   readonly isDraft?: boolean;
   /** The revision of its last change. A draft has none. */
   readonly revision?: number;
   /** All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its bytes if it is binary. */
   readonly fields: Readonly<Record<string, unknown>>;
-  /** The same fields, with each value as it was typed: `0123` stays `'0123'`. A field with `!file` holds the name of the file. */
+  /**
+   * Like `fields`, but with each value as it was typed: `0123` stays `'0123'`. A field with `!file` holds the name of
+   * the file.
+   */
   readonly texts: Readonly<Record<string, unknown>>;
   /** The files of the document, by name. */
   readonly files: ReadonlyMap<string, ResourceFile>;
   /** The YAML of the document. */
   readonly source: string;
-  /** It was stored before `${NAME}` in a secret named a variable, so such a string stays the secret. */
+  /**
+   * True if the document was stored before `${NAME}` in a secret referred to a variable, so that such a string is taken
+   * literally.
+   */
   readonly keepsPlaceholders?: boolean;
-  /** Names such a string in the log and in the status of the resource. */
+  /** Reports such a literal `${NAME}` in the log and in the status of the resource. */
   readonly warn?: ((message: string) => void) | undefined;
 }
 
@@ -38,9 +44,12 @@ export interface ResourceDocument {
 export interface RunningResource {
   /** Takes a new version. If it throws, the old version SHOULD keep running. Without this method, the resource is stopped and started. */
   update?(document: ResourceDocument): void | Promise<void>;
-  /** What the person who applied the running version should know. */
+  /** A note for the person who applied the running version. */
   note?(): string | undefined;
-  /** Why it cannot do its work now, because of something outside. Reports then show it as failed, but the resources that need it keep running. */
+  /**
+   * Why the resource cannot do its work now, for an external cause. Reports then show it as failed, but the resources
+   * that need it keep running.
+   */
   trouble?(): string | undefined;
   /** `removed`: the document was deleted, or no longer selects this node. */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): void | Promise<void>;
@@ -49,36 +58,36 @@ export interface RunningResource {
 /** Resources start in this order, and stop in the opposite order. */
 export type ResourceStage = 'settings' | 'storage' | 'work' | 'listener';
 
-/** What a test has found at one server. It holds no secrets. */
+/** The result of a connection test for one server. It contains no secrets. */
 export interface ServerTest {
   readonly server: string;
   readonly isReached: boolean;
-  /** Why it has failed, or what the test could not show. */
+  /** Why the test failed, or what it could not verify. */
   readonly note?: string;
   readonly tookMs: number;
 }
 
-/** The same with its resource, and with the node that has tried. */
+/** A `ServerTest` with the id of its resource and the node that ran the test. */
 export interface ConnectionTest extends ServerTest {
   readonly id: string;
   readonly node: string;
 }
 
-/** Two versions of a resource. */
+/** The versions of a resource before and after a commit. */
 export interface DocumentChange {
   readonly isCreated: boolean;
   readonly before: ResourceDocument | undefined;
   readonly after: ResourceDocument | undefined;
 }
 
-/** Limits of stored data, by name. A missing one is unlimited. */
+/** Retention limits of stored data, by name. A missing limit means unlimited. */
 export type KeptLimits = Readonly<Record<string, number | undefined>>;
 
-/** The stored data that a change of a resource gives up. */
+/** The stored data that a change of a resource discards. */
 export interface DataLoss {
-  /** Such as `readings older than 1d`. Empty if it gives up nothing. */
+  /** Descriptions such as `readings older than 1d`. Empty if nothing is discarded. */
   readonly texts: readonly string[];
-  /** The limits that the disk keeps during the grace period. Without them, the data is deleted at once. */
+  /** The limits that still apply on disk during the grace period. If undefined, the data is deleted immediately. */
   readonly limits?: KeptLimits | undefined;
 }
 
@@ -93,30 +102,48 @@ export interface ResourceKind {
   check(document: ResourceDocument): void | Promise<void>;
   /** Resources that must exist and start first, such as `role/hall`. */
   needs?(document: ResourceDocument): readonly string[];
-  /** What no other document of this kind and tenant may have, of those that one node checks for an `apply`. Each text begins with its field, as in `port: 1883`. */
+  /**
+   * Values that must be unique among the documents of this kind and tenant that one node checks for an `apply`. Each
+   * string begins with its field, as in `port: 1883`.
+   */
   claims?(document: ResourceDocument): readonly string[];
-  /** @internal Tries each server of a document. It MUST NOT write there, or disturb the running resource of this name. */
+  /**
+   * @internal Tests the connection to each server of a document. It MUST NOT write there, or disturb the running
+   * resource of this name.
+   */
   test?(document: ResourceDocument): Promise<readonly ServerTest[]>;
-  /** @internal Its documents name those of another kind. `open` reads one of those, and returns a check that says why a document does not fit it. */
+  /**
+   * @internal Set if documents of this kind refer to documents of another kind. `open` reads a referenced document, and
+   * returns a check that says why a referring document does not match it.
+   */
   readonly follows?: {
     readonly kind: string;
     open(followed: ResourceDocument): Promise<(document: ResourceDocument) => Promise<string | undefined>>;
-    /** Looks for valid documents that will surprise their author. `take` first gets the followed documents of the same `apply`. */
+    /**
+     * Finds valid documents that will surprise their author. `take` is first called with the referenced documents of
+     * the same `apply`.
+     */
     review(tenant: string | undefined): {
       take(followed: ResourceDocument): Promise<void>;
       findWarning(source: string): Promise<string | undefined>;
     };
   };
-  /** @internal What a commit gives up. For a resource that is created again, `before` is its last version in the history. */
+  /**
+   * @internal Returns the data that a commit discards. For a recreated resource, `before` is its last version in the
+   * history.
+   */
   findLoss?(change: DocumentChange): DataLoss | undefined | Promise<DataLoss | undefined>;
   /** After an error nothing may stay open: the start is retried. The code `unavailable` means that it waits for something. */
   start(document: ResourceDocument): RunningResource | Promise<RunningResource>;
 }
 
-/** What is known about the documents of one kind without a node. */
+/** The declaration of a resource kind, which is usable without a node. */
 export interface DocumentKind {
   /** All fields except `kind`, `name`, `nodes` and `needs`. */
   readonly fields: Field;
-  /** Throws if the document is wrong. It runs no code of the document and reads no variable. `resources` is that option of a node. */
+  /**
+   * Throws if the document is invalid. Runs no code from the document and reads no variable. `resources` is the node
+   * option of that name.
+   */
   check(document: ResourceDocument, resources?: object): void | Promise<void>;
 }

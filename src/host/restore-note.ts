@@ -4,7 +4,7 @@ import type { StateStore } from '../io/storage/state-store.js';
 
 const table = 'restored-1';
 
-/** Binds a data folder to the label of a restored cluster. All streams were recording until `recordedMs`. */
+/** Binds a data directory to the label of a restored cluster. All streams were recording until `recordedMs`. */
 export function writeRestoreNote(state: StateStore, label: string, recordedMs = 0): void {
   const rows = Object.entries({ label, recordedMs: String(recordedMs) });
   state.write(
@@ -13,7 +13,10 @@ export function writeRestoreNote(state: StateStore, label: string, recordedMs = 
   );
 }
 
-/** Throws `invalid-options` if a restored folder has another label. The folder does not just supply it, because nodes that join later need it too. */
+/**
+ * Throws `invalid-options` if a restored data directory has a different label. The label is not simply taken from the
+ * directory, because nodes that join later need the option too.
+ */
 export function checkRestoredLabel(state: StateStore | undefined, given: string): void {
   const stored = state?.table(table).get('label');
   const label = stored === undefined ? given : bytesToText(stored);

@@ -8,9 +8,9 @@ import type { ResourceDocument, RunningResource } from './resource-kind.js';
 import type { HostParts } from './host-parts.js';
 import { lockFolder } from '../io/nodejs/folder-lock.js';
 
-/** A resource that some documents restrict to one of the processes of a machine. */
+/** Describes a resource that, for some documents, may run in only one process of a machine. */
 export interface OneProcessOptions {
-  /** A folder that only these processes use. */
+  /** A directory that only the competing processes use. It holds the locks. */
   readonly folder: string;
   readonly needsOne: (document: ResourceDocument) => boolean;
   readonly start: (document: ResourceDocument) => Promise<RunningResource>;
@@ -18,7 +18,10 @@ export interface OneProcessOptions {
 
 type Parts = Pick<HostParts, 'clock' | 'logger'>;
 
-/** Runs a resource in the process that gets its lock. The others wait, and take over when that process ends. It needs no registry. */
+/**
+ * Runs a resource in the process that acquires its lock. The other processes wait, and take over when that process
+ * ends. Needs no registry.
+ */
 export async function runInOneProcess(
   parts: Parts,
   document: ResourceDocument,
@@ -37,7 +40,7 @@ class LockedResource implements RunningResource {
   readonly #options: OneProcessOptions;
   #running: RunningResource | undefined;
   #unlock: (() => Promise<void>) | undefined;
-  /** Set while another process has the lock. */
+  /** The document to start once the lock is acquired. Set only while another process holds the lock. */
   #waiting: ResourceDocument | undefined;
   #cancelRetry: CancelTimer | undefined;
   readonly #inTurn = createSerializer();
@@ -81,7 +84,7 @@ class LockedResource implements RunningResource {
   }
 
   async #lock(name: string): Promise<boolean> {
-    // The path of a socket must be short.
+    // Hash the name, because the path of the lock's socket must be short.
     const folder = join(this.#options.folder, createHash('sha256').update(name).digest('hex').slice(0, 8));
     await mkdir(folder, { recursive: true });
     try {

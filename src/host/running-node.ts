@@ -14,7 +14,10 @@ export function checkRunning(node: HostNode): void {
   throw new ClusterError('not-started', `node ${name} is ${state}; await start() first`);
 }
 
-/** Like `checkRunning`, but a node that stops passes: its handlers may still use its features. `FeatureHost.use` refuses them when they have stopped. */
+/**
+ * Like `checkRunning`, but accepts a stopping node, whose handlers may still use its features. `FeatureHost.use`
+ * refuses features that have already stopped.
+ */
 export function checkUsable(node: HostNode): void {
   if (node.state !== 'stopping') checkRunning(node);
 }

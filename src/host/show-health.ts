@@ -7,15 +7,21 @@ import type { HostParts } from './host-parts.js';
 
 type Parts = Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
 
-/** How old the metrics of the checks can be. A check may visit every rule or stream. */
+/** Maximum age of the health metrics. They are cached because a check may visit every rule or stream. */
 export const healthAgeMaxMs = 5000;
 const logPeriodMs = 60_000;
-/** As long as the shipped alerts wait. What the restart of a node causes has ended by then, and needs no person. */
+/**
+ * Log periods after which a finding is logged as a warning. This matches the delay of the shipped alerts. Findings
+ * caused by a node restart have cleared by then, and need no operator.
+ */
 const periodsToWarn = 5;
-/** A loss stays listed until the node restarts. Its alert must end, or it hides each later fault of its check. */
+/**
+ * How long a data loss makes its check fail in the metric. The loss stays listed until the node restarts, but its alert
+ * must end, or it would mask every later failure of the same check.
+ */
 const lossAlertMs = 3_600_000;
 
-/** Copies the findings of a node to its metric and its log, until the result is called. */
+/** Exports the health findings of a node to its metric and its log, until the returned function is called. */
 export function showHealth(parts: Parts, concerns: Concerns): Unlisten {
   const seenAtMs = new WeakMap<CheckedFinding, number>();
   const isUrgent = (finding: CheckedFinding): boolean => {
@@ -43,7 +49,7 @@ export function showHealth(parts: Parts, concerns: Concerns): Unlisten {
 function logFindings({ clock, logger }: Parts, concerns: Concerns): Unlisten {
   let earlier: readonly CheckedFinding[] = [];
   let periods = new Map<string, number>();
-  // A thousand rules with one cause share a line.
+  // Logs one line per check, so that a thousand rules failing for the same cause share a line.
   const log = (level: 'info' | 'warn', check: HealthCheck, findings: readonly CheckedFinding[]): void => {
     const first = findings.find(({ kind }) => kind !== 'notice') ?? findings[0];
     if (first === undefined) return;

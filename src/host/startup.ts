@@ -4,7 +4,7 @@ import type { Unlisten } from '../base/listeners.js';
 export interface StartupPart {
   readonly name: string;
   readonly state: 'starting' | 'ready' | 'failed';
-  /** Why it failed. */
+  /** Why the part failed. */
   readonly reason?: string;
 }
 

@@ -10,7 +10,7 @@ export class StopSteps {
     this.#logger = logger;
   }
 
-  /** Runs one step. Resolves when it has ended, also after an error. */
+  /** Runs one step. Resolves when it has ended, even if it failed. */
   async step(partName: string, run: () => Promise<unknown> | void): Promise<void> {
     try {
       await run();

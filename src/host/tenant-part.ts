@@ -1,45 +1,63 @@
 import type { Tenant } from '../cluster/access/tenant.js';
 import type { ExtensionPoint } from './feature.js';
 
-/** Removes one thing. It may be called again, on several nodes at once, and for a thing that is gone. If it rejects, a later search finds the thing again. */
+/**
+ * Removes one item of a tenant. It may be called repeatedly, concurrently on several nodes, and for an item that is
+ * already gone. If it rejects, a later search finds the item again.
+ */
 export type RemoveThing = () => unknown;
 
-/** Takes what a feature has of tenants. `what` is a plural for people, such as `devices`. Things of other tenants and of the operator are ignored. */
+/**
+ * Collects the items that a feature holds for tenants. `what` is a human-readable plural, such as `devices`. Items of
+ * other tenants and of the operator are ignored.
+ */
 export interface TenantSearch {
-  /** The tenants that are searched for. */
+  /** The tenants whose items are searched for. */
   readonly tenants: ReadonlySet<string>;
-  /** Says whether the things of an owner count, so that a part can skip work. */
+  /** True if the search includes this owner's items, so that a `TenantPart` can skip work. */
   wants(tenant: string | undefined): boolean;
-  /** A thing that only this node reports. Its `bytes` count as the storage of the tenant. */
+  /** Reports an item that only this node reports. Its `bytes` count toward the tenant's storage. */
   own(what: string, tenant: string | undefined, remove: RemoveThing, bytes?: number): void;
-  /** A thing that several nodes report, such as a key of the registry. Only one of them may give its `bytes`. */
+  /** Reports an item that several nodes report, such as a registry key. Only one of them may pass its `bytes`. */
   shared(what: string, tenant: string | undefined, remove: RemoveThing, bytes?: number): void;
-  /** Says why things may have been missed. A removal does not end before a search without a doubt. */
+  /**
+   * Marks the search as incomplete, with the reason why items may have been missed. The removal of a tenant does not
+   * finish before a complete search.
+   */
   doubt(why: string): void;
 }
 
-/** Reports all that a feature keeps for tenants on this node, also in its data folder. It changes nothing. A rejection counts as a doubt. */
+/**
+ * Reports everything that a feature stores for tenants on this node, including in its data directory. It changes
+ * nothing. A rejection marks the search as incomplete.
+ */
 export type TenantPart = (search: TenantSearch) => Promise<void>;
 
-/** Each feature that keeps something for tenants adds its `tenant-part.ts`. See docs/decisions/0111-the-end-of-a-tenant.md. */
+/**
+ * Each feature that stores data for tenants contributes its `tenant-part.ts`. See
+ * docs/decisions/0111-the-end-of-a-tenant.md.
+ */
 export const tenantParts: ExtensionPoint<TenantPart> = { name: 'data of tenants' };
 
-/** What a usage report counts as the devices of a tenant. */
+/** The item type (`what`) that a usage report counts as the devices of a tenant. */
 export const devicesSort = 'devices';
 
-/** A limit of a tenant. */
+/** A quota of a tenant, and its current use. */
 export interface QuotaUse {
-  /** Its field in the document, such as `connectionsMax`. */
+  /** The quota's field in the tenant document, such as `connectionsMax`. */
   readonly quota: string;
   readonly unit: 'count' | 'bytes';
   readonly limit: number;
-  /** Missing for a limit that holds for each single thing, or whose use is not measured. */
+  /** Undefined for a limit that applies to each item separately, or whose use is not tracked. */
   readonly used?: number;
-  /** For a quota of each node: the node with the highest use. */
+  /** The node with the highest use, if the quota applies per node. */
   readonly node?: string;
 }
 
-/** A feature that limits a tenant in the whole cluster adds its `tenant-quota.ts`. It gives `undefined` if the tenant has no such limit. */
+/**
+ * A feature with a cluster-wide tenant quota contributes its `tenant-quota.ts`. The function resolves with `undefined`
+ * if the tenant has no such quota.
+ */
 export const tenantQuotas: ExtensionPoint<(tenant: Tenant) => Promise<QuotaUse | undefined>> = {
   name: 'quotas of tenants',
 };

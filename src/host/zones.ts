@@ -2,20 +2,27 @@ import type { Membership } from '../cluster/membership/api.js';
 import type { SharedTable } from '../cluster/table/api.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 
-/** Unlike the tags of a node, a row of the table `placement` is known before the node takes part in a role. Earlier releases ignore it. */
+/**
+ * Row of the `placement` table that holds a node's zone. Unlike the node's tags, a row is known before the node takes
+ * part in a placement role. Earlier releases ignore it.
+ */
 const zoneRow = 'zone';
 
-/** Gives the zone of a member; `undefined` if it has no tag `zone`, and for all members while one of them has an earlier release. */
+/**
+ * Returns the zone of a member. Returns `undefined` if it has no `zone` tag, and for all members while any of them runs
+ * an earlier release.
+ */
 export type ZoneOf = (node: string) => string | undefined;
 
-/** Tells the other nodes the zone of this one, or that it has none. It MUST be the first row of the table. */
+/** Announces this node's zone, or that it has none. This MUST be the first row written to the table. */
 export function announceZone(table: SharedTable, { zone = '' }: Readonly<Record<string, string>>): void {
   table.set(zoneRow, textToBytes(zone));
 }
 
 /**
- * `tags` are those of this node. A node of an earlier release cannot tell its zone. If zones counted beside it, the first upgraded nodes would get
- * all replicas.
+ * Creates a `ZoneOf` from this node's tags and the zone rows of the others. A node of an earlier release cannot
+ * announce its zone. Zones are ignored while there is one, because the first upgraded nodes would otherwise get all
+ * replicas.
  */
 export function createZoneOf(
   membership: Pick<Membership, 'self' | 'findMember'>,

@@ -6,17 +6,17 @@ import type { Terminal } from './terminal.js';
 /** One line or several. */
 export type Lines = string | readonly string[];
 
-/** What every command works with. */
+/** The output and environment facilities that every CLI command gets. */
 export interface Work {
   readonly terminal: Terminal;
   readonly json: boolean;
-  /** Prints lines for a person, or with `--json` the value. */
+  /** Prints human-readable lines or, with `--json`, the value. */
   readonly print: (value: unknown, lines: Lines) => void;
-  /** Tells a person what the output does not show, such as that a list is empty. */
+  /** Prints a hint about something that the output does not show, such as that a list is empty. */
   readonly hint: (text: string) => void;
-  /** Reads a word as JSON, or else as the text itself. It warns of a text that looks like JSON. */
+  /** Parses an argument as JSON, falling back to the plain string. Warns if that string looks like JSON. */
   readonly toValue: (text: string | undefined) => unknown;
-  /** An environment variable. An empty one counts as not set. */
+  /** Reads an environment variable. An empty one counts as not set. */
   readonly variable: (name: string) => string | undefined;
   /** The user of the shell, or else of the process. */
   readonly findUser: () => string | undefined;
@@ -24,42 +24,48 @@ export interface Work {
   readonly typed: readonly { readonly flag: string; readonly text: string }[];
 }
 
-/** What a command works with before it connects. */
+/** The facilities of a command that can connect to a node, but has not connected yet. */
 export interface NodeWork extends Work {
   readonly timeoutMs: number;
   /** The key of the cluster. */
   readonly key: string | undefined;
-  /** GET, or POST with a body, to an address below `api/` of the console of the login. Throws `invalid-options` without a login. Ctrl-C ends it, unless it `outlastsInterrupt`. */
+  /**
+   * Sends a GET, or a POST if there is a body, to a path below `api/` of the console that the user is logged in to.
+   * Throws `invalid-options` without a login. Ctrl-C aborts the request, unless `outlastsInterrupt` is set.
+   */
   readonly askConsole: <Answer>(
     path: string,
     body?: object,
     options?: { readonly outlastsInterrupt: boolean },
   ) => Promise<Answer>;
-  /** The items of such an address with server-sent events, until the command is interrupted. */
+  /** Yields the server-sent events of a console path below `api/`, until the command is interrupted. */
   readonly followConsole: <Item>(path: string) => AsyncIterable<Item>;
   /** Says whether the command goes to a console with a token, and not to the cluster port. */
   readonly usesLogin: () => boolean;
-  /** Connects to the node while `run` runs. Ctrl-C ends the connection, unless it `outlastsInterrupt`; then `run` MUST end by itself. */
+  /**
+   * Connects to the node for the duration of `run`. Ctrl-C closes the connection, unless `outlastsInterrupt` is set;
+   * then `run` MUST end by itself.
+   */
   readonly connect: (
     run: (work: GuestWork) => Promise<void>,
     options?: { readonly outlastsInterrupt: boolean },
   ) => Promise<void>;
 }
 
-/** Where a command sends a call, and how long it waits. */
+/** The target node and the timeout of a command's call. */
 export interface AskOptions {
   readonly node?: string;
   readonly timeoutMs?: number;
 }
 
-/** What a command works with while it is connected to a node. */
+/** The facilities of a command while it is connected to a node. */
 export interface GuestWork extends NodeWork {
   readonly guest: GuestNode;
-  /** Calls a method. It fails as the service says if no node has it. */
+  /** Calls a method. If no node has the service, fails with the service's `absent` error. */
   readonly ask: <W extends Wire>(wire: W, input: WireInput<W>, options?: AskOptions) => Promise<WireOutput<W>>;
-  /** Reads a method with many items. It has no deadline. */
+  /** Calls a stream method, without a deadline. */
   readonly follow: <W extends Wire>(wire: W, input: WireInput<W>) => AsyncIterable<WireOutput<W>>;
-  /** Fails as the service says if no node has it. */
+  /** Fails with the service's `absent` error if no node has the service. */
   readonly require: (service: BuiltInService) => Promise<unknown>;
   /** The nodes that have a service, sorted. */
   readonly nodesOf: (service: BuiltInService) => Promise<readonly string[]>;
@@ -73,16 +79,16 @@ export interface Command {
   /** The words of the command and its arguments, such as `device command <device> <name> [input]`. */
   readonly usage: string;
   readonly summary: string;
-  /** Those without a flag are arguments. */
+  /** The inputs of the command. Inputs without a flag are positional arguments. */
   readonly inputs: Shape;
-  /** It takes `--node`, `--key`, `--timeout` and `--json`. */
+  /** True if the command accepts `--node`, `--key`, `--timeout` and `--json`. */
   readonly usesNode: boolean;
-  /** Why it has no HTTP address, for the reference. */
+  /** Why the command has no HTTP endpoint, for the reference manual. */
   readonly noAddress: string | undefined;
   run(work: NodeWork, input: object): void | Promise<void>;
 }
 
-/** A word that stands before commands, such as `device`. */
+/** A command prefix that groups subcommands, such as `device`. */
 export interface CommandGroup {
   readonly kind: 'group';
   readonly usage: string;
@@ -97,7 +103,7 @@ type ArgumentOf<Word> = Word extends `${'<' | '['}${infer Name}...${'>' | ']'}`
       ? Readonly<Partial<Record<Name, string>>>
       : unknown;
 
-/** The arguments that a usage names. */
+/** The positional arguments of a usage string, as an object type. */
 export type ArgumentsOf<Usage> = Usage extends `${infer Word} ${infer Rest}`
   ? ArgumentOf<Word> & ArgumentsOf<Rest>
   : ArgumentOf<Usage>;
@@ -141,7 +147,7 @@ export function defineLocalCommand<Usage extends string, S extends Shape = NoFie
   return { ...defineNodeCommand(declaration), usesNode: false };
 }
 
-/** Declares the word before some commands. */
+/** Declares a group of subcommands. */
 export function defineGroup(usage: string, summary: string): CommandGroup {
   return { kind: 'group', usage, summary };
 }

@@ -2,12 +2,12 @@ import pc from 'picocolors';
 import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
 import { toJson } from '../../base/plain-json.js';
 
-/** One event for a person: topic, value, publisher. */
+/** Formats an event as a human-readable line: topic, value, publisher. */
 export function eventToLine(event: BusEvent): string {
   return `${pc.cyan(event.topic)} ${toJson(event.value)} ${pc.dim(`from ${event.source}`)}`;
 }
 
-/** The receipt of a publish, for a person. */
+/** Formats the receipt of a publish as a human-readable line. */
 export function receiptToLine(receipt: Receipt): string {
   const dropped = receipt.dropped > 0 ? pc.red(`, ${receipt.dropped} dropped`) : '';
   return `${receipt.local} local, ${receipt.nodes} nodes, ${receipt.groups} groups${dropped}`;

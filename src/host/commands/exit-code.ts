@@ -7,17 +7,17 @@ export const exitCodes = {
   failed: 1,
   /** The command line or a file is wrong. Nothing was tried. */
   usage: 2,
-  /** No node serves or answers the request. */
+  /** No node serves the request or responds to it. */
   unserved: 3,
-  /** The time was over. The work may have been done. */
+  /** The deadline has passed. The work may have been done. */
   deadline: 4,
   /** The connection, login or permission check failed, a name or address is taken, or the cluster refuses for now. */
   unreachable: 5,
-  /** Ctrl-C came before the end. Shells use 128 plus the number of the signal. */
+  /** The command was interrupted by Ctrl-C. Shells use 128 plus the number of the signal. */
   interrupted: 130,
 } as const;
 
-/** A program that the command has run ended with this exit code. The program has said why. */
+/** Ends a command with this exit code. The reason has already been printed. */
 export class CommandFailure extends Error {
   readonly exitCode: number;
 
