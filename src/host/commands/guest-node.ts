@@ -5,15 +5,15 @@ import type { BusLinkInfo } from '../../cluster/bus/link-info.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import type { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
 
-/** A member of the cluster as a guest gets it. */
+/** A member of the cluster as a guest sees it. */
 export interface MemberView {
   readonly name: string;
   readonly epoch: number;
   readonly address: string;
   readonly status: string;
-  /** True for the node that answers. */
+  /** True for the node that responded. */
   readonly self: boolean;
-  /** Tags of the node and facts about its host. Absent when the node has none. */
+  /** Tags of the node, including those that describe its host. Absent when the node has none. */
   readonly tags?: Readonly<Record<string, string>>;
   /** The version of scalebus. Only `scalebus members` and `GET /api/members` add it, for members with a link. */
   readonly version?: string;
@@ -21,7 +21,7 @@ export interface MemberView {
   readonly commit?: string;
 }
 
-/** Events of one topic that this node has published since counting began. */
+/** The number of events that this node has published on one topic since counting began. */
 export interface TopicRate {
   readonly topic: string;
   readonly count: number;
@@ -45,7 +45,7 @@ export interface GuestSendOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** The event is dropped if it is not delivered in this time, in milliseconds. */
   readonly ttlMs?: number;
-  /** For `request`: longest wait for an answer, in milliseconds. */
+  /** Timeout for the response to a `request`, in milliseconds. */
   readonly timeoutMs?: number;
 }
 
@@ -61,7 +61,7 @@ export interface GuestSubscribeOptions {
 export interface GuestCallOptions {
   /** Calls only this node. */
   readonly node?: string;
-  /** Longest wait for the answer, in milliseconds. */
+  /** Timeout for the response, in milliseconds. */
   readonly timeoutMs?: number;
   /** @internal */
   readonly [retriedByCaller]?: ((error: unknown) => boolean) | undefined;
@@ -69,10 +69,13 @@ export interface GuestCallOptions {
 
 /** A client of one running node. It is not a member of the cluster: the node does everything for it. */
 export interface GuestNode {
-  /** The node that it is connected to. */
+  /** The node that the guest is connected to. */
   readonly host: { readonly name: string; readonly epoch: number; readonly address: string };
   members(): Promise<readonly MemberView[]>;
-  /** Events until the signal aborts. Throws `link-lost` if the link ends first. The node sends no faster than the program reads. */
+  /**
+   * Yields events until the signal aborts. Throws `link-lost` if the link ends first. The node sends no faster than the
+   * program reads.
+   */
   subscribe(patterns: readonly string[], options?: GuestSubscribeOptions): AsyncIterable<BusEvent>;
   publish(topic: string, value: unknown, options?: GuestSendOptions): Promise<Receipt>;
   request(topic: string, value: unknown, options?: GuestSendOptions): Promise<BusEvent>;
@@ -82,11 +85,11 @@ export interface GuestNode {
   instances(service?: string): Promise<readonly ServiceInstance[]>;
   /** Says who gets an event on this topic, and why. */
   explain(topic: string): Promise<Explanation>;
-  /** A share of the events that are published anywhere in the cluster. */
+  /** Yields a sample of the events that are published anywhere in the cluster. */
   tap(
     pattern: string,
     options?: {
-      /** The share of the events to show, from 0 to 1. @defaultValue 1 */
+      /** The fraction of the events to show, from 0 to 1. @defaultValue 1 */
       readonly sample?: number;
       /** Ends the tap. */
       readonly signal?: AbortSignal;

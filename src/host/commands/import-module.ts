@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ClusterError } from '../../base/errors.js';
 
-/** Imports a module of the user, and imports it again for each new `version`. Rejects with `invalid-options`. */
+/** Imports a user's module. Each new `version` imports it again. Rejects with `invalid-options`. */
 export async function importModule(file: string, version?: string): Promise<object> {
   try {
     const query = version === undefined ? '' : `?${encodeURIComponent(version)}`;
@@ -17,7 +17,7 @@ export async function importModule(file: string, version?: string): Promise<obje
   }
 }
 
-/** Says why a module of the user cannot be loaded. */
+/** Creates the error for a user's module that cannot be loaded. */
 export function moduleError(file: string, why: string, cause?: unknown): ClusterError {
   return new ClusterError('invalid-options', `module ${file} cannot be loaded: ${why}`, { cause });
 }

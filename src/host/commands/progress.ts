@@ -2,7 +2,7 @@ import type { Terminal } from './terminal.js';
 
 const everyMs = 2000;
 
-/** Returns a function that says how far a long work is, at most every two seconds. */
+/** Returns a function that prints the progress of a long task, at most every two seconds. */
 export function createProgress(terminal: Terminal): (describe: () => string) => void {
   let shownAt = terminal.clock.now();
   return (describe) => {

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../base/errors.js';
 
-/** Reads `NAME=VALUE` texts. Throws `invalid-options` for another text; `what` says what a pair is. */
+/** Parses `NAME=VALUE` strings. Throws `invalid-options` for any other string; `what` names the pair in that error. */
 export function readPairs(texts: readonly string[], what: string): Readonly<Record<string, string>> {
   return Object.fromEntries(
     texts.map((text) => {
@@ -11,7 +11,9 @@ export function readPairs(texts: readonly string[], what: string): Readonly<Reco
   );
 }
 
-/** Reads pairs whose values are keys or passwords. An error names the position of a wrong pair and never shows it. */
+/**
+ * Parses pairs whose values are keys or passwords. An error gives the position of a malformed pair, never its content.
+ */
 export function readSecretPairs(texts: readonly string[], what: string): Readonly<Record<string, string>> {
   const wrong = texts.findIndex((text) => text.indexOf('=') < 1);
   if (wrong === -1) return readPairs(texts, what);

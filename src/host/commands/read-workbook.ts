@@ -1,3 +1,7 @@
+/**
+ * Reads `.xlsx` workbooks for imports. Parsing is left to `read-excel-file` ("the library" below), but the XML is
+ * patched first, to work around cases that the library gets wrong.
+ */
 import type { Sheet } from 'read-excel-file/universal';
 import { badCellMark } from '../../config/table-text.js';
 import { isDate } from '../../base/data.js';
@@ -5,37 +9,39 @@ import { timeToText } from '../../base/date-text.js';
 import { ClusterError, errorText } from '../../base/errors.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 
-/** What a person says about a workbook. */
 export interface WorkbookOptions {
-  /** It may be missing if only one sheet has a table. */
+  /** The name of the sheet. May be omitted if only one sheet contains a table. */
   readonly sheet?: string | undefined;
 }
 
-/** The text of a cell, or an integer whose format adds zeros. */
+/** The text of a cell or, for an integer with a zero-padding format, its plain and its displayed form. */
 type SheetCell = string | { readonly digits: string; readonly shown: string };
 
-/** The cells of a sheet. A date has no zone. */
+/** The cells of a sheet. Dates have no time zone. */
 export type SheetRows = readonly (readonly SheetCell[])[];
 
 /** The sheet that an import reads. */
 export interface ChosenSheet {
   readonly rows: SheetRows;
-  /** See `NumberHints.exact`. */
+  /** The numeric cells that have a decimal point, as strings. See `NumberHints.exact`. */
   readonly exact: ReadonlySet<string>;
-  /** Names the sheet, if it was chosen among several. */
+  /** A note for the user that names the sheet, if it was chosen among several. */
   readonly notes: readonly string[];
 }
 
-/** A spreadsheet keeps 15 digits. */
+/** A spreadsheet stores 15 significant digits, so larger integers are not exact. */
 const exactMax = 1e15;
-/** Strict Open XML has its dates as texts of ISO 8601, in cells of the type `d`. */
+/** Matches the cell type `d`, in which Strict Open XML stores dates as ISO 8601 strings. */
 const dateType = /\st=["']d["']/;
 const filledCell = /<((?:\w+:)?c)(\s[^>]*)(?<!\/)>(.*?)<\/\1>/gs;
-/** LibreOffice can write thousands of these at the end of a sheet. The library then copies a million rows again and again, until its stack overflows. */
+/**
+ * Matches an empty row. LibreOffice can write thousands of them at the end of a sheet. The library then copies a
+ * million rows repeatedly, until its stack overflows.
+ */
 const emptyRow = /<((?:\w+:)?row)\b[^>]*(?:\/>|(?<!\/)>(?:\s*<(?:\w+:)?c\b[^>]*\/>)*\s*<\/\1>)/g;
-/** Begins the text that takes a number and its shown form through the library. */
+/** Prefix and separator of the string that carries a padded number and its displayed form through the library. */
 const paddedMark = '\x16';
-/** Such as `00000` or `"SN"000-000`: places for digits, and fixed texts. */
+/** Matches one token of a number format such as `00000` or `"SN"000-000`: a digit placeholder or a literal. */
 const formatPart = /"[^"]*"|\\.|[0# ()-]/g;
 const localTime = /(>\d{4}-\d\d-\d\dT[\d:.]+)</;
 
@@ -79,11 +85,14 @@ function toCell(cell: unknown): SheetCell {
   return { digits, shown };
 }
 
-/** CSV with commas, so that an import has the same rules for both. A number keeps the zeros of its format, except in the columns of `isValue`. */
+/**
+ * Converts a sheet to comma-separated CSV, so that an import treats both formats alike. A number keeps its zero
+ * padding, except in the columns marked in `isValue`.
+ */
 export function sheetToCsv(rows: SheetRows, isValue: readonly boolean[] = []): Uint8Array {
   const quote = (cell: SheetCell, at: number): string => {
     const text = typeof cell === 'string' ? cell : cell[isValue[at] === true ? 'digits' : 'shown'];
-    // As in a CSV file, this is how a sheet marks a missing reading.
+    // As in a CSV file, `#N/A` marks a missing reading.
     if (isValue[at] === true && text.startsWith(badCellMark) && text.includes('the error #N/A')) return '""';
     return `"${text.replaceAll('"', '""')}"`;
   };
@@ -101,7 +110,7 @@ async function readSheets(bytes: Uint8Array): Promise<readonly Sheet[]> {
   return read(zipSync(Object.fromEntries(fixed), { level: 0 }).buffer, { trim: false });
 }
 
-/** The parts of the number format of each style, if that format fills integers with zeros. */
+/** Returns, for each cell style, the tokens of its number format if that format pads integers with zeros. */
 function readPaddingFormats(styles: Uint8Array = new Uint8Array()): readonly (readonly string[] | undefined)[] {
   const xml = bytesToText(styles);
   const listTags = (list: string, name: string): readonly string[] =>
@@ -111,14 +120,17 @@ function readPaddingFormats(styles: Uint8Array = new Uint8Array()): readonly (re
   );
   return listTags('cellXfs', 'xf').map((tag) => {
     const code = codes.get(findAttribute(tag, 'numFmtId')) ?? '';
-    // The sections after the first are for negative numbers, zero and texts.
+    // The sections after the first apply to negative numbers, zero and text.
     const first = code.replaceAll(/&(?:quot|#34);/g, '"').replace(/(?<!&#?\w+);.*/s, '');
     const parts: readonly string[] = first.match(formatPart) ?? [];
     return parts.join('') === first && parts.filter((part) => part === '0').length > 1 ? parts : undefined;
   });
 }
 
-/** The library empties errors and formulas without a result, and ignores the zeros of a format. So it gets such cells as marked texts. */
+/**
+ * The library returns error cells and formulas without a result as empty, and ignores zero padding. This rewrites such
+ * cells as marked strings.
+ */
 function fixCells(xml: Uint8Array, formats: readonly (readonly string[] | undefined)[]): Uint8Array {
   const fix = (cell: string, tag: string, attributes: string, content: string): string => {
     const type = findAttribute(attributes, 't') ?? 'n';
@@ -141,12 +153,12 @@ function fixCells(xml: Uint8Array, formats: readonly (readonly string[] | undefi
     : xml;
 }
 
-/** The library knows only `1` for true. */
+/** Normalizes `date1904="true"`, because the library recognizes only `1`. */
 function fixDateSystem(xml: Uint8Array): Uint8Array {
   return textToBytes(bytesToText(xml).replace(/\bdate1904\s*=\s*(["'])\s*true\s*\1/, 'date1904="1"'));
 }
 
-/** A row or cell without an address follows the one before it. The library needs the addresses. */
+/** Adds missing cell addresses, which the library needs. A row or cell without an address follows the previous one. */
 function addAddresses(xml: string): string {
   let [row, column] = [0, ''];
   return xml.replaceAll(/(<(?:\w+:)?(row|c))(?=[\s/>])([^>]*)/g, (tag, start: string, name: string, rest: string) => {
@@ -167,18 +179,21 @@ function toNextColumn(letters: string): string {
 
 function findFault(type: string, value: string | undefined, content: string): string | undefined {
   if (type === 'e') return `the error ${value ?? ''}: correct it, or empty it`;
-  // Only a text can be an empty result.
+  // Only a string result can be empty.
   const hasResult = type === 'inlineStr' || (value !== undefined && (value !== '' || type === 'str'));
   if (hasResult || findElement(content, 'f') === undefined) return undefined;
   return 'a formula without a result: open the file in a spreadsheet, and save it';
 }
 
-/** The library reads such a date in the zone of this machine, or drops its own zone. So it gets them in UTC like all others, or as texts. */
+/**
+ * Rewrites an ISO 8601 date cell. The library would read a local time in this machine's zone, and would drop an
+ * explicit zone. Local times are therefore marked as UTC like all other dates, and the rest become strings.
+ */
 function fixZone(cell: string): string {
   return localTime.test(cell) ? cell.replace(localTime, '$1Z<') : cell.replace(dateType, ' t="str"');
 }
 
-/** The places are filled from the right, and the first one takes all digits that are left. */
+/** Applies a number format. Placeholders are filled from the right, and the first one takes all remaining digits. */
 function showDigits(digits: string, format: readonly string[]): string {
   const left = digits.split('');
   const first = format.findIndex((part) => part === '0' || part === '#');
@@ -200,12 +215,13 @@ function findElement(xml: string, name: string): string | undefined {
 
 function cellToText(cell: unknown): string {
   if (typeof cell === 'object' && cell !== null && isDate(cell)) {
-    // A date is a fraction of days, which the library rounds down. So a whole second can lack a millisecond.
+    // A date is stored as a fraction of days, which the library rounds down, so a whole second can be one millisecond
+    // short.
     return timeToText(cell.valueOf() + Number((cell.valueOf() + 1) % 1000 === 0)).slice(0, -1);
   }
   if (typeof cell === 'string' || typeof cell === 'boolean') return String(cell);
   if (typeof cell !== 'number') return '';
-  // In this form an import sees that an id has lost digits.
+  // The exponent form lets an import detect that an id has lost digits.
   return Math.abs(cell) < exactMax ? String(cell) : cell.toExponential().toUpperCase();
 }
 

@@ -2,19 +2,28 @@ import type { Clock } from '../../base/clock.js';
 
 /** The terminal of a command. Tests pass their own. */
 export interface Terminal {
-  /** Writes a result on standard output: a line for people, or one JSON text for programs. */
+  /** Writes a result to standard output: a human-readable line, or one JSON value. */
   line(text: string): void;
   /** Writes a line about the command itself on standard error. */
   note(text: string): void;
-  /** Shows lines in place of the lines that the previous call showed. */
+  /** Replaces the lines that the previous call displayed. */
   show(lines: readonly string[]): Promise<void> | void;
-  /** Asks for a line that is not shown, or takes the next line of standard input if that is no terminal. A person types a new secret twice. */
+  /**
+   * Prompts for a line without echoing it, or reads the next line of standard input if that is not a terminal. A new
+   * secret must be typed twice.
+   */
   readSecret(prompt: string, kind?: 'new'): Promise<string>;
-  /** Asks a question whose default is no. Resolves with `undefined` if nobody answers in time. It is missing unless a person is at the terminal. */
+  /**
+   * Prompts for a confirmation whose default is no. Resolves with `undefined` on timeout. Defined only for an
+   * interactive terminal.
+   */
   readonly confirm?: ((question: string, timeoutMs: number) => Promise<boolean | undefined>) | undefined;
-  /** Aborts at Ctrl-C and at SIGTERM. */
+  /** Aborts on Ctrl-C and on SIGTERM. */
   readonly signal: AbortSignal;
-  /** Calls `reload` at each SIGHUP, which then does not abort the signal. It is missing where SIGHUP means that a person has closed the terminal. */
+  /**
+   * Calls `reload` on each SIGHUP, which then no longer aborts `signal`. Undefined where SIGHUP means that the terminal
+   * was closed.
+   */
   readonly onReload?: ((reload: () => void) => void) | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;

@@ -1,8 +1,9 @@
 import { parseExactJson } from '../../base/parse-json.js';
 
 /**
- * Reads a value given on the command line: JSON if it is valid JSON, otherwise the text itself, as in `scalebus pub /greeting hello`. A text that
- * looks like JSON is probably a mistake, so `note` gets a warning.
+ * Parses a value given on the command line as JSON, falling back to the plain string, as in
+ * `scalebus pub /greeting hello`. A string that looks like JSON but does not parse is probably a mistake, so `note`
+ * gets a warning.
  */
 export function textToValue(text: string | undefined, note: (warning: string) => void): unknown {
   if (text === undefined) return undefined;

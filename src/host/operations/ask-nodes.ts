@@ -3,13 +3,13 @@ import { ClusterError, errorText } from '../../base/errors.js';
 import { byMethod, findCapable } from '../capabilities.js';
 import type { BuiltInService, Wire, WireInput, WireOutput } from './wire.js';
 
-/** A node that has not answered. */
+/** A node whose call failed or timed out. */
 export interface MissingNode {
   readonly node: string;
   readonly error: string;
 }
 
-/** The answers of all nodes that have a service. */
+/** The responses of all nodes that have a service. */
 export interface NodeAnswers<Answer> {
   readonly answers: readonly { readonly node: string; readonly answer: Answer }[];
   readonly missing: readonly MissingNode[];
@@ -21,7 +21,7 @@ export function nodesOf(rpc: RpcApi, { name }: BuiltInService, method?: string):
   return [...new Set(nodes)].toSorted();
 }
 
-/** Throws `not-found` at once where a call would wait for the service to appear. */
+/** Throws `not-found` immediately if no node has the service. A call would wait for the service to appear. */
 export function requireService(rpc: RpcApi, { name }: BuiltInService): void {
   if (rpc.instances(name).length > 0) return;
   throw new ClusterError('not-found', `no node of the cluster runs the module ${name.replace('scalebus.', '')}`, {
@@ -29,7 +29,7 @@ export function requireService(rpc: RpcApi, { name }: BuiltInService): void {
   });
 }
 
-/** Calls a method. Members are trusted to answer by its types. */
+/** Calls a method. The response is not validated, because members are trusted to follow the method's types. */
 export function ask<W extends Wire>(
   rpc: RpcApi,
   wire: W,
@@ -43,7 +43,7 @@ export async function ask(rpc: RpcApi, wire: Wire, input: unknown, options: Invo
   return rpc.invoke(name, wire.name, input, node === undefined ? options : { ...options, node: options.node ?? node });
 }
 
-/** Reads a method with many items. */
+/** Calls a stream method. */
 export function follow<W extends Wire>(
   rpc: RpcApi,
   wire: W,

@@ -2,40 +2,62 @@ import { isRecord } from '../../config/faults.js';
 import { readField } from '../../base/errors.js';
 import { toJson } from '../../base/plain-json.js';
 
-/** A field of the input that says what is changed, or `at` for the node that a guest calls. A switch comes with its words for true and false. */
+/**
+ * An input field that identifies what is changed, or `at` for the node that a guest calls. A boolean field is given as
+ * a tuple with its words for true and false.
+ */
 export type SubjectField<Name extends string = string> = Name | readonly [Name, string, string];
 
-/** How the audit log shows an operation. It is only data, so that a node can record its guests without loading any operation. */
+/**
+ * Describes how the audit log records an operation. It is plain data, so that a node can audit its guests without
+ * loading any operation.
+ */
 export interface AuditRule {
-  /** Such as `streams/{stream}/append`. */
+  /** The name of the action, such as `streams/{stream}/append`. */
   readonly action: string;
-  /** Only names, never values or passwords. */
+  /** The input fields to record. Only names, never values or passwords. */
   readonly subject: readonly SubjectField[];
-  /** Programs and imports ask by the thousand, which must not push out the changes of administrators. */
+  /**
+   * Programs and imports send this request by the thousand, so its entries must not evict the changes of
+   * administrators.
+   */
   readonly isFrequent?: true;
-  /** Programs repeat the same request all day, so a console records it once an hour, unless it lacks permission. */
+  /**
+   * Programs repeat the same request all day, so a console records it only once an hour, unless permission is denied.
+   */
   readonly isPolled?: true;
-  /** The answer is a commit of resources, which says best what has changed. */
+  /** The result is a commit of resources, which describes the change better than the input does. */
   readonly isCommit?: true;
-  /** The method takes a name, or a list of names, in place of an object. For other methods a text is a mistake, and may hold a password. */
+  /**
+   * The method takes a name, or a list of names, instead of an object. For other methods a string input is a mistake
+   * and may contain a password, so it is not recorded.
+   */
   readonly isBare?: true;
 }
 
-/** What was changed. A large commit has several texts, so that none of its changes is cut off. */
+/**
+ * Identifies what was changed. A large commit is split into several strings, so that none of its changes is truncated.
+ */
 export type AuditSubject = string | readonly string[];
 
-/** The characters of one text of a commit. With it, the largest commit does not fill the log that a node keeps. */
+/**
+ * Maximum length of one subject string of a commit. At this length, even the largest commit does not fill a node's
+ * audit log.
+ */
 export const subjectPartMax = 2000;
 
 const realCommits = new WeakMap<object, object>();
 
-/** Returns `shown`, which is what a tenant may see of a commit. The audit log is for the operator, so it records `real` in its place. */
+/**
+ * Returns `shown`, a tenant's view of a commit, and associates it with `real`. The audit log is for the operator, so it
+ * records `real` instead.
+ */
 export function withRealCommit<Shown extends object>(shown: Shown, real: object): Shown {
   realCommits.set(shown, real);
   return shown;
 }
 
-/** Says what an operation changes. */
+/** Returns the audit subject of an operation, from its input or its result. */
 export function findSubject(rule: AuditRule, input: unknown, answer: unknown, at?: string): AuditSubject {
   const { subject, isCommit, isBare } = rule;
   if (isCommit === true && readField(answer, 'dryRun') === true) return 'dry run';
@@ -44,7 +66,7 @@ export function findSubject(rule: AuditRule, input: unknown, answer: unknown, at
   const values = isSubject ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
   const text = joinTexts(values.flat());
   if (text !== '' || isCommit !== true) return text;
-  // Refused documents may be unreadable or hold passwords, so only their files are named.
+  // Rejected documents may be unreadable or contain passwords, so only their file names are recorded.
   const files = joinTexts([input].flat().map((source) => readField(source, 'file')));
   return files.slice(0, subjectPartMax) || 'resources';
 }
@@ -53,12 +75,12 @@ function joinTexts(values: readonly unknown[]): string {
   return values.filter((value) => typeof value === 'string' && value !== '').join(' ');
 }
 
-/** The action with the values of the input in place of its braces. */
+/** Returns the action with its `{field}` placeholders replaced by values of the input. */
 export function findAction({ action }: AuditRule, input: unknown): string {
   return action.replaceAll(/\{(\w+)\}/g, (_all, field: string) => fieldToText(input, field));
 }
 
-/** A field of an input that nobody has checked, as a text. */
+/** Converts a field of an unvalidated input to a string. */
 export function fieldToText(input: unknown, field: string): string {
   const value = readField(input, field) ?? '';
   return typeof value === 'string' ? value : toJson(value);

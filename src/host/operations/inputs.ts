@@ -8,17 +8,17 @@ import { isRecord } from '../../config/faults.js';
 type Described<F extends Field, Is extends Presence = PresenceIn<F>> = Field<Given<F>, Resolved<F>, Is>;
 type Text<Is extends Presence> = Field<string, string, Is>;
 
-/** Any text. The handler knows what is wrong with it, and says more than a check of its length could. */
+/** Any string, even an empty one. The handler can give a better error than a length check could. */
 export const anyText = text({ least: 0 });
 
-/** An input that must be given. It is a text unless `field` says otherwise. */
+/** A required input. It is a string unless `field` says otherwise. */
 export function required(about: string): Text<'required'>;
 export function required<F extends Field>(about: string, field: F): Described<F, 'required'>;
 export function required(about: string, { form, traits }: Field = anyText): Field {
   return { form, traits: { ...traits, about, required: true } };
 }
 
-/** An input that may be left out. */
+/** An optional input. */
 export function optional(about: string): Text<'optional'>;
 export function optional<F extends Field>(about: string, field: F): Described<F>;
 export function optional(about: string, { form, traits }: Field = anyText): Field {
@@ -32,13 +32,13 @@ export function flag(spelling: string, about: string, { form, traits }: Field = 
   return { form, traits: { ...traits, about, flag: spelling } };
 }
 
-/** An integer from 0. */
+/** A non-negative integer. */
 export const whole = count({ least: 0, expected: 'an integer' });
 
-/** A point in time. JSON may also give it in milliseconds since 1970, as answers do. */
+/** A point in time. JSON may also give it in milliseconds since 1970, as responses do. */
 export const instant = either([anyText, whole], { expected: 'a date, or milliseconds since 1970' });
 
-/** An integer from 1. */
+/** A positive integer. */
 export const aboveZero = count({ expected: 'an integer above 0' });
 
 /** A flag without a value. */
@@ -47,24 +47,27 @@ export const toggle = boolean({ usual: false });
 /** The flag `--json`. */
 export const json = flag('--json', 'print JSON lines', toggle);
 
-/** The texts of a flag that can be repeated. */
+/** The strings of a flag that can be repeated. */
 export const repeated = list(anyText, { usual: [] });
 
 /** A short list of names. */
 export const names = list(anyText, { most: 100 });
 
-/** `NAME=VALUE` texts as an object. `what` says in an error what a pair is. */
+/** `NAME=VALUE` strings, converted to an object. `what` names the pair in errors. */
 export function pairs(what: string): Field<readonly string[], Readonly<Record<string, string>>, 'usual'> {
   return converted(repeated, (texts) => readPairs(texts, what));
 }
 
-/** A value that is passed on as it is, because the node that answers checks it. */
+/** A value that is passed on unchanged, because the responding node validates it. */
 export function unchecked<Value>(field?: Field): Field<unknown, Value, 'optional'>;
 export function unchecked(field: Field = data({ takesNull: true })): Field {
   return field;
 }
 
-/** `unchecked` for an object whose `null` fields count as absent. `inner` names its fields with further such objects, or lists of them. */
+/**
+ * Like `unchecked`, for an object whose `null` fields count as absent. `inner` names the fields that contain further
+ * such objects, or lists of them.
+ */
 export function uncheckedFields<Value>(...inner: readonly string[]): Field<unknown, Value, 'optional'> {
   return unchecked<Value>(data({ takesNull: true, prepare: (value) => withoutNulls(value, inner) }));
 }
@@ -76,7 +79,7 @@ function withoutNulls(value: unknown, inner: readonly string[]): unknown {
   return Object.fromEntries(given.map(([name, part]) => [name, inner.includes(name) ? withoutNulls(part, []) : part]));
 }
 
-/** The time that a date means, or a duration before now such as `2h`. */
+/** Parses a date, or a duration before now such as `2h`, to a timestamp. */
 export function findStartTime(given: string): number | undefined {
   const agoMs = findDurationMs(given);
   return agoMs === undefined ? textToTime(given) : timeFromNow(-agoMs);

@@ -9,12 +9,16 @@ import { sleep } from '../../base/time/waiting.js';
 /** Sends server-sent events until `end` is cancelled. `send` returns false when the client is slower than the events. */
 export type SendEvents = (send: (text: string | Uint8Array) => boolean, end: CancelToken) => Promise<void>;
 
-/** An answer that goes on until the client leaves. `Item` is the data of its main event. */
+/**
+ * A response of server-sent events, which continues until the client disconnects. `Item` is the data of its main event.
+ */
 export class Live<Item> {
   /** Never set. It carries the type. */
   declare readonly item?: Item;
   readonly run: SendEvents;
-  /** Its operation limits how many are open, so it takes no place of the viewers of live data. */
+  /**
+   * True if the operation limits its own open responses, so that they do not count toward the limit of live viewers.
+   */
   readonly hasOwnLimit?: boolean | undefined;
 
   constructor(run: SendEvents, { hasOwnLimit = false } = {}) {
@@ -23,7 +27,7 @@ export class Live<Item> {
   }
 }
 
-/** `events` of an operation that answers with `liveItems`. */
+/** The `events` description of an operation that responds with `liveItems`. */
 export const itemEvents = 'An event `item` for each item, and then `end` or `failed`';
 
 const slowClientPauseMs = 20;
@@ -47,26 +51,26 @@ export function liveItems<Item>(clock: Clock, open: (cancel: CancelToken) => Asy
   });
 }
 
-/** One server-sent event. */
+/** Formats one server-sent event. */
 export function toMessage(name: string, data: unknown): string {
   return jsonToMessage(name, toJson(data));
 }
 
-/** The same for data that is JSON already. */
+/** Formats one server-sent event whose data is already JSON. */
 export function jsonToMessage(name: string, json: string): string {
   const [before, after] = toMessageEnds(name);
   return before + json + after;
 }
 
-/** What stands before and after the JSON of an event. */
+/** Returns the prefix and suffix around the JSON of a server-sent event. */
 export function toMessageEnds(name: string): JsonEnds {
   return [`event: ${name}\ndata: `, '\n\n'];
 }
 
-/** What a client learns of an error. */
+/** Returns the fields of an error that are sent to a client. */
 export function errorToBody(error: unknown): Pick<ClusterError, 'code' | 'message' | 'details' | 'ran'> {
   const { code, message, details, ran } = ClusterError.from(error, 'internal');
-  // A handler of this process can give anything, such as an object that contains itself.
+  // A local handler can put anything in `details`, such as a circular object.
   return {
     code,
     message: withoutCode(message),

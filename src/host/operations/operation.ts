@@ -11,13 +11,13 @@ import type { Asker, OperationRequest, RelayRequest, RightHolder } from './opera
 import type { Wire, WireInput, WireOutput } from './wire.js';
 import { notForTenants, type TenantRule } from './tenant-call.js';
 
-/** A method and a path. A part in braces is an input. */
+/** An HTTP method and a path. A part in braces is an input. */
 export type Address = `${'GET' | 'POST'} /api/${string}`;
 
-/** What `operations.ts` of a feature lists. */
+/** An item in the `operations.ts` of a feature. */
 export type Entry = Operation | Command | CommandGroup;
 
-/** A command that makes one call of the method of its operation, and prints the answer. */
+/** A CLI command that makes one call to the method of its operation, and prints the result. */
 export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input = object, W = AnyWire> {
   /** Such as `bridge info <name>`. */
   readonly usage: Usage;
@@ -25,25 +25,28 @@ export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input
   readonly summary?: string;
   /** @defaultValue the inputs of the operation that have a flag; the arguments are then inputs too */
   readonly flags?: Group<Flags>;
-  /** The input of the method. @defaultValue `send` of the operation */
+  /** Builds the input of the method. @defaultValue `send` of the operation */
   send?(input: Input, work: GuestWork): InputOf<W> | Promise<InputOf<W>>;
-  /** One value for a person: the answer, or each of its rows or items. `--json` prints the value itself. */
+  /** Formats the result, or each of its rows or items, for a person. `--json` prints the value itself. */
   lines?(value: RowOf<OutputOf<W>>): Lines;
-  /** What a person is told about an empty list. */
+  /** The hint that is printed for an empty list. */
   readonly empty?: string;
-  /** Prints in place of `lines`, where the JSON differs from the answer. */
+  /** Prints instead of `lines`, for a command whose JSON output differs from the result. */
   show?(work: GuestWork, output: OutputOf<W>, input: Input): void | Promise<void>;
 }
 
 type AnyWire = Wire<MethodDefinition<MethodKind, unknown, unknown>>;
 
-/** The right for an area of the console. */
+/** A permission for an area of the console. */
 export type AreaRight = readonly ['view' | 'manage', AdminArea];
 
-/** Asks the caller for the rights that depend on the input. Throws `unauthorized`. */
+/** Checks the caller's permissions that depend on the input. Throws `unauthorized`. */
 type RightCheck<Input> = { check(input: Input, caller: RightHolder): void }['check'];
 
-/** `members`: only nodes and guests, which have the key of the cluster. `every-login`: the answer has only what the caller may see. */
+/**
+ * Who may run an operation. `members`: only nodes and guests, which have the cluster key. `every-login`: everybody who
+ * is logged in, because the result contains only what the caller may see.
+ */
 type DeclaredRight<Http, Input> =
   | AreaRight
   | RightCheck<Input>
@@ -53,38 +56,38 @@ type DeclaredRight<Http, Input> =
 interface Facts {
   /** One line for `--help`, OpenAPI and the reference. */
   readonly summary: string;
-  /** A right that is enough without that for the area, and the input with the name that it must list. */
+  /** A permission that suffices without the area permission, and the input whose value it must list. */
   readonly namedRight?: readonly [right: 'append' | 'start', input: string];
-  /** It answers with server-sent events. The text names them. */
+  /** Set if the operation responds with server-sent events. Describes those events. */
   readonly events?: string;
-  /** Its inputs follow the question mark, and the body is any value. */
+  /** The inputs are query parameters, and the body is an arbitrary value. */
   readonly takesAnyBody?: true;
-  /** It refuses a parameter that would not count. Addresses that were released without this go on ignoring it. */
+  /** Rejects query parameters that would be ignored. Endpoints that were released without this keep ignoring them. */
   readonly hasStrictQuery?: true;
   /** The hand-written commands that do the same, for the reference. */
   readonly commands?: readonly string[];
-  /** How the address differs from these commands. */
+  /** How the HTTP endpoint differs from those commands. */
   readonly differs?: string;
 }
 
-/** What a person or a tool can ask. docs/decisions/0042-declared-operations.md explains the parts. */
+/** A request that a person or a tool can make. docs/decisions/0042-declared-operations.md explains the parts. */
 export interface Operation extends Facts {
   readonly kind: 'operation';
   readonly http: Address | undefined;
   readonly input: Shape;
-  /** `undefined` if it needs no area. */
+  /** The required area permission; `undefined` if the operation needs none. */
   readonly right: AreaRight | undefined;
   readonly wire: AnyWire | undefined;
-  /** `undefined` if it changes nothing. */
+  /** `undefined` if the operation changes nothing. */
   readonly audit: AuditRule | undefined;
   readonly cli: PlainCommand | undefined;
-  /** `undefined` if it refuses tenants. */
+  /** `undefined` if the operation refuses tenants. */
   readonly tenants?: TenantRule<unknown, unknown> | undefined;
-  /** Throws `unauthorized` unless the caller may run it. */
+  /** Throws `unauthorized` unless the caller may run the operation. */
   admit(input: object, caller: RightHolder): void;
   send(input: object, asker: Asker): unknown;
   answer(input: object, request: OperationRequest): unknown;
-  /** `undefined` if the right is all that a command with a login needs to call the method. */
+  /** `undefined` if the permission check is all that a command with a login needs to call the method. */
   relay?(input: unknown, request: RelayRequest<unknown, unknown>): unknown;
 }
 
@@ -96,29 +99,35 @@ type OutputOf<W> = W extends Wire ? WireOutput<W> : never;
 interface Declaration<Http, S extends Shape, W, Answer, Cli> extends Facts {
   readonly http?: Http;
   readonly input?: Group<S>;
-  /** Checked before the operation runs. */
+  /** The permission that is checked before the operation runs. */
   readonly right: NoInfer<DeclaredRight<Http, ResolvedShape<S>>>;
   /** The method of the built-in service. */
   readonly wire?: W;
-  /** The input of the method, where it is not that of the operation. */
+  /** Builds the input of the method, if it differs from the input of the operation. */
   send?(input: ResolvedShape<S>, asker: Asker): InputOf<W>;
-  /** Answers over HTTP, where it takes more than one call of the method. */
+  /** Handles the HTTP request, if that takes more than one call to the method. */
   answer?(input: ResolvedShape<S>, request: OperationRequest): Answer | Promise<Answer>;
-  /** Calls the method for a command with a login, where the caller limits input or output. It MUST keep to the same limits as `answer`. */
+  /**
+   * Calls the method for a command with a login, if input or output must be restricted for the caller. It MUST enforce
+   * the same restrictions as `answer`.
+   */
   relay?(
     input: NoInfer<InputOf<W>>,
     request: NoInfer<RelayRequest<InputOf<W>, OutputOf<W>>>,
   ): NoInfer<Promise<OutputOf<W>> | AsyncIterable<unknown>>;
-  /** How it keeps tenants apart. Without it, the login of a tenant is refused. */
+  /** How the operation isolates tenants. If undefined, tenant logins are refused. */
   readonly tenants?: NoInfer<TenantRule<InputOf<W>, OutputOf<W>>>;
-  /** The inputs that the audit log shows. Every POST is recorded, unless this is `false` because it only tries something. */
+  /**
+   * The inputs that the audit log shows. Every POST is recorded, unless this is `false` because the operation is only a
+   * dry run.
+   */
   readonly audit?: false | readonly SubjectField<NoInfer<FieldName<S, W>>>[];
-  /** For the audit log; `action` is the address unless given. */
+  /** Further settings for the audit log. `action` defaults to the HTTP path. */
   readonly recorded?: Partial<Omit<AuditRule, 'subject'>>;
   readonly cli?: Cli;
 }
 
-/** A method that takes another input than its address or command needs `send`, or `answer`. */
+/** Requires `send` or `answer` if the method's input differs from that of the endpoint or command. */
 type Complete<S extends Shape, W, Http> = W extends Wire
   ? ResolvedShape<S> extends WireInput<W>
     ? unknown
@@ -127,7 +136,10 @@ type Complete<S extends Shape, W, Http> = W extends Wire
       : { readonly send: unknown } | { readonly answer: unknown }
   : { readonly answer: unknown };
 
-/** An operation with its types, from which the contract of the service, the schemas of answers and the calls of the page follow. */
+/**
+ * An operation with its types, from which the service contract, the response schemas and the calls of the console page
+ * are derived.
+ */
 export interface TypedOperation<
   Http extends Address | undefined,
   Input,
@@ -136,7 +148,7 @@ export interface TypedOperation<
 > extends Operation {
   readonly http: Http;
   readonly wire: W;
-  /** Never set. It carries the types. For server-sent events, `answer` is the data of the main event. */
+  /** Never set: it only carries the types. For server-sent events, `answer` is the data of the main event. */
   readonly types?: { readonly input: Input; readonly answer: Answer extends Live<infer Item> ? Item : Answer };
 }
 
@@ -191,13 +203,17 @@ export function defineOperation(
   return operation;
 }
 
-/** The `namedRight` of an operation, if the caller depends on it. */
+/**
+ * Returns the `namedRight` of an operation if the caller must rely on it, because it does not have the area permission.
+ */
 export function findNamedRight({ right, namedRight }: Operation, caller: RightHolder): Operation['namedRight'] {
   if (namedRight === undefined || right === undefined || caller.allows(...right)) return undefined;
   return caller.principal.hasAny(namedRight[0]) ? namedRight : undefined;
 }
 
-/** The rights of an operation for OpenAPI and the reference; `undefined` if it needs no area. */
+/**
+ * Describes the permissions of an operation for OpenAPI and the reference; `undefined` if it needs no area permission.
+ */
 export function describeRight({ right, namedRight }: Operation): string | undefined {
   const other = namedRight === undefined ? '' : ` or \`${namedRight[0]}: [${namedRight[1].toUpperCase()}]\``;
   return right && `\`${right[0]}: [${right[1]}]\`${other}`;
@@ -211,7 +227,7 @@ function admit(right: DeclaredRight<undefined, object>, input: object, caller: R
   }
 }
 
-/** The error for something that no right allows. */
+/** Creates the error for something that requires the cluster key, so that no permission allows it. */
 export function needsKey(what: string): ClusterError {
   const text = `${what} needs the key of the cluster, not a login: give --node HOST:PORT and SCALEBUS_KEY`;
   return new ClusterError('unauthorized', text, { ran: false });

@@ -3,15 +3,15 @@ import { writeJson } from '../../io/codec/json-writer.js';
 import { toJson } from '../../base/plain-json.js';
 import { optional, whole } from './inputs.js';
 
-/** A part of a long list. */
+/** One page of a long list. */
 export interface Rows<Row> {
   readonly rows: readonly Row[];
-  /** There may be more rows than these. */
+  /** True if there may be more rows. */
   readonly hasMore: boolean;
 }
 
 const rowsMax = 500;
-/** A list ends early when its rows are about this large, so that writing it does not hold up the node. */
+/** A page ends early once its rows reach about this size, so that serializing it does not block the node. */
 const rowBytesMax = 512 * 1024;
 
 /** The input `limit` of every list. */
@@ -40,8 +40,9 @@ export async function takeRows<Row>(items: AsyncIterable<Row> | Iterable<Row>, w
 const writtenPages = new WeakMap<object, string>();
 
 /**
- * `takeRows` for rows of any size. Each is written as JSON once, while its source still counts it; `findPageJson` has the result. After a full page it
- * does not read one more row to see whether there is one.
+ * Like `takeRows`, for rows of any size. Each row is serialized once, while its source still accounts for its memory;
+ * `findPageJson` returns the result. When the byte limit is reached, it does not read another row to see whether there
+ * is one.
  */
 export async function takeHeavyRows<Row>(clock: Clock, items: AsyncIterable<Row>, wanted?: number): Promise<Rows<Row>> {
   const [rows, texts]: [Row[], string[]] = [[], []];

@@ -2,7 +2,7 @@ import { isRecord } from '../../config/faults.js';
 
 type Headers = Readonly<Record<string, string>>;
 
-/** What W3C Trace Context asks every system to pass on. */
+/** The length of `tracestate` that W3C Trace Context expects every system to propagate. */
 const traceStateLengthMax = 512;
 
 /** The W3C trace context among the headers of a client. The standard says to ignore a malformed one. */

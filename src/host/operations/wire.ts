@@ -13,28 +13,40 @@ import type { ErrorCode } from '../../base/errors.js';
 export interface BuiltInService<Name extends string = string> {
   readonly name: Name;
   readonly version: string;
-  /** How a command fails if no node has the service within `waitMs`. Without it, every node has the service. */
+  /**
+   * The error with which a command fails if no node has the service within `waitMs`. If undefined, every node has the
+   * service.
+   */
   readonly absent?: { readonly code: ErrorCode; readonly text: string; readonly waitMs?: number };
-  /** The methods that the browser client may call, with the rights of their operations. They MUST change nothing. */
+  /**
+   * The methods that the browser client may call, subject to the permissions of their operations. They MUST be
+   * read-only.
+   */
   readonly browserMethods?: readonly string[];
 }
 
-/** One method of a built-in service. Callers name this value, and so get the types of the method. */
+/**
+ * A typed descriptor of one method of a built-in service. Callers pass this value, which gives them the types of the
+ * method.
+ */
 export interface Wire<Method extends AnyMethod = AnyMethod, Name extends string = string, Of extends string = string> {
   readonly service: BuiltInService<Of>;
   readonly name: Name;
   readonly method: Method;
-  /** For an input that only some nodes understand: those of the instances that do. It gives `undefined` for other inputs, and throws if none does. */
+  /**
+   * For an input that only some nodes understand, returns the nodes among `instances` that do, and rejects if there are
+   * none. Resolves with `undefined` for any other input.
+   */
   findAble?(
     input: unknown,
     instances: () => Promise<readonly ServiceInstance[]>,
   ): Promise<readonly string[] | undefined>;
 }
 
-/** What a method takes. */
+/** The input type of a method. */
 export type WireInput<W extends Wire> = MethodInput<W['method']>;
 
-/** What a method answers, or each of its items. */
+/** The result type of a method, or the item type of a stream method. */
 export type WireOutput<W extends Wire> = MethodOutput<W['method']>;
 
 /** The options of a method that may run twice without harm. */
@@ -49,7 +61,10 @@ export function defineWire<Of extends string, Name extends string, Method extend
   return { service, name, method };
 }
 
-/** The methods of a contract. It is for the services of every node, whose contracts must load without any operation. */
+/**
+ * Creates a `Wire` for each method of a contract. This is for the services that every node has, whose contracts must
+ * load without any operation.
+ */
 export function wiresOf<Methods extends ContractMethods>(
   contract: ServiceContract<Methods>,
 ): { readonly [Name in keyof Methods & string]: Wire<Methods[Name], Name> };
@@ -62,7 +77,7 @@ type WireIn<Entry, Of extends string> = Entry extends { readonly wire: infer W e
   ? W
   : never;
 
-/** The contract of a service: the methods of the operations that name it. */
+/** Builds the contract of a service from the methods of the operations that refer to it. */
 export function contractOf<Of extends string, Entry extends object>(
   service: BuiltInService<Of>,
   entries: readonly Entry[],
