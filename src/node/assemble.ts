@@ -65,17 +65,17 @@ export interface RunningParts extends ClusterParts {
   readonly tables: SharedTables;
   readonly rpc: NodeRpc;
   readonly bus: ClusterBus;
-  /** The program gets this one. */
+  /** The view of the bus that the application gets. */
   readonly programBus: EventBus;
-  /** Features get this one. */
+  /** The view of the bus that features get. */
   readonly builtInBus: FeatureBus;
   readonly stopTelemetry: () => void;
 }
 
 /**
- * Creates and starts the parts of a node in this order: ports, membership, links, tables, rpc, bus. `createNode()` passes the environment of
- * this machine, the simulator a simulated one. When a part fails to start, the parts before it are stopped again. `cancel` ends a start
- * that still looks for other nodes.
+ * Creates and starts the parts of a node in this order: ports, membership, links, tables, rpc, bus. `createNode()`
+ * passes the environment of this machine, the simulator a simulated one. If a part fails to start, the earlier parts
+ * are stopped again. `cancel` aborts a start that is still searching for other nodes.
  */
 export async function startParts(
   environment: NodeEnvironment,
@@ -96,11 +96,11 @@ export async function startParts(
     const certified = certifyGossip(environment, options, { address, socket: ports.datagrams });
     undo.push(async () => certified?.close());
     const membership = createMembership(environment, options, { address, socket: certified ?? ports.datagrams });
-    // A node that others have already seen says good-bye, so that they do not suspect it.
+    // Leave gracefully, so that nodes that have already seen this one do not suspect it.
     undo.push(() => membership.leave(leaveMsMax));
     const unlisten = cancel.listen(() => void membership.leave(leaveMsMax));
     await membership.start();
-    // A started node leaves in the order of `stopParts`.
+    // From here on, leaving is up to `stopParts`, which does it in the right order.
     unlisten();
     const createEngine = (await options.loadEngine?.()) ?? createOwnEngine;
     const codec = createMsgpackCodec(options, environment.logger);
@@ -184,11 +184,17 @@ export async function stopParts(
   steps.assertAllEnded();
 }
 
-/** Peers acknowledge within a round trip. A stalled peer delays a stop by no more than these times. */
+/**
+ * Timeouts of the shutdown steps that wait for peers. Peers acknowledge within a round trip, so these only limit the
+ * delay caused by a stalled peer.
+ */
 export const withdrawMsMax = 1000;
 const finalMsMax = 1000;
 const leaveMsMax = 1000;
-/** Between sites, a connection that loses packets is often silent for a second or two. */
+/**
+ * Interval of the link liveness check with the `wan` profile. Between sites, a connection that loses packets is often
+ * silent for a second or two.
+ */
 const wanWatchMs = 1500;
 
 function createViews(
@@ -217,7 +223,10 @@ function chooseBusCodec(base: LaneCodec, { codec = 'msgpack' }: NodeBusOptions):
   return layerCodec(base, codec === 'json' ? jsonCodec : codec);
 }
 
-/** Beyond loopback and without a key, only the certificates can keep strangers out of gossip. */
+/**
+ * Wraps the gossip socket of a node that listens beyond loopback without a key. Only certificates can then keep
+ * unauthenticated senders out of gossip.
+ */
 function certifyGossip(
   environment: NodeEnvironment,
   { key, tls, insecure, host, nodes }: ResolvedCoreOptions,
@@ -297,14 +306,14 @@ function createLinks(
 }
 
 /**
- * A certificate must contain the name of its node. Otherwise any certificate of the authorities would do, and one node could pretend to be
- * another. Without `mutual`, only the side that was dialed has a certificate.
+ * Requires a certificate to contain the name of its node. Otherwise any certificate from the trusted CAs would pass,
+ * and one node could impersonate another. Without `mutual`, only the dialed side has a certificate.
  */
 function certificateCheck(mutual: boolean): CertificateCheck {
   return (certificate, name, side) => (side === 'accepted' && !mutual) || certificate.names.includes(name);
 }
 
-/** Links read their keys from the key ring of the membership, so that one change of the key changes both. */
+/** Makes the links read their keys from the membership's key ring, so that a key rotation applies to both. */
 function withRing(ring: KeyRing | undefined, given: GivenLinkOptions): LinkOptions {
   const options = resolveLinkOptions(given);
   if (ring === undefined) return options;
@@ -316,7 +325,9 @@ function withRing(ring: KeyRing | undefined, given: GivenLinkOptions): LinkOptio
   };
 }
 
-/** The address that others dial. A node that listens on every address must choose one of them. */
+/**
+ * Returns the address that other nodes dial. A node that listens on all interfaces must choose one of its addresses.
+ */
 async function findOwnAddress(
   environment: NodeEnvironment,
   { seeds }: ResolvedCoreOptions,

@@ -11,7 +11,7 @@ import { acceptTexts } from './key-ring.js';
 import type { NodeHost } from './node-host.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
 
-/** What programs see of every node. The host does the work. */
+/** The public facade of every node. It delegates to the `NodeHost`. */
 export class AssembledCore<Options extends ResolvedCoreOptions> implements CoreNode {
   readonly #host: NodeHost<Options>;
   readonly startup: CoreNode['startup'];

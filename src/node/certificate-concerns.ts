@@ -4,7 +4,9 @@ import type { Concerns } from '../host/concerns.js';
 const remedy =
   'give it a valid certificate for its name from an authority in tls.ca, or stop it; until then brokers that start wait for it, and a backup fails';
 
-/** Raises a warning for each member whose certificate this node rejects, until it has a link or has gone. */
+/**
+ * Raises a warning for each member whose certificate this node rejects, until that member has a link, leaves or fails.
+ */
 export function raiseCertificateConcerns(
   { links, membership }: Pick<ClusterParts, 'links' | 'membership'>,
   concerns: Pick<Concerns, 'raise'>,

@@ -10,18 +10,29 @@ import { type GivenLinkOptions, resolveLinkOptions } from '../cluster/link/link-
 import type { NodeEnvironment } from '../host/environment.js';
 import type { DatagramHandler, DatagramSocket } from '../io/transport/datagrams.js';
 
-/** A node has no links before it has joined, so it introduces itself as a guest with this name and its own address. */
+/**
+ * Name prefix under which a node connects to verify an address. A node has no links before it has joined, so it
+ * connects as a guest with this prefix and its own address.
+ */
 const visitorPrefix = `${guestNamePrefix}node-`;
-/** Time that an address stays open without a link. */
+/** How long an address stays trusted without a link. */
 const trustMs = 30_000;
 const addressesMax = 4096;
+/** Maximum number of datagrams queued for an address during its verification. The oldest is dropped. */
 const heldMax = 4;
-/** Visits at a time. Strangers can cause only those for incoming datagrams. */
+/**
+ * Maximum number of concurrent verifications, by the direction of the datagram that caused one. Unauthenticated senders
+ * can trigger only the `in` kind.
+ */
 const visitsMax = { in: 16, out: 256 };
 
 /**
- * The gossip socket of a node that has mutual TLS and no key. It passes datagrams only from and to addresses that a node has named as its own
- * over TLS. That the port of an address answers with a certificate is not enough: a stranger could forward it to a member.
+ * The gossip socket of a node that has mutual TLS and no key. It passes datagrams only from and to addresses that some
+ * node has declared as its own over TLS. It is not enough that the port of an address presents a valid certificate,
+ * because an attacker could forward that port to a member.
+ *
+ * A datagram from or to an unknown address is queued while this node verifies the address with a short guest connection
+ * (a "visit").
  */
 export class CertifiedGossip implements DatagramSocket {
   readonly local: Address;
@@ -29,10 +40,15 @@ export class CertifiedGossip implements DatagramSocket {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #visitor: GuestLinks;
+  /** Addresses that nodes have declared as their own, and when the trust expires. `Infinity` while there is a link. */
   readonly #trustedUntil = new BoundedMap<string, number>(addressesMax);
-  /** For a seed that is given by another address than its own. */
+  /**
+   * Maps a dialed address to the one that its node declared, for a seed that is configured under a different address.
+   */
   readonly #ownAddresses = new BoundedMap<string, string>(addressesMax);
+  /** For each address being verified, the callbacks that retry its queued datagrams. */
   readonly #held = new Map<string, (() => void)[]>();
+  /** Rate limits of the verifications of each address. */
   readonly #visited = { in: new KeyLimit(1000, addressesMax), out: new KeyLimit(200, addressesMax) };
 
   /** `own.address` is the address that other nodes use for this one. */
@@ -70,18 +86,18 @@ export class CertifiedGossip implements DatagramSocket {
     this.#socket.listen((from, bytes) => {
       if (this.#isTrusted(from)) return handle(from, bytes);
       const copy = bytes.slice();
-      // A node of an earlier release does not introduce itself.
+      // A node of an earlier release does not introduce itself, so verify its address from this side.
       return this.#hold(from, 'in', () => (this.#isTrusted(from) ? handle(from, copy) : undefined));
     });
   }
 
-  /** Ends the visits. The socket below stays open. */
+  /** Cancels the verifications. The underlying socket stays open. */
   close(): Promise<void> {
     this.#held.clear();
     return this.#visitor.stop();
   }
 
-  /** Takes the events of the node's own links. */
+  /** Updates the trusted addresses from an event of the node's own links. */
   onLink({ kind, link: { peer } }: LinkEvent): void {
     if (peer.role === 'peer') this.#trust(peer.address, kind === 'up' ? Infinity : trustMs);
     else if (
@@ -94,7 +110,10 @@ export class CertifiedGossip implements DatagramSocket {
     }
   }
 
-  /** Datagrams come from an IP address, also if the node has a host name. That address is trusted only while the name has it. */
+  /**
+   * Datagrams come from an IP address, even if the node declared a host name. That IP address is trusted only while the
+   * name resolves to it.
+   */
   #isTrusted(address: string): boolean {
     if (this.#isNamed(address)) return true;
     const now = this.#clock.now();
@@ -102,7 +121,7 @@ export class CertifiedGossip implements DatagramSocket {
     return false;
   }
 
-  /** Says whether a node has named exactly this address as its own. */
+  /** True if a node has declared exactly this address as its own, and the trust has not expired. */
   #isNamed(address: string): boolean {
     return this.#clock.now() < (this.#trustedUntil.get(address) ?? -Infinity);
   }
@@ -132,7 +151,8 @@ export class CertifiedGossip implements DatagramSocket {
       if (way === 'out') this.#ownAddresses.set(address, own);
       if (!this.#isNamed(own)) this.#trust(own, trustMs);
     } catch (error) {
-      // TLS warns of a wrong certificate, and membership of a seed that does not answer.
+      // Debug level suffices: TLS warns about a wrong certificate, and membership warns about a seed that does not
+      // respond.
       this.#logger.debug('gossip with an address is dropped, because it shows no certificate', { address, error });
     }
     const held = this.#held.get(address) ?? [];

@@ -38,10 +38,13 @@ export interface ClusterNode extends CoreNode {
   readonly devices: Devices;
   /** The files of the cluster, such as firmware. It needs a registry, and a node with a data directory. */
   readonly files: Files;
-  /** What devices have reported and done. Some node needs the option `history`, or the cluster a resource of that kind. */
+  /**
+   * The stored readings and activity of devices. Some node needs the option `history`, or the cluster a resource of
+   * that kind.
+   */
   readonly history: History;
   /** The updates of firmware that documents of the kind `rollout` have started. */
   readonly rollouts: Rollouts;
-  /** What a module on this node can use: clock, logger, metrics, connections, and a hook for its stop. */
+  /** The facilities for modules on this node: clock, logger, metrics, connections, and a stop hook. */
   readonly parts: NodeParts;
 }

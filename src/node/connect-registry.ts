@@ -19,15 +19,14 @@ import type { RegistryOptions } from '../state/registry/options.js';
 import { createRegistryId } from '../state/registry/start-embedded.js';
 import type { Voters } from '../state/registry/node-registry.js';
 
-/** The embedded registry for a process that is no member, such as the command line. */
+/** A registry client for a process that is not a member, such as the command line. */
 export interface RegistryGuest extends Voters {
   readonly registry: RegistryClient;
   stop(): Promise<void>;
 }
 
-/** Where and how `connectRegistry` connects. */
 export interface RegistryGuestOptions extends Pick<GuestOptions, 'acceptedKeys' | 'tls'> {
-  /** Any node. It says where the voters are. */
+  /** The address of any node, which is queried for the addresses of the voters. */
   readonly address: string;
   readonly key: string | undefined;
   readonly timeoutMs: number;
@@ -85,7 +84,7 @@ export async function connectRegistry({
   const environment = await createGuestEnvironment(options);
   const { clock, callClock = clock, logger } = environment;
   const links = new VoterLinks(environment, options.key, options.acceptedKeys);
-  // The process must not end while it has no connection to any voter.
+  // Keep the process alive even while it has no connection to any voter.
   const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
   const first = await awaitStatus(links, address, timeoutMs);
   if (first instanceof ClusterError || first.voters.length === 0) {

@@ -94,7 +94,10 @@ export async function connectRsocket(options: RsocketServerOptions): Promise<Rso
   return new ConnectedServer({ route, link, context, rpc, links, isScalecube: headers !== undefined });
 }
 
-/** RSocket does not confirm SETUP, so only the errors of calls can tell of a refusal. */
+/**
+ * Returns why the server closed the connection. RSocket does not acknowledge SETUP, so a refusal can only be reported
+ * through the errors of calls.
+ */
 function findServerEnd({ end, peer }: RsocketLink): ServerEnd | undefined {
   if (end?.by !== 'peer') return undefined;
   const { invalidSetup, rejectedSetup } = connectionErrorCodes;
@@ -190,7 +193,7 @@ class ConnectedServer implements RsocketServer {
   }
 }
 
-/** The length of a tag is one byte (RSocket, Routing Metadata Extension). */
+/** The length field of a routing tag is one byte (RSocket, Routing Metadata Extension). */
 const tagBytesMax = 255;
 
 interface ServerParts {

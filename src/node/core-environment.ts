@@ -102,7 +102,7 @@ function createConnections(
   const awake = awakeMaxUs === 0 ? undefined : new AwakeLoop({ clock: parts.clock, awakeMaxUs });
   if (tls === undefined) return new TcpConnections({ ...parts, awake });
   const { mutual, ...certificates } = tls;
-  // Hello compares the names in the certificate with the name of the node. The address does not matter.
+  // The hello handshake compares the names in the certificate with the node's name, so the host is not checked.
   return createLinkConnections({ ...parts, awake, mutual, checkHost: false }, certificates);
 }
 
@@ -118,7 +118,7 @@ function chooseMetrics(given: Metrics | undefined, logger: Logger): Metrics {
   return given instanceof ProcessMetrics ? given : withFigures(protectMetrics(given, logger));
 }
 
-/** What the check of options takes from this machine. */
+/** Creates the machine-dependent functions that option resolution needs. */
 export function createOptionSources(): OptionSources {
   const secrets = new NodeSecrets();
   return {

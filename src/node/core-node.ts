@@ -6,7 +6,7 @@ import type { KeyRing } from './key-ring.js';
 
 /** A node with membership, the bus and calls, as `scalebus/core` creates it. Every `ClusterNode` is one. */
 export interface CoreNode extends HostNode {
-  /** The partition state first, then each change of it. It completes when the node stops. */
+  /** Emits the partition state first, then each change of it. It completes when the node stops. */
   readonly partition$: Observable<PartitionState>;
   /** Small messages that travel with gossip. They may get lost. */
   readonly gossip: Gossip;
@@ -14,7 +14,10 @@ export interface CoreNode extends HostNode {
   readonly keyRing: KeyRing | undefined;
   /** The `meta`, deadline and cancellation that pass from a handler to what it sends. It needs the option `context`. */
   readonly context: Contexts;
-  /** Aborted with the error `stopped` when the node begins to stop. Endless streams, loops and leaders can end their work at it. */
+  /**
+   * Aborted with the error `stopped` when the node begins to stop. Endless streams, loops and leaders can use it to end
+   * their work.
+   */
   readonly stopping: AbortSignal;
   /** Changes the metadata that other nodes read of this node, at most 64 KiB. Throws `too-large`. */
   updateMetadata(metadata: Uint8Array): void;

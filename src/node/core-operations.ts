@@ -10,7 +10,10 @@ import {
 } from '../features/operations/operations-contract.js';
 import { defineFeature, type FeatureHost } from '../host/feature.js';
 
-/** `scalebus backup`, `drain`, `doctor` and `bench` ask every member. A node without features answers that it keeps nothing. */
+/**
+ * Serves the operations that `scalebus backup`, `drain`, `doctor` and `bench` call on every member. A node without
+ * features responds that it stores nothing.
+ */
 export const coreOperations = defineFeature({ name: 'core operations', onLinked: serve });
 
 function serve(node: FeatureHost): void {

@@ -1,6 +1,7 @@
 /**
- * The entry `scalebus/core`: membership, the bus and calls. Every name but `createNode` is the same as in the main entry.
- * No file that this one reaches may import a feature, not even by `import()`, because a bundler takes all of it.
+ * The entry point `scalebus/core`: membership, the bus and calls. Every export except `createNode` is the same as in
+ * the main entry point. No file reachable from here may import a feature, not even with `import()`, because a bundler
+ * would include all of it.
  */
 export { createCoreNode as createNode } from './create-core-node.js';
 export type { CoreNode } from './core-node.js';

@@ -12,7 +12,7 @@ import { coreFields } from './options/core-fields.js';
 import { type CoreNodeOptions, resolveCoreOptions } from './options/core-options.js';
 import type { FeatureOption } from './options/node-options.js';
 
-/** Only the names, because their fields would bring the code of their features. */
+/** The names of the feature options. Importing their field definitions would pull in the code of their features. */
 const featureOptions: Readonly<Record<FeatureOption, true>> = {
   data: true,
   storage: true,
@@ -38,11 +38,12 @@ export function createCoreNode(options: CoreNodeOptions = {}): CoreNode {
   const resolved = resolveCoreOptions(given, createOptionSources());
   const environment = createCoreEnvironment(options, resolved);
   const hostTags = { ...environment.hostTags, [coreTag.name]: coreTag.value };
-  // It stores no secret, but the other nodes encrypt theirs only if every member announces the data key.
+  // A core node stores no secrets, but it needs the `secrets` feature: other nodes encrypt theirs only if every member
+  // announces the data key.
   return new AssembledCore(new NodeHost({ ...environment, hostTags }, resolved, [secrets, coreOperations]));
 }
 
-/** An option that turns its feature off is no mistake. */
+/** Removes feature options that are `undefined` or `false`, and throws for one that enables its feature. */
 function withoutFeatures(options: unknown): unknown {
   if (!isRecord(options)) return options;
   const names = Object.keys(featureOptions).filter((name) => name in options);

@@ -33,7 +33,7 @@ export function createNodeIn(environment: NodeEnvironment, options: ResolvedNode
   return new AssembledNode(environment, options);
 }
 
-/** Adds the features to what programs see of a node. */
+/** Adds the APIs of the features to the public facade of a node. */
 class AssembledNode extends AssembledCore<ResolvedNodeOptions> implements ClusterNode {
   readonly #host: NodeHost<ResolvedNodeOptions>;
   readonly devices: ClusterNode['devices'];

@@ -1,13 +1,15 @@
 import { readCallSites } from '../io/nodejs/read-call-sites.js';
 
 /**
- * Returns a promise that settles like `work`, and tells `onFound` the names of the async functions that wait for it, directly or through others.
+ * Returns a promise that settles like `work`, and calls `onFound` with the names of the async functions that await it,
+ * directly or indirectly.
  *
- * V8 finds the async frames of a stack by following who awaits the promise of the running callback. So this costs handlers nothing, unlike an
- * AsyncLocalStorage. The search ends at a promise that two parties wait for, and at an Observable.
+ * This uses async stack traces, which V8 builds by following who awaits the promise of the running callback. Unlike an
+ * AsyncLocalStorage, it therefore costs handlers nothing. The search ends at a promise with two waiters, and at an
+ * Observable.
  */
 export function findWaiters(work: Promise<void>, onFound: (names: readonly string[]) => void): Promise<void> {
-  // An async function that returns the promise begins to wait for it one microtask later.
+  // Skip a microtask, because an async function that returns the promise starts awaiting it one microtask later.
   return Promise.resolve()
     .then(() => undefined)
     .then(() => {

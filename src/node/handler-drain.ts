@@ -11,39 +11,56 @@ import { findWaiters } from './find-waiters.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
 import { StreamDrain } from './stream-drain.js';
 
-/** Longest time for which a stop waits for work that may never end: a held lock, a source that closes, and by default an idle stream. */
+/**
+ * Maximum time that a stop waits for work that may never end: a held lock, a closing stream source, and by default an
+ * idle stream.
+ */
 const graceMsMax = 3000;
 
-/** Streams only count their items, because reading the clock would slow each one down. */
+/**
+ * Interval of the check for idle streams. Streams only count their items, because reading the clock for each item would
+ * slow them down.
+ */
 const idleCheckMs = 100;
 
 const isRemote = ({ isLocal }: OpenStream): boolean => !isLocal;
 const isAny = (): boolean => true;
 
-/** The features that run handlers of the program; see `RunningFeature`. Neither promise rejects. */
+/** The features that run application handlers; see `RunningFeature`. Neither promise rejects. */
 interface DrainedFeatures {
   drain(): Promise<unknown>;
   handOver(drainMs: number): Promise<unknown>;
 }
 
 /**
- * Ends the intake of the program's handlers and waits for them, while the features still work. All its waits for them share one `drain`.
- * Streaming calls have their own, which begins at the same time. See docs/internals/node.md, Stopping.
+ * Drains the application's handlers during a shutdown: stops their intake and waits for them while the features still
+ * work. See docs/internals/node.md, Stopping.
+ *
+ * `NodeHost` calls it in two phases. `begin` withdraws the node from its peers, waits for the work that was already
+ * accepted, and lets the features hand over. The node's own calls and events are still delivered, so stopping the
+ * modules can start further handlers. `finish` waits for those, aborts `drained`, and closes the remaining streams.
+ *
+ * All waits for handlers share one time budget, the option `drain`, of which `leftMs` remains. Open-ended streaming
+ * calls have a separate budget of the same length, which starts in `begin` (see `StreamDrain`). Work that may never end
+ * gets only a short grace period.
  */
 export class HandlerDrain {
   readonly #clock: Clock;
+  /** Grace period for work that may never end: half of `drain`, and at most `graceMsMax`. */
   readonly #graceMs: number;
   readonly #changed = new Listeners<void>();
   readonly #listen = (check: () => void): Unlisten => this.#changed.add(check);
   readonly #logger: Logger;
   readonly #idleMs: number;
   readonly #drained = new AbortController();
-  /** When the grace ends for each lock that was granted during the stop and is still held. */
+  /** The end of the grace period of each lock that was granted during the stop and is still held. */
   readonly #lateLocks = new Set<{ readonly graceEndsAt: number }>();
   #leftMs: number;
+  /** The sources of running handlers. Undefined until `begin`. */
   #sources: { readonly calls: CallDrain; readonly events: BusDrain; readonly consumers: RunningConsumers } | undefined;
   #streams: StreamDrain | undefined;
   #isCheckPlanned = false;
+  /** Number of calls to `hold` that have not been released. */
   #locks = 0;
 
   constructor(clock: Clock, logger: Logger, { drainMs, drainIdleMs }: ResolvedCoreOptions) {
@@ -54,7 +71,7 @@ export class HandlerDrain {
     this.#idleMs = drainIdleMs ?? this.#graceMs;
   }
 
-  /** The time that the last step of the stop has for what still runs. */
+  /** The remaining drain budget, which the last step of the stop may use for work that is still running. */
   get leftMs(): number {
     return this.#leftMs;
   }
@@ -76,17 +93,23 @@ export class HandlerDrain {
     };
   }
 
-  /** Returns a promise like `stopping` for one caller. If the handler of a consumer awaits it, the stop does not wait for that handler. */
+  /**
+   * Returns a promise that settles like `stopping`, for one caller. If a consumer's handler awaits it, the stop does
+   * not wait for that handler, which would deadlock.
+   */
   watchCaller(stopping: Promise<void>, parts: RunningParts | undefined): Promise<void> {
     const consumers = parts === undefined ? [] : [...consumersOf(parts.builtInBus).all];
-    // A handler that calls `stop()` before its first `await` is counted already.
+    // A handler that calls `stop()` before its first `await` is already counted in `openCount`.
     if (consumers.every(({ openCount }) => openCount === 0)) return stopping;
     return findWaiters(stopping, (names) => {
       for (const consumer of consumers) consumer.awaitedBy?.(names);
     });
   }
 
-  /** Takes no new work from other nodes, and waits for what was taken. The node's own calls and events still arrive. */
+  /**
+   * Stops accepting work from other nodes, and waits for the work already accepted. The node's own calls and events are
+   * still delivered.
+   */
   async begin(parts: RunningParts, features: DrainedFeatures): Promise<void> {
     const clock = this.#clock;
     const onProgress = (): void => this.#planCheck();
@@ -103,11 +126,12 @@ export class HandlerDrain {
       ...events.listStreams(),
     ]);
     this.#streams = streams;
-    // A running handler may read a stream of its own node.
+    // End only remote streams, because a running handler may be reading a local one.
     const cancelTimer = every(clock, idleCheckMs, () => streams.endIdle(isRemote));
     try {
       await this.#spend(withdrawMsMax, (ms) => Promise.all([calls.withdraw(ms), events.withdraw(ms)]));
-      // Gateways and timers of this node may keep its handlers busy, so later work does not count yet.
+      // Wait only for work that has already started, because this node's gateways and timers may keep its handlers busy
+      // indefinitely.
       const early = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
       await this.#wait(() => !early.some(({ isLive }) => isLive) && !events.hasEarly && this.#areOthersDone());
       await this.#await(drained);
@@ -116,7 +140,8 @@ export class HandlerDrain {
       cancelTimer();
     }
     streams.endIdle(isRemote);
-    // Only the sources of ended streams close first. Active streams go on beside the handover, so the two waits do not add up.
+    // First wait only for the sources of streams that have already ended. Active streams continue during the handover,
+    // so that the two waits overlap.
     await this.#closeStreams(() => false);
     await this.#await(features.handOver(this.#leftMs));
     await this.#awaitStreams(isRemote);
@@ -124,12 +149,15 @@ export class HandlerDrain {
     await this.#wait(() => this.#locks === 0, graceEndsAt - clock.now());
   }
 
-  /** Waits a short time for the events and calls that the last handlers have given to their own node. */
+  /** Waits briefly for the events and calls that the last handlers sent to their own node. */
   settle(): Promise<void> {
     return this.#wait(() => this.#isIdle(), this.#graceMs);
   }
 
-  /** Waits for the handlers that have begun since `begin`, and ends the waits for locks and the streams that are still open. False if a handler still runs. */
+  /**
+   * Waits for the handlers that started since `begin`, then aborts the `drained` signal and ends the streams that are
+   * still open. Returns false if a handler is still running.
+   */
   async finish(): Promise<boolean> {
     await this.#wait(() => this.#isIdle());
     const isIdle = this.#isIdle();
@@ -140,7 +168,7 @@ export class HandlerDrain {
     return isIdle;
   }
 
-  /** A lock that was granted at the last moment must not be taken away at once, so this wait may go beyond `drain`. */
+  /** A lock that was granted at the last moment must not be revoked immediately, so this wait may exceed `drain`. */
   async #awaitLateLocks(): Promise<void> {
     for (const lock of this.#lateLocks) {
       const ms = lock.graceEndsAt - this.#clock.now();
@@ -154,14 +182,17 @@ export class HandlerDrain {
     return calls.list().every(({ isOpenEnded }) => isOpenEnded) && !events.isBusy && this.#areOthersDone();
   }
 
-  /** Consumers, and handlers whose callers have gone. */
+  /** True if no consumer handler is running, and no handler whose call has already ended. */
   #areOthersDone(): boolean {
     if (this.#sources === undefined) return true;
     const { calls, consumers } = this.#sources;
     return calls.countLate() === 0 && [...consumers.all].every(({ openCount }) => openCount === 0);
   }
 
-  /** This wait takes nothing from `leftMs`, or an endless stream would leave no time for the handlers that the modules start when they stop. */
+  /**
+   * Waits for the chosen streams. The time is not charged to `leftMs`, or an endless stream would leave none for the
+   * handlers that modules start when they stop.
+   */
   async #awaitStreams(isChosen: (stream: OpenStream) => boolean): Promise<void> {
     const streams = this.#streams;
     if (streams === undefined) return;
@@ -172,7 +203,10 @@ export class HandlerDrain {
     }
   }
 
-  /** A generator closes only at its next `yield`. A quiet one may never get there, so this wait is short. It may go beyond `drain`. */
+  /**
+   * Ends the chosen streams and waits for their sources to close. A generator closes only at its next `yield`, which an
+   * idle one may never reach, so this wait is short. It may exceed `drain`.
+   */
   async #closeStreams(isChosen: (stream: OpenStream) => boolean): Promise<void> {
     const closed = this.#streams?.close(isChosen);
     if (closed !== undefined) await this.#spend(Infinity, () => endsInTime(this.#clock, this.#graceMs, closed));
@@ -186,13 +220,20 @@ export class HandlerDrain {
     return this.#spend(Infinity, (ms) => endsInTime(this.#clock, ms, work));
   }
 
+  /**
+   * Runs `wait` with a timeout of at most `limitMs` and the remaining budget, and charges the elapsed time to the
+   * budget.
+   */
   async #spend(limitMs: number, wait: (timeoutMs: number) => Promise<unknown>): Promise<void> {
     const startMs = this.#clock.now();
     await wait(Math.min(limitMs, this.#leftMs));
     this.#leftMs = Math.max(0, this.#leftMs - (this.#clock.now() - startMs));
   }
 
-  /** A check counts all handlers, so there is one for each turn. */
+  /**
+   * Schedules a re-evaluation of the pending waits. That counts all handlers, so it runs at most once per event loop
+   * turn.
+   */
   #planCheck(): void {
     if (this.#sources === undefined || this.#isCheckPlanned) return;
     this.#isCheckPlanned = true;

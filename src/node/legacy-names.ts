@@ -1,4 +1,4 @@
-/** For programs written for release 2ec91f2, whose names have changed since. */
+/** Deprecated aliases, for programs written for release 2ec91f2. */
 import type { RsocketAuthenticator, RsocketClient } from '../cluster/link/link-options.js';
 import type { BusApi } from '../cluster/bus/api.js';
 import type { RpcApi } from '../cluster/rpc/api.js';

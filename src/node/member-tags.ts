@@ -5,8 +5,8 @@ import { hostTagPrefix } from './options/node-tags.js';
 import { guestContract } from './guests/guest-contract.js';
 
 /**
- * The members of the cluster with their tags. Gossip does not carry tags: they are part of the service that every node has for its guests. A
- * node that existed before tags did, or that this node has no link to yet, has none.
+ * The members of the cluster with their tags. Gossip does not carry tags: they are read from the guest service that
+ * every node provides. A member has no tags if its release predates them, or if this node has no link to it yet.
  */
 export class TaggedMembers {
   readonly #membership: Pick<Membership, 'members' | 'findMember' | 'listen'>;
@@ -28,7 +28,7 @@ export class TaggedMembers {
     });
   }
 
-  /** Changes of members. When tags that a program gave a member arrive, it is `updated`. */
+  /** Listens for member changes. The arrival of a member's application-defined tags is reported as `updated`. */
   listen(listener: (event: MemberEvent) => void): Unlisten {
     const unlistenMembers = this.#membership.listen(({ kind, member }) => {
       const instance = this.#rpc.instances(guestContract.name).find((one) => one.node === member.name);

@@ -14,13 +14,13 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
   return { ...environment, ...chooseStorage(given, { clock, logger, metrics, nodeName: options.name }) };
 }
 
-/** The module for files is loaded only by nodes that keep something. */
+/** Chooses the storage. The file storage module is loaded only by nodes with a data directory. */
 function chooseStorage(
   { data, storage }: NodeOptions,
   parts: { readonly clock: Clock; readonly logger: Logger; readonly metrics: Metrics; readonly nodeName: string },
 ): Pick<NodeEnvironment, 'openStorage'> {
   if (storage !== undefined) {
-    // The program closes its own.
+    // The application closes the storage that it supplied.
     const { logs, state } = storage;
     return { openStorage: () => Promise.resolve({ logs, state, close: () => Promise.resolve() }) };
   }

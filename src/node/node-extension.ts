@@ -2,7 +2,7 @@ import type { DeviceProtocol } from '../features/devices/api/device.js';
 import type { RuleFunctions, RuleSteps } from '../features/rules/api.js';
 import type { ClusterNode } from './cluster-node.js';
 
-/** What a module for `scalebus node --load` exports: each field by its name, or all of them as the default export. */
+/** The exports of a module for `scalebus node --load`: each field by its name, or all of them as the default export. */
 export interface NodeExtension {
   /** Steps for rule files, by the name of their field. */
   readonly steps?: RuleSteps;

@@ -38,10 +38,29 @@ import { watchHealth } from './watch-health.js';
 import { markNewFolder } from '../host/join-marks.js';
 import { checkRestoredLabel } from '../host/restore-note.js';
 
-/** A confirmation from another node takes far less, so a module that needs longer may wait for one that cannot come. */
+/**
+ * Time after which a stopping module is logged as slow. A confirmation from another node takes far less, so such a
+ * module may be waiting for one that cannot arrive.
+ */
 const slowModuleMs = 1000;
 
-/** The life of a node: it joins the cluster, hosts the features, and stops everything in order. */
+/**
+ * Manages the lifecycle of a node: joins the cluster, hosts the features, and stops everything in order. Applications
+ * reach it through `AssembledCore`, features as `FeatureHost`.
+ *
+ * The state moves from `idle` through `starting`, `running` and `stopping` to `stopped`, and never back. A failed start
+ * closes what it had opened and ends in `stopped`. `stop()` may be called in any state; it cancels a pending start and
+ * waits for it.
+ *
+ * Start order: storage, cluster parts (`startParts`), `onLinked` hooks, wait for the peers' tables, `onJoined` hooks,
+ * `onRunning` hooks.
+ *
+ * Stop order, by default: drain the handlers, stop the features of the stage `first`, stop the modules, wait for the
+ * last handlers, stop the other features, stop the cluster parts, close the storage. A step that fails does not prevent
+ * the later ones.
+ *
+ * Start, drain and stop each run at most once. Repeated calls share the same promise.
+ */
 export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHost<Options> {
   readonly environment: NodeEnvironment;
   readonly options: Options;
@@ -55,13 +74,15 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   readonly #modules: NodeModules;
   readonly #ended = new Subject<void>();
   #state: NodeState = 'idle';
+  /** Set once `startParts` has succeeded, and cleared only if the start then fails. */
   #parts: RunningParts | undefined;
+  /** Cache of `clusterParts`. */
   #featureParts: ClusterParts | undefined;
   #meter: TopicMeter | undefined;
   #storage: OpenStorage | undefined;
   #clockWatch: ClockWatch | undefined;
   #unwatchEnded: (() => void) | undefined;
-  /** Why this node stopped by itself; later calls say it. */
+  /** Why this node stopped by itself. Later calls fail with this reason. */
   #endReason: string | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
@@ -159,7 +180,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     };
   }
 
-  /** `parts` for the program, whose modules get a hint that the built-in ones do not need. */
+  /** `parts` for the application. Unlike the built-in modules, its modules get a warning if they are slow to stop. */
   get programParts(): HostParts {
     return { ...this.parts, onStop: (name, stop) => this.#modules.add(name, () => this.#stopWithHint(name, stop)) };
   }
@@ -204,14 +225,17 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     this.stop().catch((error: unknown) => logger.error('the node stopped with an error', { node: this.name, error }));
   }
 
-  /** A program can give a node of `scalebus/core` to a function of the main entry. */
+  /**
+   * Throws if the feature is not declared, which happens when an application passes a `scalebus/core` node to a
+   * function of the main entry point.
+   */
   #featuresWith({ name }: { readonly name: string }): NodeFeatures<Options> {
     if (this.#declared.some((feature) => feature.name === name)) return this.#features;
     const text = `a node of 'scalebus/core' has no ${name}: import createNode from 'scalebus'`;
     throw new ClusterError('invalid-options', text);
   }
 
-  /** A start that failed rejects with the same reason again. */
+  /** Rejects a start after the node has stopped. If the first start failed, rejects with the same error again. */
   #refuseStart(): Promise<void> {
     if (this.#starting !== undefined && this.#stopping === undefined) return this.#starting;
     return Promise.reject(new ClusterError('stopped', `node ${this.name} was stopped; create another`));
@@ -220,7 +244,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   async #start(): Promise<void> {
     this.#state = 'starting';
     try {
-      // First, so that two nodes with one folder never meet in the cluster.
+      // Open the storage first, so that two nodes that share a data directory never meet in the cluster.
       this.#storage = await this.environment.openStorage?.();
       checkRestoredLabel(this.#storage?.state, this.options.label);
       this.#reportLoss(this.#storage?.loss);
@@ -246,7 +270,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       if (this.environment.hasSiblings?.() === true) throw withAdvice(error, workerAdvice);
       throw this.options.data === undefined ? error : withAdvice(error, folderAdvice);
     }
-    // `stop()` takes the parts down.
+    // The pending `stop()` shuts the parts down.
     if (this.stopAsked.cancelled) throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
     this.#state = 'running';
     watchHealth(this);
@@ -273,7 +297,9 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     });
   }
 
-  /** Closes what a failed start had opened. The caller gets the reason of the start; an error in here is logged. */
+  /**
+   * Closes what a failed start had opened. Errors here are only logged, because the caller gets the error of the start.
+   */
   async #abandon(): Promise<void> {
     const { logger } = this.environment;
     const steps = new StopSteps(logger);
@@ -290,7 +316,10 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     this.#storage = undefined;
   }
 
-  /** Another node has taken this name. Calls and events for the name would reach either of them, so this node stops. */
+  /**
+   * Stops this node because another one has taken its name. Otherwise calls and events for that name could reach either
+   * node.
+   */
   #endReplaced(fault: ClusterError): void {
     const text = 'another node of the same name has started, so this node stops: give each node its own name';
     this.environment.logger.error(text, { node: this.name, fault });
@@ -298,7 +327,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   #drain(): Promise<void> {
-    // A listener of the signal may call `stop()`, so it is aborted only when the promises of the stop exist.
+    // Defer by a microtask: a listener of the `stopping` signal may call `stop()`, so the promises of the stop must
+    // exist before the signal is aborted.
     this.#draining ??= Promise.resolve().then(() => this.#beginDrain());
     return this.#draining;
   }
@@ -316,7 +346,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       await this.#stopModules();
     }
     if (parts !== undefined) await step('handlers', () => this.#handlers.begin(parts, features));
-    // Jobs have `drainMs` as their own limit, which may be longer than that of a module.
+    // No module timeout here: jobs have `drainMs` as their own limit, which may be longer.
     await this.#features.stop(['first'], step);
   }
 
@@ -328,14 +358,17 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       if (moving !== undefined) await steps.step('clients', () => moving);
     }
     await steps.step('features', () => this.#features.prepareStop());
-    // Rules and bridges end their subscriptions when they stop. No event may be on its way to them then.
+    // Rules and bridges unsubscribe when they stop, and no event may be in flight to them at that point.
     if (!this.#modules.isEmpty || this.#features.hasStarted('work', 'storage')) {
       await steps.step('bus', async () => this.#parts?.bus.leaveGroups(Math.min(2000, this.drainMs)));
     }
     await this.#modules.stop(steps);
   }
 
-  /** Other nodes no longer send what the module may wait for, so its slowness is the only sign of that. */
+  /**
+   * Stops an application module, and logs a hint about `stopOrder` if that is slow. Other nodes have stopped sending by
+   * now, and slowness is the only sign that the module is waiting for them.
+   */
   async #stopWithHint(module: string, stop: () => Promise<void>): Promise<void> {
     if (this.options.stopOrder !== undefined || this.#parts === undefined || this.members().length < 2) return stop();
     const { clock, logger } = this.environment;
@@ -359,7 +392,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     this.#state = starting === undefined ? 'stopped' : 'stopping';
     this.stopAsked.cancel();
     this.startup.stop();
-    // A start that failed has left nothing to stop, and its caller has the reason.
+    // A failed start has left nothing to stop, and its error went to its own caller.
     await Promise.allSettled([starting]);
     const parts = this.#parts;
     const { logger } = this.environment;
@@ -397,12 +430,15 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
 
 type Advice = Readonly<Partial<Record<ErrorCode, string>>>;
 
-/** Who has given no name does not expect that it is taken. */
+/** Advice for a node with a data directory. A user who gave no name does not expect the name to be taken. */
 const folderAdvice: Advice = {
   'name-taken': 'A node without a given name takes the one in its data directory, also if that directory is a copy',
 };
 
-/** A reload runs the old and the new worker side by side, so the number of the instance is no remedy. */
+/**
+ * Advice for workers of PM2 or `node:cluster`. A reload runs the old and the new worker side by side, so the instance
+ * number would not make the name unique.
+ */
 const workerAdvice: Advice = {
   'name-taken': 'Each worker of PM2 or node:cluster is a node: leave out the option name, or add process.pid to it',
   'address-in-use':
@@ -417,12 +453,13 @@ function withAdvice(error: unknown, byCode: Advice): unknown {
   return new ClusterError(error.code, `${withoutCode(error.message)}. ${advice}`, { details: error.details });
 }
 
-/** Longest wait for links, so that a dead member which is not yet known to be dead does not delay a new node. */
+/** Maximum wait for links, so that a dead member that has not been detected yet does not delay a new node. */
 const settleMsMax = 1500;
 
 /**
- * Resolves when this node has a link to every live member that it should have one to, and holds their tables: the first publish or call
- * after `start()` then finds subscribers and services. Resolves after `settleMsMax` at the latest, and at once when cancelled.
+ * Resolves when this node has the expected links to all live members and has received their tables, so that the first
+ * publish or call after `start()` finds subscribers and services. Resolves after `settleMsMax` at the latest, and
+ * immediately when cancelled.
  */
 async function whenSettled(parts: RunningParts, clock: Clock, cancel: CancelToken): Promise<void> {
   const sources = [parts.links, parts.membership, parts.rpc, cancel];

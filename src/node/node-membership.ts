@@ -17,7 +17,7 @@ import type { DatagramSocket } from '../io/transport/datagrams.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
 import type { Profile } from '../cluster/membership/node-profiles.js';
 
-/** The membership of a node, with what programs and the assembly need in addition to the interface. */
+/** `Membership` with the additional members that the application and the node's assembly need. */
 export interface NodeMembership extends Membership {
   readonly watch: ClusterWatch;
   readonly gossip: Gossip;
@@ -26,13 +26,16 @@ export interface NodeMembership extends Membership {
   isAwaited(member: Member): boolean;
   /** Calls the listener once, when another node has taken this node's name and this node must stop. */
   listenFault(listener: (fault: ClusterError) => void): Unlisten;
-  /** See `PartitionWatch.markEnded`. */
+  /** Records proof that the process with this name and epoch has ended. See `PartitionWatch.markEnded`. */
   markEnded(life: NodeId): void;
-  /** Passes the links, for probes that UDP does not carry. */
+  /** Supplies the links, for probes that do not get through over UDP. */
   attachStreams(links: Links): void;
 }
 
-/** Between sites, links are looked at less often, so a relay is found later. */
+/**
+ * Failure detection times with the `wan` profile. Links between sites are checked less often, so finding a relay takes
+ * longer.
+ */
 const wanTimes = { failAfterMs: 10_000, refusedFailAfterMs: 5000 };
 
 /** Membership by gossip, or by the list of the option `nodes`. */
@@ -71,7 +74,7 @@ export function createMembership(
       ...common,
       label: options.label,
       seeds: options.seeds.filter((seed) => seed !== address),
-      // The profile's seeds are addresses where another node may be.
+      // The profile's seeds are only guesses at where another node may be.
       hasGuessedSeeds: options.seeds === options.profile.seeds,
       joinRequired: options.joinRequired,
       joinTimeoutMs: options.joinTimeoutMs,

@@ -18,7 +18,10 @@ export interface NodePortsOptions {
   readonly ports: readonly number[];
 }
 
-/** Attempts to find a free port. UDP and TCP have separate ports, so the system may offer one that is free for TCP only. */
+/**
+ * Attempts to find a free port when port 0 is given. UDP and TCP have separate port spaces, so the system may assign
+ * one that is free for TCP only.
+ */
 const anyPortTriesMax = 8;
 
 /** Opens UDP and TCP on the first port that is free for both. Rejects with `address-in-use` and the ports; then nothing stays open. */

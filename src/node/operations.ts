@@ -31,7 +31,7 @@ import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant 
 import { levelChangeFields, levelDuration, levelQueryFields, wantedLevel } from './telemetry/log-level-fields.js';
 import { withTrace } from '../host/operations/trace-headers.js';
 
-/** What `stats` answers when it is asked for a summary. */
+/** The result of `stats` when a summary is requested. */
 export type SummaryStats = Omit<NodeStats, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;
 
 /** The methods that every node has. */
@@ -52,7 +52,7 @@ const request = fields({
 const countMax = flag('--count <N>', 'stop after N events', aboveZero);
 const share = number({ least: Number.MIN_VALUE, most: 1, usual: 1, expected: 'a number above 0, up to 1' });
 
-/** What people and tools can ask about members, services and the bus. */
+/** The operations and commands for members, services and the bus. */
 export const operations = [
   defineOperation({
     summary: 'tell a command which node it is connected to',
@@ -69,7 +69,7 @@ export const operations = [
     input: fields({ service: optional('the service') }),
     wire: nodeWires.instances,
     tenants: instancesOfTenant,
-    // Every command must find its built-in service.
+    // Every command must be able to find its built-in service, so that needs no permission.
     right: ({ service = '' }, caller) => (isSystemService(service) ? undefined : caller.require('view', 'cluster')),
   }),
   defineOperation({
@@ -246,7 +246,7 @@ export const operations = [
     run: async ({ guest, json, print, hint }, { all }) => {
       const instances = await guest.instances();
       const own = instances.filter((instance) => !isBuiltIn(instance));
-      // Programs that read JSON have always got all of them.
+      // JSON output includes the built-in services, as it always has, because programs may depend on that.
       for (const one of json || all ? [...own, ...instances.filter(isBuiltIn)] : own) print(one, instanceToLine(one));
       if (!all && own.length === 0) hint('no program serves anything yet; --all shows built-in services');
     },
@@ -350,7 +350,7 @@ async function printEvents(
   }
 }
 
-/** Every node has such a service, for its guests. */
+/** True for the built-in `scalebus.*` services, such as the one that every node has for its guests. */
 function isBuiltIn({ service }: ServiceInstance): boolean {
   return service.name.startsWith('scalebus.');
 }
@@ -376,7 +376,7 @@ function signed(message: GuestMessage, { name, principal }: RightHolder): GuestM
   return { ...message, headers: signRequest(message.topic, fromClient(message).headers ?? {}, name, principal.scope) };
 }
 
-/** The patterns count for the caller while it reads. */
+/** Yields only the events that the caller may receive. The patterns count toward the caller's usage while it reads. */
 async function* onlyReceived(
   open: () => AsyncIterable<BusEvent>,
   patterns: readonly string[],
@@ -390,11 +390,14 @@ async function* onlyReceived(
   }
 }
 
-/** A member takes events from the other members, and one that it may not read would be lost. */
+/**
+ * Throws unless the caller may join a group on these patterns. A group member takes events away from the other members,
+ * so an event that it may not read would be lost.
+ */
 function requireGroup(patterns: readonly string[], caller: RightHolder): void {
   caller.require('manage', 'cluster');
   for (const { text } of patterns.flatMap((pattern) => parsePattern(pattern))) {
-    // No right names the segment `%`, so only a wildcard matches it, and only `**` matches both depths.
+    // No permission names the segment `%`, so only a wildcard matches it, and only `**` matches both depths.
     for (const deep of ['%', '%/%/%/%/%/%/%/%']) {
       caller.require('subscribe', text.replaceAll('**', deep).replaceAll('*', '%'));
     }

@@ -3,22 +3,23 @@ import type { Clock } from '../base/clock.js';
 import { ClusterError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 
-/** How long streams may go on in a shutdown: in all, and without an item. */
+/** How long streams may continue during a shutdown: in total, and without an item. */
 interface StreamLimits {
   readonly drainMs: number;
   readonly idleMs: number;
 }
 
 /**
- * Decides when a shutdown ends the streams that have no deadline. One that still moves items may be an export, so it gets the whole `drain`.
- * An idle one may wait for events that this node no longer gets, so its reader is better served by another node.
+ * Decides when a shutdown ends the streams that have no deadline. An active stream may be an export, so it gets the
+ * whole `drain` time. An idle stream may be waiting for events that this node no longer receives, so its reader is
+ * better served by another node.
  */
 export class StreamDrain {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #idleMs: number;
   readonly #endsAt: number;
-  /** The streams that were open during the stop, and whose sources may still have to close. */
+  /** The streams seen open during the stop, with their last activity. Their sources may still have to close. */
   readonly #seen = new Map<OpenStream, { readonly itemCount: number; readonly activeAt: number }>();
   readonly #listOpen: () => readonly OpenStream[];
   #hasLogged = false;
@@ -36,7 +37,7 @@ export class StreamDrain {
     this.list();
   }
 
-  /** What is left of `drain`. */
+  /** The remaining `drain` time. */
   get leftMs(): number {
     return this.#endsAt - this.#clock.now();
   }
@@ -47,7 +48,7 @@ export class StreamDrain {
     const activeAt = this.#clock.now();
     for (const stream of open) {
       const { itemCount, credit } = stream;
-      // Without credit, the stream waits for a slow reader.
+      // A stream without credit is waiting for a slow reader, so it counts as active.
       if (credit <= 0 || this.#seen.get(stream)?.itemCount !== itemCount) {
         this.#seen.set(stream, { itemCount, activeAt });
       }
@@ -55,7 +56,7 @@ export class StreamDrain {
     return open;
   }
 
-  /** Ends the chosen streams that have moved no item for `idleMs`. */
+  /** Ends the chosen streams that have been idle for `idleMs`. */
   endIdle(isChosen: (stream: OpenStream) => boolean): void {
     const now = this.#clock.now();
     for (const stream of this.list().filter(isChosen)) {

@@ -26,10 +26,13 @@ export const subscribeOfTenant: TenantCall<GuestInterest, BusEvent> = {
   output: (event, tenant) => findOwnEvent(tenant, event),
 };
 
-/** The tags by which a command finds a node that can do its work. */
+/** The tags that a command uses to find a node that supports it. */
 const commandTags: ReadonlySet<string> = new Set([historyTag, variablesTag, gracesTag]);
 
-/** `instances` for a tenant: one for each node. The id of an instance can be the history of another tenant, and the tags of a node are the operator's. */
+/**
+ * `instances` for a tenant: one per node, without its real id or the node's tags. An instance id can name another
+ * tenant's history, and the node's tags belong to the operator.
+ */
 export const instancesOfTenant: TenantCall<{ readonly service?: string }, readonly ServiceInstance[]> = {
   input: unchanged,
   output: (instances) =>

@@ -10,10 +10,13 @@ import { folderCapability } from '../host/member-traits.js';
 import { readProcessFacts } from '../io/nodejs/process-facts.js';
 import type { NodeMembership } from './node-membership.js';
 
-/** Both nodes are dialed at the addresses of their own sockets. Any other address may be that of a proxy, whose end looks like that of the node. */
+/**
+ * Hello capability of a node that advertises the address of its own socket. Any other address may belong to a proxy,
+ * whose exit would be indistinguishable from that of the node.
+ */
 export const ownAddressCapability = 'own-address';
 
-/** Says whether a node that listens at `local` advertises that very socket, as a pod does with its IP address. */
+/** True if a node that listens at `local` advertises that same socket, as a pod does with its IP address. */
 export function advertisesOwnSocket(
   advertise: string | undefined,
   local: Address,
@@ -26,14 +29,18 @@ export function advertisesOwnSocket(
   return isEvery ? (facts ?? readProcessFacts(given.host)).addresses.includes(given.host) : given.host === local.host;
 }
 
-/** A message has the epoch of an ended life, a space, and its name. Earlier releases ignore it. */
+/** Gossip topic that announces an ended process, as its epoch, a space and its name. Earlier releases ignore it. */
 const endedTopic = 'scalebus.ended';
-/** The member at an address that was forgotten counts as lost, although another one has taken its place. */
+/**
+ * Maximum number of peer addresses to remember. If an address is evicted, its previous member counts as lost even after
+ * another member has taken its place.
+ */
 const addressesMax = 1024;
 
 /**
- * Tells the membership which processes have ended, so that they do not count as the other side of a partition (decision 133). A refusal or a reset
- * alone is no proof, because a firewall sends them too. A crashed node with a data folder goes on counting, because its data is out of reach.
+ * Reports to the membership which processes have provably ended, so that they do not count as the other side of a
+ * partition (decision 133). A refusal or a reset alone is no proof, because a firewall can send them too. A crashed
+ * node with a data directory keeps counting, because its data is unreachable.
  */
 export function watchEndedMembers(
   { membership, links }: { readonly membership: NodeMembership; readonly links: LinkManager },
@@ -61,13 +68,14 @@ export function watchEndedMembers(
       const { peer } = event.link;
       if (peer.role !== 'peer') return;
       if (event.kind === 'up') noteAddress(peer);
-      // A fixed list has no other sign of a graceful shutdown.
+      // With a fixed member list, this is the only sign of a graceful shutdown.
       else if (event.reason === 'left') membership.markEnded(peer);
     }),
     links.listenExit((peer) => {
       if (!canProveEnd(peer)) return;
       membership.markEnded(peer);
-      // The system resets each connection that has unread bytes, so other members may lack the proof.
+      // The OS resets a connection that has unread bytes instead of closing it, so other members may not have the
+      // proof.
       announce(peer);
     }),
     openStorage === undefined ? listenExit?.(() => announce(links.self)) : undefined,

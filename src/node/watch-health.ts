@@ -12,7 +12,10 @@ import { listCertificateFailures, listCertificates, type Validity } from '../io/
 
 const mebibyte = 0x10_0000;
 
-/** Adds the health checks that belong to no feature, and shows all checks in the metrics and the log while the node runs. */
+/**
+ * Adds the health checks that belong to no feature, and exports all checks to the metrics and the log while the node
+ * runs.
+ */
 export function watchHealth(host: FeatureHost): void {
   const { parts, stopAsked } = host;
   const concerns = concernsOf(host);
@@ -77,7 +80,10 @@ function showCertificates(parts: HostParts): Unlisten {
   });
 }
 
-/** It fails where the first writes are refused, which is before any stream drops records. */
+/**
+ * Checks the free disk space. The check fails as soon as the first writes are refused, which is before any stream drops
+ * records.
+ */
 function checkDisk({ name, storage }: FeatureHost): readonly HealthFinding[] {
   const space = storage?.lastSpace?.();
   if (space === undefined || space.freeBytes >= Math.min(space.totalBytes * 0.2, 8192 * mebibyte)) return [];

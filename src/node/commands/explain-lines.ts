@@ -1,7 +1,7 @@
 import pc from 'picocolors';
 import type { ExplainedGroup, ExplainedNode, ExplainedSubscription, Explanation } from '../../cluster/bus/explain.js';
 
-/** Who gets an event, for a person: one line for each subscription, node, group and responder. */
+/** Formats who gets an event, with one line for each subscription, node, group and responder. */
 export function explanationToLines(explained: Explanation): string[] {
   const { topic, node, subscriptions, nodes, groups, responders } = explained;
   const lines = [

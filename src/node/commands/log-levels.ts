@@ -3,7 +3,10 @@ import type { GuestWork, Work } from '../../host/commands/command.js';
 import { nodeServiceName } from '../../host/node-version.js';
 import type { NodeLevel, NodeLevels } from '../telemetry/log-level-fields.js';
 
-/** Throws `incompatible` if the node of the command is too old. Through another node, the audit log would miss the change. */
+/**
+ * Throws `incompatible` if the connected node is too old to support log levels. If the change were forwarded to another
+ * node, the audit log would miss it.
+ */
 export async function requireLogLevels({ guest }: GuestWork): Promise<void> {
   const { name } = guest.host;
   const own = (await guest.instances(nodeServiceName)).find(({ node }) => node === name);

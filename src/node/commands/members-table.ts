@@ -3,7 +3,7 @@ import type { MemberView } from '../../host/commands/guest-node.js';
 import { versionToText } from '../../host/node-version.js';
 import { hostTagPrefix } from '../options/node-tags.js';
 
-/** The members as a table for a person. Facts about their hosts are shown with `all`. */
+/** Formats the members as a table. Host tags are shown only with `all`. */
 export function membersToLines(members: readonly MemberView[], all: boolean): string[] {
   const width = Math.max(4, ...members.map((member) => member.name.length));
   const addressWidth = Math.max(7, ...members.map((member) => member.address.length));
@@ -26,7 +26,7 @@ export function membersToLines(members: readonly MemberView[], all: boolean): st
   return [pc.dim(titles.join('  ')), ...rows];
 }
 
-/** The tags of a member as `name=value`, with facts about its host only if `all` is true. */
+/** Formats the tags of a member as `name=value`. Host tags are included only if `all` is true. */
 export function tagTexts({ tags = {} }: Pick<MemberView, 'tags'>, all: boolean): readonly string[] {
   return Object.entries(tags)
     .filter(([name]) => all || !name.startsWith(hostTagPrefix))

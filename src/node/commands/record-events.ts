@@ -17,7 +17,7 @@ export async function* recordEvents(
   try {
     for await (const event of events) {
       const { topic, value, headers } = event;
-      // A write that waits for another thread would be too slow for a busy topic.
+      // Write synchronously: waiting for the thread pool would be too slow for a busy topic.
       appendFileSync(file.fd, `${toJson({ atMs: Math.floor(clock.wallMs()), topic, value, headers })}\n`);
       yield event;
     }

@@ -105,7 +105,8 @@ async function dialFirst(
       link.close('left');
     } catch (cause) {
       last = ClusterError.from(cause, 'unavailable');
-      // Another program may use that port, so the next addresses are tried. A refusal says more than silence, so it is reported.
+      // Another program may be using that port, so try the next addresses. A refusal is more informative than silence,
+      // so it is the error to report.
       if (last.code !== 'unavailable') refused ??= last;
     }
   }
@@ -119,7 +120,7 @@ async function dialFirst(
   throw new ClusterError('unavailable', text, { cause: last });
 }
 
-/** A node of an earlier release does not tell its label. */
+/** A node of an earlier release does not announce its label, so it matches any label. */
 function hasOtherLabel({ peer }: Link, label: string | undefined): boolean {
   if (label === undefined) return false;
   return [...peer.capabilities].some((one) => one.startsWith(labelCapability) && one !== `${labelCapability}${label}`);
@@ -215,12 +216,12 @@ function streamOptions(signal: AbortSignal | undefined): { readonly signal?: Abo
   return signal === undefined ? {} : { signal };
 }
 
-/** The guest waits a little longer than the node, so that the node's answer says what happened. */
+/** The guest waits slightly longer than the node, so that it gets the node's response, which says what happened. */
 function callOptions(timeoutMs: number | undefined): { readonly timeoutMs?: number } {
   return timeoutMs === undefined ? {} : { timeoutMs: timeoutMs + 500 };
 }
 
-/** Items until the signal aborts. An abort by the reader is an end, not an error. */
+/** Yields the items until the signal aborts. An abort by the reader ends the iteration normally, without an error. */
 function untilAborted<T>(items: AsyncIterable<T>, signal: AbortSignal | undefined): AsyncIterable<T> {
   return new ForwardedItems(items, { map: (item) => item, isEnd: () => signal?.aborted === true });
 }

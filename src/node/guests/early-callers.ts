@@ -1,16 +1,17 @@
 import type { Connection } from '../../io/transport/connections.js';
 
-/** Connections that are kept while the node starts. Further ones are closed, and their nodes dial again. */
+/** Maximum number of connections held while the node starts. Further ones are closed, and their nodes dial again. */
 const earlyMax = 64;
 
 /**
- * Keeps connections that arrive while a node starts. Its first gossip makes other nodes dial at once, a moment before its links are ready. If these
- * connections were refused, the others would wait before they try again, and the start would take that long.
+ * Holds the connections that arrive while a node starts. Its first gossip makes other nodes dial immediately, just
+ * before its links are ready. If these connections were refused, the other nodes would back off before retrying, which
+ * would delay the start.
  */
 export class EarlyCallers {
   readonly #held: Connection[] = [];
 
-  /** Keeps a connection unread until `release`. Closes it when too many wait. */
+  /** Holds a connection unread until `release`, or closes it if too many are held. */
   hold(connection: Connection): void {
     if (this.#held.length >= earlyMax) connection.destroy();
     else this.#held.push(connection);

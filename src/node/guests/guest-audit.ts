@@ -7,7 +7,10 @@ import type { Links } from '../../cluster/link/api.js';
 import type { GuestCall } from './guest-contract.js';
 import { findAddress } from '../../base/address.js';
 
-/** Records the changes that guests make. All their calls pass the node that they are connected to, and those of consoles do not, so each is recorded once. */
+/**
+ * Records the changes that guests make in the audit log. All calls of a guest pass through the node that it is
+ * connected to, and console calls do not, so each change is recorded once.
+ */
 export class GuestAudit {
   readonly #log: AuditLog;
   readonly #links: Links;
@@ -35,7 +38,10 @@ export class GuestAudit {
     return end === undefined ? open() : withResult(open, end);
   }
 
-  /** `undefined` if the call changes nothing. The guest is looked up now, because it may be gone at the end. */
+  /**
+   * Returns a function that records the call's outcome, or `undefined` if the call changes nothing. The guest is looked
+   * up now, because it may have disconnected when the call ends.
+   */
   #begin(asked: GuestCall, context: CallContext): ((result: string, answer?: unknown) => void) | undefined {
     const rule = auditedMethods.get(`${asked.service}/${asked.method}`);
     if (rule === undefined) return undefined;
@@ -45,14 +51,14 @@ export class GuestAudit {
       this.#log.record({ ...change, subject: findSubject(rule, asked.input, answer, asked.node), result }, kind);
   }
 
-  /** A change that the command line has made at the voters, and so not through its node. */
+  /** Records a change that the command line made directly at the voters, bypassing its node. */
   #report(asked: GuestCall, context: CallContext): void {
     const read = (field: string): string => fieldToText(asked.input, field);
     const change = { action: read('action'), subject: read('subject'), result: read('result') };
     this.#log.record({ ...this.#describeGuest(asked, context), ...change }, 'administration');
   }
 
-  /** The mark keeps a name that the guest has only claimed apart from the names of accounts. */
+  /** The suffix `(guest)` distinguishes a name that the guest merely claims from the names of accounts. */
   #describeGuest({ user }: GuestCall, { caller }: CallContext): { readonly user: string; readonly from: string } {
     const address = this.#links.links().find(({ peer }) => peer.name === caller)?.peer.address ?? '';
     return {

@@ -32,7 +32,7 @@ export interface GuestCall {
   readonly method: string;
   readonly input: unknown;
   readonly node?: string;
-  /** Who runs the guest, by its own word. It is only for the audit log. */
+  /** The user who runs the guest, as claimed by the guest. Used only for the audit log. */
   readonly user?: string | undefined;
   /** The guest retries transient errors, so the node makes one attempt. Earlier releases ignore it. */
   readonly isRetried?: boolean;
@@ -42,11 +42,11 @@ export interface GuestCall {
 /** The events that a guest inspects. */
 export interface GuestTap {
   readonly pattern: string;
-  /** The share of the events to send, above 0 and at most 1. */
+  /** The fraction of the events to send, above 0 and at most 1. */
   readonly sample: number;
 }
 
-/** Asks who gets an event. With `similar`, the answer also lists subscriptions that nearly match. */
+/** Queries who gets an event. With `similar`, the result also lists subscriptions that nearly match. */
 export interface ExplainQuery {
   readonly topic: string;
   readonly similar?: boolean;
@@ -74,10 +74,13 @@ export const guestContract = defineService(nodeServiceName, {
   },
 });
 
-/** Asks for the newest entries of the audit log that contain a text. */
+/** Queries the newest entries of the audit log that contain `search`. */
 export type AuditQuery = { readonly search: string; readonly limit: number };
 
-/** Only consoles and commands ask for schemas, figures, the audit log and log levels. The contract of guests lacks these methods, so that it also fits older nodes. */
+/**
+ * `guestContract` plus the methods that only consoles and commands use: schemas, figures, the audit log and log levels.
+ * They are omitted from `guestContract` so that it stays compatible with older nodes.
+ */
 export const servedContract = defineService(guestContract.name, {
   version: guestContract.version,
   methods: {
@@ -87,7 +90,7 @@ export const servedContract = defineService(guestContract.name, {
     audit: call<AuditQuery, readonly AuditEntry[]>({ idempotent: true }),
     logLevels: call<{ readonly node?: string }, NodeLevels>({ idempotent: true }),
     setLogLevel: call<LevelChange, NodeLevels>({ idempotent: true }),
-    /** The level of this node alone, after the change if there is one. */
+    /** Applies the change, if any, to this node alone, and returns its level. */
     ownLogLevel: call<LevelChange | undefined, NodeLevel>({ idempotent: true }),
   },
 });

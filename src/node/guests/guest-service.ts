@@ -87,7 +87,10 @@ function guestHandlers(
   };
 }
 
-/** Events that wait for a slow guest. The oldest are dropped first, because a person at a terminal wants the newest. */
+/**
+ * Maximum number of events queued for a slow guest. The oldest are dropped first, because a person at a terminal wants
+ * the newest.
+ */
 const guestQueueMax = 4096;
 
 function guestEvents({ builtInBus: bus }: RunningParts, { patterns, group }: GuestInterest): LossySource<BusEvent> {
@@ -99,12 +102,12 @@ function guestEvents({ builtInBus: bus }: RunningParts, { patterns, group }: Gue
   return withOverflow(events, 'drop-oldest', guestQueueMax);
 }
 
-/** An event as plain data, without the class that made it. */
+/** Copies an event to a plain object. */
 function toPlain({ topic, value, headers, source, captures }: BusEvent): BusEvent {
   return { topic, value, headers, source, captures };
 }
 
-/** Only the fields that this release knows. A guest of a later release may send more. */
+/** Picks only the fields that this release knows. A guest of a later release may send more. */
 function publishOptions({ key, headers, ttlMs }: GuestMessage): PublishOptions {
   return {
     ...(key === undefined ? {} : { key }),
@@ -137,7 +140,9 @@ function viewOf({ name, epoch, address, status, tags }: Member, self: string): M
   return { name, epoch, address, status, self: name === self, ...(tags === undefined ? {} : { tags }) };
 }
 
-/** The schemas of the services and events of this node. They are converted only when somebody asks for a document. */
+/**
+ * Returns the schemas of this node's services and events. They are converted only when an API document is requested.
+ */
 function readSchemas({ rpc, bus }: RunningParts): NodeSchemas {
   const contracts = rpc.contracts().filter(({ name }) => !name.startsWith('scalebus.'));
   return {

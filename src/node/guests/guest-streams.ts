@@ -3,7 +3,10 @@ import { defineFeature } from '../../host/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { streamAccessContract, streamAccessHandlers } from '../../state/streams/stream-access.js';
 
-/** Lets guests use streams, wherever these live. It is apart from `serveGuests`, because a node of `scalebus/core` has no streams. */
+/**
+ * Lets guests use streams on any node. It is separate from `serveGuests`, because a node of `scalebus/core` has no
+ * streams.
+ */
 export const guestStreams = defineFeature({
   name: 'streams of guests',
   onLinked: (host) => {

@@ -29,17 +29,20 @@ export interface ErrorSchema {
   readonly data: object;
 }
 
-/** Converts a schema by Standard JSON Schema. Without one, any value fits, and the description says why. */
+/**
+ * Converts a schema using Standard JSON Schema. If that is not possible, returns a schema that accepts any value and
+ * whose description says why.
+ */
 export function toJsonSchema(schema: unknown, side: 'input' | 'output', target: 'draft-2020-12' | 'draft-07'): object {
   if (schema === undefined) return {};
-  // A schema of arktype is a function.
+  // An arktype schema is a function.
   const standard: unknown = Reflect.get(Object(schema), '~standard');
   const converter = readField(standard, 'jsonSchema');
   const convert = readField(converter, side);
   if (typeof convert !== 'function') {
     return { description: 'It is checked by a schema that offers no Standard JSON Schema.' };
   }
-  // Otherwise one date would cost zod's whole schema.
+  // Without this option, a single date would make zod fail to convert the whole schema.
   const isZod = readField(standard, 'vendor') === 'zod';
   const options = { target, ...(isZod && { libraryOptions: { unrepresentable: 'any' } }) };
   try {
@@ -50,7 +53,10 @@ export function toJsonSchema(schema: unknown, side: 'input' | 'output', target: 
   }
 }
 
-/** Puts a schema into `components.schemas` of a document, and returns the reference. Its own references then begin there. */
+/**
+ * Adds a schema to `components.schemas` of a document, and returns a reference to it. The schema's internal references
+ * are rebased to that location.
+ */
 export function addSchema(schemas: Record<string, unknown>, name: string, schema: object): object {
   const $ref = `#/components/schemas/${name}`;
   schemas[name] = JSON.parse(JSON.stringify(schema), (key, value: unknown) =>
@@ -59,7 +65,7 @@ export function addSchema(schemas: Record<string, unknown>, name: string, schema
   return { $ref };
 }
 
-/** A name for generated code, such as `boilerIdReport`, that is not in `taken` yet. */
+/** Derives a name for generated code, such as `boilerIdReport`, that is not yet in `taken`, and adds it there. */
 export function takeName(taken: Set<string>, text: string): string {
   const base =
     text.replace(/^\W+/, '').replaceAll(/\W+(\w?)/g, (_all, letter: string) => letter.toUpperCase()) || 'event';

@@ -6,11 +6,14 @@ import type { FeatureHost } from '../../host/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { listOwnerIds } from '../../state/streams/stream-owners.js';
 
-/** A bridge whose resource was just deleted needs some seconds to stop. */
+/** How long to wait for an owner whose resource was just deleted. A bridge needs a few seconds to stop. */
 const stopWaitMs = 5000;
 const lookMs = 250;
 
-/** Rejects with `in-use` if a job, a history or a bridge runs on this stream, whether a resource, an option or a program has started it. */
+/**
+ * Rejects with `in-use` if a job, a history or a bridge runs on this stream, whether it was started by a resource, an
+ * option or a program.
+ */
 export async function refuseUsedStream(host: FeatureHost, stream: string): Promise<void> {
   if (stream.startsWith('scalebus-job.')) {
     throw new ClusterError('in-use', `stream ${stream} holds the runs of a job: give --yes to lose them`);
@@ -19,7 +22,8 @@ export async function refuseUsedStream(host: FeatureHost, stream: string): Promi
   if (id === undefined) return;
   const [kind, name = ''] = id.split('/');
   const { directory, clock } = (await host.use(streams)).streams.parts;
-  // A history that has changed its store leaves the streams of the other one behind.
+  // A history that has switched its store leaves the streams of the previous store behind, so each kind of stream has
+  // its own check.
   const isEmbedded = /^history\..+\.(?:inbox|commits|young|days|hours)\b/.test(stream);
   const queue = kind === 'bridge' ? stream : `bridge.${name}.history`;
   const isRunning = (): boolean =>

@@ -4,21 +4,24 @@ import { normalizeTopic } from '../../base/topic.js';
 import { TopRows } from '../summary/top-rows.js';
 import { visitInTurns } from '../../base/time/turns.js';
 
-/** Counting ends after this time without a question. */
+/** Counting stops after this time without a query. */
 export const meterIdleMs = 5000;
-/** Topics that are counted separately. The events of all further topics are counted together. */
+/** Maximum number of topics that are counted separately. The events of all further topics are counted together. */
 export const meteredTopicsMax = 10_000;
-/** Topics in an answer, the busiest first. */
+/** Maximum number of topics in the result of `read`. */
 const shownTopicsMax = 50;
-/** A rate is the average of about this time. */
+/** Time constant of the moving average for rates. */
 const rateWindowMs = 3000;
 
 interface Counted {
   readonly topic: string;
   count: number;
-  /** `count` at the last question for rates. */
+  /** The value of `count` at the last call of `readRates`. */
   rated: number;
-  /** A count in which older events fade. It begins as a fraction, because V8 would otherwise convert all objects at the first question. */
+  /**
+   * Exponentially decayed count. It starts as a non-integer, because V8 would otherwise migrate all these objects to
+   * doubles at the first query.
+   */
   recent: number;
 }
 
@@ -28,15 +31,16 @@ export interface MeteredBus {
 }
 
 /**
- * Counts the events that this node publishes, by topic, while somebody looks. The first question begins to count, and a while after the last
- * question counting ends. So a node that nobody looks at pays nothing.
+ * Counts the events that this node publishes, by topic, while somebody is watching. The first query starts the
+ * counting, and it stops `meterIdleMs` after the last query, so an unobserved node pays nothing.
  */
 export class TopicMeter {
   readonly #bus: MeteredBus;
   readonly #clock: Clock;
   readonly #counts = new Map<string, Counted>();
+  /** Time of the last call of `readRates`, or of the start of counting. */
   #ratedAt = 0;
-  /** The time that `recent` of each topic belongs to. It fades in the same way. */
+  /** The time span that each topic's `recent` covers, decayed in the same way. */
   #recentMs = 0;
   #cancelIdle: CancelTimer | undefined;
 
@@ -45,7 +49,7 @@ export class TopicMeter {
     this.#clock = deps.clock;
   }
 
-  /** The busiest topics since counting began. Empty on the first question. */
+  /** Returns the busiest topics since counting began. Empty on the first query. */
   read(): readonly TopicRate[] {
     this.#keepCounting();
     const busiest = new TopRows<Counted>(shownTopicsMax);
@@ -70,7 +74,7 @@ export class TopicMeter {
       counted.rated = counted.count;
       all += counted.recent;
       busiest.add(counted, counted.recent);
-      // A silent topic makes space for a new one.
+      // Evict a silent topic to make room for a new one.
       if (counted.recent < 0.001 && this.#counts.size > meteredTopicsMax / 2) this.#counts.delete(counted.topic);
     });
     const seconds = Math.max(this.#recentMs, 1) / 1000;
@@ -105,5 +109,5 @@ export class TopicMeter {
   };
 }
 
-/** Not a possible topic, because topics begin with a slash. */
+/** Label of the combined count. It cannot collide with a topic, because topics begin with a slash. */
 const otherTopics = '(other topics)';

@@ -24,14 +24,13 @@ import { readLoginName } from '../../base/tenant-names.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
 import { tokenFolder } from '../../state/resources/api/token-folder.js';
 
-/** How consoles tell each other of the end of a token without the registry. */
+/** Lets consoles notify each other of a revoked token without the registry. */
 export interface TokenNotifier {
-  /** Tells all consoles that answer, also this one. */
+  /** Notifies all reachable consoles, including this one. */
   tellEnd(id: string): Promise<unknown>;
   onEnd(handle: (id: string) => void): Unlisten;
 }
 
-/** What tokens are made from. */
 export interface TokenParts extends TokenListParts {
   readonly registry: Registry & { whenPresent(run: () => void): unknown };
   readonly access: Access;
@@ -46,46 +45,72 @@ export interface TokenInfo extends Omit<StoredToken, 'hash' | 'mark'> {
   readonly id: string;
 }
 
-/** What a user asks for. */
+/** A user's request for a new token. */
 export interface TokenWish extends Pick<StoredToken, 'label' | 'rights'> {
   readonly lifeMs: number;
 }
 
 const tokenPattern = /^sbt_([\da-f]{12})_[\da-f]{64}$/;
 const idPattern = /^[\da-f]{12}$/;
-/** After this time a revocation goes from console to console. */
+/** Time that a revocation waits for the registry before it is also sent directly to the consoles. */
 const registryWaitMs = 500;
-/** The caller then waits this long for the registry, which is enough for an election. */
+/** Further time that a revocation then waits for the registry. It is enough for a leader election. */
 const electionWaitMs = 2000;
-/** For each new token. etcd takes 128 writes in one commit. */
+/**
+ * Maximum number of ended tokens that are deleted each time a token is created. etcd accepts 128 writes in one commit.
+ */
 const deletionsMax = 100;
-/** Every account may have tokens, and none of them must fill the registry. */
+/**
+ * Maximum JSON length of a token's permissions. Every account may have tokens, and none of them may fill the registry.
+ */
 const rightsLengthMax = 4096;
 const dayMs = 86_400_000;
 
-/** Says whether a text has the form of our tokens. Others may belong to a provider. */
+/** True if a string has the prefix of our tokens. Other tokens may belong to an identity provider. */
 export function isApiToken(text: string): boolean {
   return text.startsWith('sbt_');
 }
 
-/** The API tokens of the cluster. The registry has their hashes, and this console follows it from the first token that it sees. */
+/**
+ * Creates, checks, lists and revokes the API tokens of the cluster, for one console or for the RSocket logins of a
+ * node.
+ *
+ * The registry stores a keyed hash of each token, never the token. When the first token is presented, this class starts
+ * to watch the registry and caches the tokens in `#known`. If the watch fails, all cached tokens are treated as
+ * revoked, and the next check starts a new watch.
+ *
+ * A token has at most the permissions of its creator, and ends when the creator's password changes. A token created
+ * with another token ends with that parent. If the registry is unavailable, a revocation is sent directly to the
+ * consoles, which refuse the token and delete it from the registry later.
+ */
 export class ApiTokens {
   readonly #parts: TokenParts;
+  /** The stored tokens by id, as last reported by the registry watch. */
   readonly #known = new Map<string, TokenText>();
   readonly #list: TokenList;
-  /** A token is stored before anybody has it, so a stranger who repeats an id need not cost another read. */
+  /**
+   * Negative cache of ids that are not in the registry. A token is stored before it is handed out, so an
+   * unauthenticated client that repeats an id need not cost another read.
+   */
   readonly #missing = new BoundedMap<string, true>(20_000);
-  /** By owner. Requests that come together would all find capacity. */
+  /** Serializes token creation per owner. Otherwise concurrent requests would all pass the capacity check. */
   readonly #turns = new BoundedMap<string, Serializer>(1000);
   readonly #revocations = new Revocations();
-  /** The tokens that were revoked while the registry did not answer. Each console that has heard of one deletes it as soon as it can. */
+  /**
+   * Ids of tokens that were revoked while the registry was unavailable. Each console that was notified deletes them
+   * there as soon as it can.
+   */
   readonly #ended = new BoundedMap<string, true>(10_000);
   readonly #deletions: PendingEnds;
   readonly #unlisten: Unlisten;
   readonly #endCheck: Unlisten;
-  /** When each of the known tokens was last presented with its right secret. */
+  /** When each known token was last presented with its correct secret. */
   readonly #usedMs = new Map<string, number>();
   #hasRegistry = false;
+  /**
+   * Resolves with the first snapshot of the registry watch. Undefined before the first check, and after the watch has
+   * failed.
+   */
   #following: Promise<void> | undefined;
   #watch: { unsubscribe(): void } | undefined;
 
@@ -99,13 +124,18 @@ export class ApiTokens {
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
   }
 
-  /** The name under which wrong tries count. Unknown ids share one, so that new ids give no new tries. */
+  /**
+   * Returns the name under which failed attempts are rate limited. Unknown ids share one name, so that inventing ids
+   * gains no further attempts.
+   */
   nameOf(token: string): string {
     const [, id = ''] = tokenPattern.exec(token) ?? [];
     return this.#known.has(id) ? `token ${id}` : 'unknown token';
   }
 
-  /** The caller of a token that is right, and whose maker still has the same password. May reject with an `EarlyLogin`. */
+  /**
+   * Returns the caller if the token is valid and its creator's password is unchanged. May reject with an `EarlyLogin`.
+   */
   async check(token: string): Promise<Caller | undefined> {
     const { clock, access, logins } = this.#parts;
     const [, id] = tokenPattern.exec(token) ?? [];
@@ -134,8 +164,8 @@ export class ApiTokens {
   }
 
   /**
-   * Without the password, the token of the caller makes one that ends with it. Rejects with `unauthorized`, `not-found` without a registry,
-   * `too-large` or `overloaded`.
+   * Creates a token. Without `hasPassword`, it is a child of the caller's token and ends with it. Rejects with
+   * `unauthorized`, `not-found` without a registry, `too-large` or `overloaded`.
    */
   async create(
     caller: Caller,
@@ -152,7 +182,7 @@ export class ApiTokens {
       throw new ClusterError('too-large', `the permissions of a token may have ${rightsLengthMax} characters`);
     }
     const maker = logins.findKnown(caller.name);
-    // The console could not learn that such a user has lost a right.
+    // For any other user, the console could not detect that a permission was withdrawn.
     if (maker === undefined || !caller.isSame(new Caller(maker.user, access))) {
       throw new ClusterError('unauthorized', 'only accounts and users of the console can have tokens: log in as one');
     }
@@ -165,7 +195,7 @@ export class ApiTokens {
       createdMs,
       expiresMs: Math.min(createdMs + lifeMs, endMs),
     };
-    // It throws for a malformed pattern.
+    // Validates the permissions: this throws for a malformed pattern.
     toGrants(facts);
     const [id, secret] = [toHex(secrets.randomBytes(6)), toHex(secrets.randomBytes(32))];
     const token = `sbt_${id}_${secret}`;
@@ -178,14 +208,17 @@ export class ApiTokens {
     return { id, ...facts, token };
   }
 
-  /** The tokens of the caller. An administrator of accounts gets those of all users. */
+  /** Lists the caller's tokens. An administrator of accounts gets the tokens of all users. */
   async list(caller: Caller): Promise<readonly TokenInfo[]> {
     this.#requireRegistry();
     const { living } = await this.#list.read();
     return living.filter(({ id, stored }) => mayHandle(caller, id, stored)).map(({ id, stored }) => toInfo(id, stored));
   }
 
-  /** Rejects with `not-found`, also for the token of somebody else, and with `unavailable` if the token has ended only at the consoles that answer. */
+  /**
+   * Revokes a token. Rejects with `not-found`, also for somebody else's token, and with `unavailable` if the token was
+   * revoked only at the reachable consoles.
+   */
   async revoke(caller: Caller, id: string): Promise<void> {
     const { clock, notifier } = this.#parts;
     const known = this.#known.get(id)?.token;
@@ -211,7 +244,10 @@ export class ApiTokens {
     this.#endCheck();
   }
 
-  /** Nobody misses a token that is not used. One for a day or less is the login of a person, and is meant to expire. */
+  /**
+   * Returns notices for used tokens that expire soon. Unused tokens are skipped, and so are those with a lifetime of a
+   * day or less, which are personal logins and meant to expire.
+   */
   #findExpiring(): readonly HealthFinding[] {
     const nowMs = majorityMs(this.#parts.clock);
     return [...this.#usedMs].flatMap(([id, usedMs]): HealthFinding | [] => {
@@ -230,14 +266,17 @@ export class ApiTokens {
   }
 
   #endWithoutRegistry(id: string): void {
-    // Any other text could be a path that the registry refuses for ever.
+    // Any other string could form a path that the registry rejects, so that its deletion would be retried forever.
     if (!idPattern.test(id)) return;
     this.#ended.set(id, true);
     this.#deletions.add(id, 'the registry');
     this.#forget(id);
   }
 
-  /** The tokens that it has made admit nobody without it, and are deleted like expired ones. */
+  /**
+   * Deletes a token from the registry. Its child tokens are invalid without it, and are deleted later like expired
+   * ones.
+   */
   async #revokeInRegistry(caller: Caller, id: string): Promise<void> {
     this.#requireRegistry();
     const entry = await this.#parts.registry.get(`${tokenFolder}/${id}`);
@@ -263,7 +302,7 @@ export class ApiTokens {
     await this.#parts.registry.put(`${tokenFolder}/${id}`, text, { ifRevision: 0 });
   }
 
-  /** A token that is only a moment old may still be on its way to this node. */
+  /** Finds a token in the cache or else in the registry, because the watch may not have delivered a new token yet. */
   async #find(id: string): Promise<StoredToken | undefined> {
     if (this.#ended.has(id)) return undefined;
     if (this.#known.has(id) || this.#missing.has(id)) return this.#known.get(id)?.token;
@@ -277,7 +316,7 @@ export class ApiTokens {
     throw new ClusterError('not-found', 'tokens need a registry: start one node with --registry --data DIR');
   }
 
-  /** Resolves with the first snapshot. */
+  /** Starts the registry watch. Resolves with the first snapshot. */
   #follow(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#watch = this.#parts.registry.watch(tokenFolder).subscribe({
@@ -285,7 +324,7 @@ export class ApiTokens {
           this.#take(event);
           resolve();
         },
-        // Nothing would tell of a revocation any more. The next request begins again.
+        // Revocations would now go unnoticed, so forget all tokens. The next request starts a new watch.
         error: (error: unknown) => {
           this.#parts.logger.debug('the console no longer follows the tokens', { error });
           this.#following = undefined;
@@ -318,7 +357,7 @@ export class ApiTokens {
   }
 }
 
-/** Throws `unauthorized` for a token with rights of its own, which must not get those of its maker. */
+/** Throws `unauthorized` for a token with limited permissions, which must not gain those of its creator. */
 export function requireWholeLogin({ token }: Caller): void {
   if (token?.grants === undefined) return;
   throw new ClusterError('unauthorized', 'a token with limited permissions cannot do this: use scalebus login');
@@ -330,7 +369,10 @@ function mayHandle(caller: Caller, id: string, { user }: StoredToken): boolean {
   return user === caller.name && caller.token?.grants === undefined;
 }
 
-/** The hash covers these fields, so that a right to write into the registry cannot widen a token. */
+/**
+ * Returns the string that the token's hash covers. It includes these fields, so that write access to the registry
+ * cannot widen a token.
+ */
 function toProven(token: string, { user, rights, expiresMs, parent }: Omit<StoredToken, 'hash'>): string {
   const lists = rights && Object.entries(rights).toSorted(([left], [right]) => (left < right ? -1 : 1));
   return JSON.stringify([token, user, expiresMs, lists, parent]);

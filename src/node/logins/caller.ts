@@ -8,7 +8,7 @@ import type { Clock } from '../../base/clock.js';
 import { Alarm } from '../../base/time/alarm.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
 
-/** Who uses the console, as a login function says. */
+/** A user of the console, as returned by a login function. */
 export interface ConsoleUser {
   readonly name: string;
   /** May do everything. Without it and without `account`, the user sees everything and changes nothing. @defaultValue false */
@@ -17,7 +17,10 @@ export interface ConsoleUser {
   readonly account?: string;
 }
 
-/** The rights of an account with a prefix name other topics than they would here, so the console refuses it, however it has logged in. */
+/**
+ * False for an account with a topic prefix. Its permissions would refer to different topics in the console, so it is
+ * refused however it logged in.
+ */
 export function mayUseConsole(access: FixedAccess | undefined, account: string | undefined): boolean {
   return account === undefined || access?.prefixOf?.(account) === undefined;
 }
@@ -40,17 +43,17 @@ const changerGrants: Grants = {
 /** The API token by which a user has logged in. */
 export interface UsedToken {
   readonly id: string;
-  /** `undefined`: it has all rights of its maker. */
+  /** The token's own permissions. If undefined, it has all permissions of its creator. */
   readonly grants: Grants | undefined;
-  /** The id of the token that has made it. */
+  /** The id of the token with which this one was created. */
   readonly parent: string | undefined;
   readonly revoked: RevokedSignal;
   hasExpired(): boolean;
-  /** Says whether it was revoked, or its maker has another password. */
+  /** True if the token was revoked, or its creator's password has changed. */
   hasEnded(): boolean;
 }
 
-/** What a login knows beyond its user. */
+/** Details of a login in addition to its user. */
 export interface LoginFacts {
   readonly token?: UsedToken;
   readonly roles?: readonly string[];
@@ -58,11 +61,11 @@ export interface LoginFacts {
   readonly endMs?: number;
 }
 
-/** The sender of a request. It asks the accounts for its principal each time, so a changed role counts at once. */
+/** The sender of a request. Its principal is looked up on each use, so a role change takes effect immediately. */
 export class Caller {
   readonly name: string;
   readonly account: string | undefined;
-  /** It follows from the name of the account, so it never changes. */
+  /** Derived from the name of the account, so it never changes. */
   readonly tenant: string | undefined;
   readonly token: UsedToken | undefined;
   readonly endMs: number | undefined;
@@ -70,9 +73,10 @@ export class Caller {
   readonly #mayChange: boolean;
   readonly #roles: readonly string[] | undefined;
   readonly #findPrincipal: () => Principal;
+  /** Caches the token's principal, with the creator's principal from which it was derived. */
   #narrowed: readonly [maker: Principal, own: Principal] | undefined;
 
-  /** With `roles`, the user has only their rights. */
+  /** With `roles`, the user has only the permissions of those roles. */
   constructor({ name, account, mayChange }: ConsoleUser, access: Access, { token, roles, endMs }: LoginFacts = {}) {
     this.#access = access;
     this.token = token;
@@ -91,7 +95,7 @@ export class Caller {
     this.#findPrincipal = account === undefined ? findOwn : followAccount(access, account);
   }
 
-  /** Who it is, for the audit log. */
+  /** The caller's identity for the audit log. */
   get author(): { readonly user: string; readonly account: string } {
     return { user: this.name, account: this.account ?? '' };
   }
@@ -108,12 +112,12 @@ export class Caller {
     return this.principal.scope.devices?.selectors;
   }
 
-  /** Says whether its account has no rights until it has replaced its password. */
+  /** True if the account has no permissions until its password is changed. */
   get mustChangePassword(): boolean {
     return this.account !== undefined && this.#access.mustChangePassword?.(this.account) === true;
   }
 
-  /** Says whether it is an account or a user of a provider. Other names may stand for many people. */
+  /** True for an account or a user of an identity provider. Other names may be shared by many people. */
   get isPersonal(): boolean {
     return this.account !== undefined || this.#roles !== undefined;
   }
@@ -123,12 +127,15 @@ export class Caller {
     return this.principal.allows(right, name);
   }
 
-  /** Throws `unauthorized` unless the caller has the right. */
+  /** Throws `unauthorized` unless the caller has the permission. */
   require(right: Right, name: string): void {
     this.principal.require(right, name);
   }
 
-  /** Calls `check` after each change of its account. The login MUST then be checked again, because the password may be another one. */
+  /**
+   * Calls `check` after each change of the caller's account, and when its token is revoked. The login MUST then be
+   * verified again, because the password may have changed.
+   */
   onRevoked(check: () => void): Unlisten {
     let unlisten: Unlisten;
     const listen = (): void => {
@@ -149,14 +156,15 @@ export class Caller {
   onExpired(clock: Clock, handle: () => void): Unlisten {
     const { endMs } = this;
     if (endMs === undefined) return () => undefined;
-    // Timers follow another clock, and a check that comes a moment early would find the login valid.
+    // Timers use the monotonic clock. Set the timer again if it fires early by the wall clock, because the login would
+    // still be valid.
     const wait = (): void => alarm.set(clock.now() + endMs - majorityMs(clock));
     const alarm = new Alarm(clock, () => (majorityMs(clock) >= endMs ? handle() : wait()));
     wait();
     return () => alarm.stop();
   }
 
-  /** Says whether a new check of the login has found the same user with the same source of rights. */
+  /** True if a new check of the login found the same user with the same source of permissions. */
   isSame(other: Caller | undefined): boolean {
     return (
       other?.name === this.name &&
@@ -171,7 +179,10 @@ export class Caller {
   }
 }
 
-/** An account that gets a prefix has no right from then on, also before its connections are checked again. */
+/**
+ * Returns a lookup of the account's current principal. An account that gets a prefix loses all permissions immediately,
+ * even before its connections are checked again.
+ */
 function followAccount(access: Access, account: string): () => Principal {
   let last: { readonly found: Principal; readonly own: Principal } | undefined;
   return () => {
@@ -183,7 +194,7 @@ function followAccount(access: Access, account: string): () => Principal {
   };
 }
 
-/** The actions of a console. */
+/** The actions that a console user or token can be allowed. */
 export const tokenActions = [
   'view',
   'manage',
@@ -200,7 +211,7 @@ export const tokenActions = [
   'join',
 ] as const;
 
-/** A token may do only what its own rights and its maker both allow. */
+/** Creates the principal of a token, which may do only what both its own permissions and its creator's allow. */
 function narrowPrincipal(maker: Principal, token: UsedToken): Principal {
   const both = <A extends Action>(action: A): ((subject: Subjects[A]) => boolean) | undefined => {
     const own: ((subject: Subjects[A]) => boolean) | undefined = (token.grants ?? changerGrants)[action];

@@ -21,7 +21,7 @@ export interface ConsoleAccount {
   readonly mayChange?: boolean;
 }
 
-/** Where names and passwords are known. */
+/** The sources of user names and passwords, and the functions that verify them. */
 export interface LoginSources {
   readonly users: Readonly<Record<string, string | ConsoleAccount>>;
   readonly login: ConsoleLogin | undefined;
@@ -33,33 +33,36 @@ export interface LoginSources {
   readonly waitForAccounts: () => Promise<boolean>;
 }
 
-/** The node cannot check a login yet. No secret was compared, so it is no guess. A stranger may read the message. */
+/**
+ * Thrown when the node cannot check a login yet. No secret was compared, so it does not count as a failed attempt. The
+ * message is safe to show to an unauthenticated client.
+ */
 export class EarlyLogin extends ClusterError {
   constructor(reason: string) {
     super('unavailable', `${reason}: try again`, { ran: false });
   }
 }
 
-/** A user whose password was right. */
+/** A user whose password was verified. */
 export interface KnownUser {
   readonly user: ConsoleUser;
-  /** The hash of the password. A login function gives none. */
+  /** The hash of the password. Undefined for a user from a login function. */
   readonly key?: Uint8Array;
-  /** Says whether the key or the password that was right has been replaced. */
+  /** True if the key or password that was verified has since been replaced. */
   readonly hasEnded?: () => boolean;
 }
 
-/** A user with what proves it. Its `key` changes with each of these. */
+/** A user with its credentials. `key` changes whenever `hashedKey` or `password` does. */
 interface StoredUser extends Required<Pick<KnownUser, 'user' | 'key'>> {
   readonly hashedKey: Uint8Array | undefined;
   readonly password?: string | undefined;
 }
 
-/** What a session keeps. `proof` ties it to the password, so that it ends when the password changes. */
+/** The data of a session. `proof` binds it to the password, so that the session ends when the password changes. */
 export interface SessionUser {
   readonly user: ConsoleUser;
   readonly proof?: Uint8Array;
-  /** For a user of an OIDC provider: the values of its claim that have roles. */
+  /** The values of the user's OIDC claim that are mapped to roles. Only for a user of an OIDC provider. */
   readonly groups?: readonly string[];
 }
 
@@ -83,12 +86,16 @@ export class Logins {
     }
     const user = await login?.(name, password);
     if (isUser(user)) return { user };
-    // A password that the function has refused must count as a guess, so that wait never rejects.
+    // A password that the login function refused must count as a failed attempt, so in that case use a wait that never
+    // rejects.
     await (login === undefined ? this.waitForUser(name) : waitForAccounts());
     return this.#find(name) && this.check(name, password);
   }
 
-  /** Clients give up after a refusal, so a name is unknown only when the accounts are loaded. Rejects with an `EarlyLogin`. */
+  /**
+   * Waits for the accounts to load if the name is unknown, and rejects with an `EarlyLogin` if they do not. Clients do
+   * not retry after a refusal, so a name must not be refused before then.
+   */
   async waitForUser(name: string): Promise<void> {
     if (this.#find(name) !== undefined || (await this.#sources.waitForAccounts())) return;
     if (this.#find(name) === undefined) throw new EarlyLogin('this node is loading its accounts');
@@ -98,7 +105,10 @@ export class Logins {
     return key === undefined ? { user } : { user, proof: this.#sources.secrets.hmac(key, textToBytes(token)) };
   }
 
-  /** The user of a session, if this console would accept the same password. Another node may have opened the session. */
+  /**
+   * Returns the user of a session if this console would accept the same password. The session may have been opened on
+   * another node.
+   */
   resume({ user, proof }: SessionUser, token: string): ConsoleUser | undefined {
     const { secrets, login } = this.#sources;
     if (proof === undefined) return login === undefined ? undefined : user;
@@ -118,7 +128,7 @@ export class Logins {
     return password !== undefined && (await passwords.check(password, given, tenant)) ? 'password' : undefined;
   }
 
-  /** A user whose password is known here, so that the console learns when it changes. */
+  /** Returns a user whose password is stored here, so that the console can detect when it changes. */
   findKnown(name: string): KnownUser | undefined {
     return this.#find(name);
   }
@@ -138,7 +148,7 @@ export class Logins {
   }
 }
 
-/** A function written in JavaScript may refuse with `false` or `null`. */
+/** Checks the result of a login function, which in plain JavaScript may refuse with `false` or `null`. */
 export function isUser(value: unknown): value is ConsoleUser {
   return typeof value === 'object' && value !== null && 'name' in value && typeof value.name === 'string';
 }

@@ -23,10 +23,10 @@ export const sessionsContract = defineService('scalebus.console', {
   },
 });
 const { endSession } = wiresOf(sessionsContract);
-/** A login waits this long for the accounts of a node that starts. */
+/** How long a login waits for a starting node to load its accounts. */
 const accountsMs = 2000;
 
-/** The sessions of a node. The first call offers them to the other nodes. */
+/** Returns the session table of a node. The first call also registers the service that shares it with other nodes. */
 export const sessionsOf = perNode('sessions', ({ parts, clusterParts }): SessionTable => {
   const sessions = new SessionTable(parts.clock);
   clusterParts.rpc.register(sessionsContract, {
@@ -36,7 +36,7 @@ export const sessionsOf = perNode('sessions', ({ parts, clusterParts }): Session
   return sessions;
 });
 
-/** Creates the checks of passwords and API tokens for one way in. The caller MUST stop `tokens`. */
+/** Creates the password and API token checks for one entry point. The caller MUST stop `tokens`. */
 export function createLogins(
   host: FeatureHost,
   sources: Pick<LoginSources, 'users' | 'login' | 'accounts'>,
@@ -67,7 +67,9 @@ export function createLogins(
   return { logins, tokens };
 }
 
-/** The end of an API token travels like that of a session, under a name that no cookie can have. Earlier releases ignore it. */
+/**
+ * Sends a token revocation as the end of a session, under a name that no cookie can have. Earlier releases ignore it.
+ */
 function createTokenNotifier(host: FeatureHost): TokenNotifier {
   const prefix = 'token ';
   return {

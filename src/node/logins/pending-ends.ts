@@ -6,20 +6,23 @@ import { retryPauseMs } from '../../base/time/retry.js';
 interface PendingEndParts {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Ends a login at its store. */
+  /** Ends a login at the store that holds it. */
   readonly end: (id: string, store: string) => Promise<unknown>;
-  /** After this time a login has ended by itself. */
+  /** Lifetime of a login. After this time it has expired anyway, so retrying stops. */
   readonly lifeMs: number;
 }
 
 const retryMs = 1000;
-/** For each store. At the limit the oldest one is forgotten. */
+/** Maximum number of pending ids per store. At the limit, the oldest is dropped. */
 const idsMax = 10_000;
 
-/** Ends logins whose store, a node or the registry, has not answered. Each store costs one timer, and gets one call at a time. */
+/**
+ * Retries ending logins whose store (a node or the registry) did not respond. Each store has one timer and gets one
+ * call at a time.
+ */
 export class PendingEnds {
   readonly #parts: PendingEndParts;
-  /** By store: the ids, with the time at which each is given up. */
+  /** The pending ids of each store, with the time at which retrying stops. */
   readonly #waiting = new Map<string, BoundedMap<string, number>>();
   readonly #timers = new Map<string, CancelTimer>();
   #isStopped = false;
@@ -56,7 +59,7 @@ export class PendingEnds {
     this.#timers.set(store, clock.setTimer(after(clock.now(), pauseMs), attempt));
   }
 
-  /** The loop also visits the ids that are added while it waits. */
+  /** Ends the pending logins of one store. The loop also visits ids that are added while it awaits. */
   async #endAll(store: string, ids: BoundedMap<string, number>): Promise<void> {
     const { clock, end } = this.#parts;
     for (const [id, untilMs] of ids) {

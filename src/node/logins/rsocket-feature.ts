@@ -3,7 +3,7 @@ import { defineFeature, type Feature, type FeatureHost } from '../../host/featur
 import type { ResolvedNodeOptions } from '../options/node-options.js';
 import type { RsocketLogins } from './rsocket-logins.js';
 
-/** Runs with the option `rsocketAccounts`. */
+/** The feature that authenticates RSocket clients. It runs only with the option `rsocketAccounts`. */
 export const rsocketLogins: Feature<RsocketLogins, unknown, ResolvedNodeOptions> = defineFeature({
   name: 'logins of RSocket clients',
   load: () => import('./rsocket-logins.js'),
@@ -12,7 +12,10 @@ export const rsocketLogins: Feature<RsocketLogins, unknown, ResolvedNodeOptions>
   },
 });
 
-/** Lets the links of a node ask that feature. They start before it. Throws `invalid-options`. */
+/**
+ * Adds a `logIn` option through which the links call `rsocketLogins`. The feature is looked up at each login, because
+ * the links start before it. Throws `invalid-options`.
+ */
 export function withRsocketLogins(options: ResolvedNodeOptions, getHost: () => FeatureHost): ResolvedNodeOptions {
   if (options.rsocketAccounts !== true) return options;
   if (options.authenticate !== undefined) {

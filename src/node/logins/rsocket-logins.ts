@@ -25,7 +25,7 @@ export class RsocketLogins {
     this.#log = new FaultLog(clock, logger);
   }
 
-  /** Rejects with a reason that a stranger may read. */
+  /** Authenticates a client. The message of a rejection is safe to show to an unauthenticated client. */
   async logIn({ metadata, remote }: RsocketClient): Promise<AccountLogin> {
     const given = findCredentials(metadata);
     if (given === undefined) {
@@ -54,7 +54,7 @@ export class RsocketLogins {
     };
   }
 
-  /** Runs after the links have closed, because a client must lose a revoked token until then. */
+  /** Runs only after the links have closed, because token revocations must take effect until then. */
   close(): void {
     this.#checks.tokens.stop();
   }
@@ -81,7 +81,7 @@ export class RsocketLogins {
   }
 }
 
-/** See `rsocketLogins`. */
+/** Starts the feature `rsocketLogins`. */
 export function start(host: Host): RsocketLogins {
   return new RsocketLogins(host);
 }

@@ -5,12 +5,12 @@ import type { ConsoleUser } from './caller.js';
 import type { SessionUser } from './logins.js';
 import { ownerOf } from './token-list.js';
 
-/** A session ends after this time in any case. */
+/** Maximum lifetime of a session, regardless of activity. */
 export const sessionMs: number = 12 * 3_600_000;
 const idleMs = 3_600_000;
-/** Above it, the owner with the most sessions loses its oldest one. */
+/** Maximum number of sessions. Above it, the owner with the most sessions loses its oldest one. */
 const sessionsMax = 10_000;
-/** Above it, the user loses its oldest one. */
+/** Maximum number of sessions per user. Above it, the user's oldest session ends. */
 const sessionsOfUserMax = 100;
 
 interface Session {
@@ -55,17 +55,17 @@ export class SessionTable {
     return session.user;
   }
 
-  /** Calls `handle` once when this node hears of the end of a session, which may be that of another node. */
+  /** Calls `handle` once when this node is notified of the end of a session, which may belong to another node. */
   onEnd(token: string, handle: () => void): Unlisten {
     return this.#ends.once(token, handle);
   }
 
-  /** Reports every end that this node hears of. */
+  /** Reports every session end of which this node is notified. */
   listen(handle: (token: string) => void): Unlisten {
     return this.#ends.listen(handle);
   }
 
-  /** Tells of the same end, also if it has come shortly before. */
+  /** Returns a signal for the end of a session. It is already cancelled if the session ended recently. */
   signalOf(token: string): RevokedSignal {
     return this.#ends.signalOf(token, 0);
   }
@@ -87,7 +87,7 @@ export class SessionTable {
   }
 }
 
-/** The tokens of sessions by a key of their users, the oldest first. */
+/** Session tokens grouped by a key of their user, oldest first. */
 class TokenGroups {
   readonly #keyOf: (user: ConsoleUser) => string;
   readonly #groups = new Map<string, Set<string>>();
@@ -110,7 +110,7 @@ class TokenGroups {
     if (group?.delete(token) === true && group.size === 0) this.#groups.delete(key);
   }
 
-  /** Of several with the same size, the one that began first. */
+  /** Returns the largest group. The oldest group wins a tie. */
   findLargest(): ReadonlySet<string> {
     let largest: ReadonlySet<string> = new Set();
     for (const group of this.#groups.values()) if (group.size > largest.size) largest = group;
@@ -118,7 +118,7 @@ class TokenGroups {
   }
 }
 
-/** The tenant, or else the account, or else the name. */
+/** Returns the owner of a session: the tenant, or else the account, or else the user name. */
 function toOwner({ name, account }: ConsoleUser): string {
   return account === undefined ? `name ${name}` : ownerOf(account);
 }

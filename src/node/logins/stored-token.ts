@@ -7,7 +7,7 @@ import { tokenFolder } from '../../state/resources/api/token-folder.js';
 const { view, manage, publish, subscribe, request, call, follow, append, start, work, consume, provide, join } =
   roleFields.shape;
 
-/** The rights that a token can be limited to. */
+/** The permissions to which a token can be limited. */
 export const tokenRights = fields({
   view,
   manage,
@@ -29,25 +29,25 @@ const storedFields = fields({
   user: text({ required: true }),
   label: text({ required: true }),
   rights: tokenRights,
-  /** The id of the token that has made it. */
+  /** The id of the token with which this one was created. */
   parent: text(),
-  /** Only if its maker is a resource. See `FindPasswordMark`. */
+  /** Password mark of the creator, set only if that account is a resource. See `FindPasswordMark`. */
   mark: text(),
   createdMs: time,
   expiresMs: time,
-  /** A keyed hash of the token and of the fields that give rights, in Base64. */
+  /** A keyed hash of the token and of the fields that grant permissions, in Base64. */
   hash: text({ required: true, pattern: /^[A-Za-z\d+/]{43}=$/ }),
 });
 
-/** What the registry has of a token. */
+/** A token as the registry stores it. */
 export type StoredToken = Resolved<typeof storedFields>;
 
-/** The id of the token at a path. */
+/** Extracts the token id from a registry path. */
 export function pathToId(path: string): string {
   return path.slice(tokenFolder.length + 1);
 }
 
-/** A value of the registry that is parsed at its first use. */
+/** The registry value of a token, parsed on first use. */
 export class TokenText {
   readonly text: string;
   #parsed: { readonly token: StoredToken | undefined } | undefined;
@@ -61,12 +61,15 @@ export class TokenText {
   }
 }
 
-/** `undefined` for a value that is no token of this release. Such a key admits nobody. */
+/**
+ * Parses a stored token. Returns `undefined` for a value that this release does not understand, and such a token admits
+ * nobody.
+ */
 export function findStoredToken(value: string): StoredToken | undefined {
   try {
     return read(storedFields, JSON.parse(value));
   } catch {
-    // A later release may have added a limit that this one cannot keep to.
+    // A later release may have added a restriction that this one cannot enforce.
     return undefined;
   }
 }

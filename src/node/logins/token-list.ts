@@ -10,7 +10,6 @@ import type { readPasswordMarks } from '../../state/resources/api/account-passwo
 import { pathToId, type StoredToken, TokenText } from './stored-token.js';
 import { tokenFolder } from '../../state/resources/api/token-folder.js';
 
-/** What a list of tokens is read from. */
 export interface TokenListParts {
   readonly registry: Pick<Registry, 'list'>;
   readonly clock: Clock;
@@ -18,7 +17,7 @@ export interface TokenListParts {
   readonly readMarks: () => ReturnType<typeof readPasswordMarks>;
 }
 
-/** A token that may still admit somebody. */
+/** A token that is still valid. */
 export interface LivingToken {
   readonly id: string;
   readonly stored: StoredToken;
@@ -28,31 +27,35 @@ export interface LivingToken {
 /** The tokens of the cluster at one moment. */
 export interface TokenListing {
   readonly living: readonly LivingToken[];
-  /** Those that have expired, or have lost their parent, their account or its password. */
+  /** Ids of the tokens that have expired, whose parent or account is gone, or whose account's password has changed. */
   readonly endedIds: readonly string[];
-  /** `undefined` if the resources cannot be read. */
+  /** Returns the password mark of an account. `undefined` if the resources cannot be read. */
   readonly findMark: Awaited<ReturnType<typeof readPasswordMarks>> | undefined;
 }
 
 const tokensOfUserMax = 100;
-/** A token takes one place for each 500 characters, so that these limit the size of the registry too. */
+/** A token uses one quota unit per 500 characters, so that the quotas also limit the size of the registry. */
 const placeLength = 500;
 const placesMax = { ofTenant: 1000, ofCluster: 10_000 };
-/** The second half of the places is kept for owners that have few, so that the others cannot lock them out. */
+/**
+ * The second half of the cluster's quota is reserved for owners that use little, so that other owners cannot lock them
+ * out.
+ */
 const crowded = { places: placesMax.ofCluster / 2, placesOfOwnerMax: 10 };
 
-/** Reads all tokens, in slices. Requests that come together share a reading, and a token is parsed once. */
+/** Reads all tokens, in time slices. Concurrent requests share one read, and each token is parsed only once. */
 export class TokenList {
   readonly #parts: TokenListParts;
   readonly #inTurn = createSerializer();
   #texts: ReadonlyMap<string, TokenText> = new Map();
+  /** The read that is queued but has not started yet. New requests share it. */
   #next: Promise<TokenListing> | undefined;
 
   constructor(parts: TokenListParts) {
     this.#parts = parts;
   }
 
-  /** The reading begins after this call, so it has every earlier change. */
+  /** Returns a listing whose read starts after this call, so that it includes every earlier change. */
   read(): Promise<TokenListing> {
     this.#next ??= this.#inTurn(() => {
       this.#next = undefined;
@@ -64,7 +67,8 @@ export class TokenList {
   async #readNow(): Promise<TokenListing> {
     const { registry, clock, logger, readMarks } = this.#parts;
     const { entries } = await registry.list(tokenFolder);
-    // After the tokens, so that no token is newer than the accounts. An operator must be able to log in and repair the resources.
+    // Read the accounts after the tokens, so that no token is newer than the accounts. Tolerate a failure, because an
+    // operator must be able to log in and repair the resources.
     const findMark = await readMarks().catch((error: unknown) => {
       logger.debug('the tokens were not compared with their accounts', { error });
       return undefined;
@@ -97,7 +101,7 @@ export class TokenList {
   }
 }
 
-/** The tenant of a user, or else the user. Its tokens count together, and so do its sessions. */
+/** Returns the owner of a user's tokens and sessions, for quotas: the user's tenant, or else the user. */
 export function ownerOf(user: string): string {
   const { tenant } = readLoginName(user);
   return tenant === undefined ? `user ${user}` : `tenant ${tenant}`;

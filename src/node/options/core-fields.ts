@@ -89,7 +89,7 @@ export const linkTlsFields = fields({
     }),
     checkPem,
   ),
-  /** Asks other nodes for a certificate too. */
+  /** Requests a certificate from other nodes too. */
   mutual: boolean({ usual: true }),
   /** The passphrase of an encrypted `key`. */
   passphrase: secret({ variable: 'SCALEBUS_TLS_PASSPHRASE' }),
@@ -97,7 +97,7 @@ export const linkTlsFields = fields({
   crl: pem({ flag: '--tls-crl <FILE>', variable: 'SCALEBUS_TLS_CRL', about: 'certificate revocation list' }),
 });
 
-/** Who a node is, and how it reaches the others. */
+/** The options for a node's identity and for how it reaches other nodes. */
 export const memberFields = fields({
   /**
    * The name of the node: 1 to 63 letters, digits, `.`, `_` or `-`. It must be unique in the cluster. A data directory
@@ -157,7 +157,10 @@ export const memberFields = fields({
       throw new Error(`list each name once, not ${twice.name} twice`);
     },
   ),
-  /** Makes `start()` reject with `join-failed` when no seed answers in time. Without it the node starts alone and keeps trying. */
+  /**
+   * Makes `start()` reject with `join-failed` when no seed responds in time. Without it the node starts alone and keeps
+   * trying.
+   */
   joinRequired: boolean({ usual: false }),
   /**
    * Time that `start()` waits for a seed. A lower value starts the first node of a cluster sooner, and a higher one waits for slow seeds.
@@ -224,7 +227,7 @@ export const memberFields = fields({
   tags: tagsField,
 });
 
-/** How a node works in its process. */
+/** The options for how a node behaves within its process. */
 export const processFields = fields({
   /** Up to 64 KiB of application data, which every other member fetches once. */
   metadata: converted(bytes(), (metadata) => {
@@ -324,7 +327,7 @@ export const processFields = fields({
   metrics: withMethods<Metrics>('metrics: counter, gauge and histogram', ['counter', 'gauge', 'histogram']),
 });
 
-/** The options that every node has, also one of `scalebus/core`. */
+/** The options that every node has, including a node of `scalebus/core`. */
 export const coreFields = fields({
   ...memberFields.shape,
   ...dataKeyFields.shape,
@@ -332,7 +335,7 @@ export const coreFields = fields({
   ...processFields.shape,
 });
 
-/** The microseconds of a time such as `500us` or `0.5ms`; `NaN` for another text. */
+/** Parses a duration such as `500us` or `0.5ms` to microseconds. Returns `NaN` for any other string. */
 export function toMicroseconds(time: string): number {
   const [, amount, unit] = /^(\d+(?:\.\d+)?) ?(us|ms)$/.exec(time === '0' ? '0us' : time) ?? [];
   return Math.round(Number(amount) * (unit === 'ms' ? 1000 : 1));
@@ -345,7 +348,10 @@ function textThat(expected: string, holds: (given: string) => boolean): Field<st
   });
 }
 
-/** A key without its first line would be taken for a path, and the error of the missing file would show it. */
+/**
+ * Accepts only PEM content or a plausible path. A key without its first line would otherwise be taken for a path, and
+ * the error about the missing file would reveal it.
+ */
 function checkPem(given: string): string {
   if (/-----BEGIN|^\/.*$|^.*\..*$/.test(given)) return given;
   throw new Error(`give a PEM text, or a path such as ./node.pem, not ${given.length} characters`);

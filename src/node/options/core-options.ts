@@ -14,7 +14,7 @@ import type { LinkOptions } from '../../cluster/link/link-options.js';
 /** Options of `createNode` of `scalebus/core`: those of a node without its features. All are optional. */
 export interface CoreNodeOptions extends Given<typeof coreFields> {}
 
-/** Other nodes learn of these options of features in the handshake. */
+/** The feature options that other nodes learn about in the handshake. */
 interface AnnouncedOptions {
   readonly data?: string;
   readonly copies?: 1 | 2 | 3;
@@ -33,19 +33,19 @@ export interface ResolvedCoreOptions extends Omit<ReadOptions, 'accounts' | 'rol
   readonly awakeMaxUs: number;
   readonly key?: Uint8Array;
   readonly acceptedKeys: readonly Uint8Array[];
-  /** The first one encrypts. */
+  /** The data keys. The first one encrypts. */
   readonly dataKeys: readonly Uint8Array[];
   readonly access: LiveAccess;
   readonly rpc: RpcOptions;
-  /** Set with `rsocketAccounts`. */
+  /** Authenticates RSocket clients. Set with the option `rsocketAccounts`. */
   readonly logIn?: LinkOptions['logIn'];
-  /** Set for another `engine` than our own. */
+  /** Loads the RSocket engine. Set only if `engine` is not the built-in one. */
   readonly loadEngine?: () => Promise<EngineFactory>;
 }
 
-/** What the check of options takes from the machine. */
+/** The machine-dependent functions that option resolution needs. */
 export interface OptionSources extends DataKeySources {
-  /** The name of a node without a given one: the one that its data folder remembers, or a new one. */
+  /** Returns the name for a node that was not given one: the name stored in its data directory, or a new one. */
   readonly defaultName: (data: string | undefined) => string;
 }
 

@@ -5,7 +5,7 @@ import { fields, list, path, secret } from '../../config/kinds.js';
 import { ClusterError, errorText } from '../../base/errors.js';
 import { textToBytes } from '../../base/text.js';
 
-/** A thief of a backup can test guesses at full speed. */
+/** Minimum length of a data key. Somebody who steals a backup can test guesses offline, at full speed. */
 const lengthMin = 32;
 const earlierMax = 8;
 
@@ -35,21 +35,24 @@ export const dataKeyFields = fields({
   }),
 });
 
-/** What reading the keys takes from the machine. */
+/** The machine-dependent functions for reading the data keys. */
 export interface DataKeySources extends KeySources {
   readonly readText: (file: string) => string;
 }
 
 type GivenKeys = Resolved<typeof dataKeyFields> & { readonly data?: string | undefined };
 
-/** All data keys, the one that encrypts first. Throws `invalid-options`, and never shows a key. */
+/**
+ * Returns all data keys, starting with the one that encrypts. Throws `invalid-options`, whose message never contains a
+ * key.
+ */
 export function resolveDataKeys(given: GivenKeys, sources: DataKeySources): readonly Uint8Array[] {
   const { dataKey, earlierDataKeys = [], dataKeyFile, data } = given;
   if (dataKey !== undefined && dataKeyFile !== undefined) throw invalid('give only one of dataKey and dataKeyFile');
   if (dataKey === undefined && earlierDataKeys.length > 0) throw invalid('earlierDataKeys needs the option dataKey');
   const keys =
     dataKeyFile === undefined ? [dataKey ?? [], earlierDataKeys].flat() : readKeys(dataKeyFile, data, sources);
-  // A key is the same in a variable and in a file, which usually ends with a line break.
+  // Trim, so that a key is the same in a variable and in a file, which usually ends with a line break.
   return keys.map((key) => sources.hash(textToBytes(key.trim())));
 }
 

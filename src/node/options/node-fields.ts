@@ -9,7 +9,7 @@ import { hasAll, memberFields, processFields } from './core-fields.js';
 import { dataKeyFields } from './data-key-options.js';
 import { resourceFields } from './resource-options.js';
 
-/** The options of `createNode`: those of `coreFields`, and between them those of the features. */
+/** The options of `createNode`: the fields of `coreFields`, interleaved with those of the features. */
 export const nodeFields = fields({
   ...memberFields.shape,
   /**

@@ -31,7 +31,10 @@ export interface ResolvedNodeOptions
   readonly registry: ResolvedRegistryOptions;
 }
 
-/** Checks the options and fills in the defaults. Throws `invalid-options` or `insecure-address`, with the option and what to give. */
+/**
+ * Validates the options and fills in the defaults. Throws `invalid-options` or `insecure-address`, naming the option
+ * and the expected value.
+ */
 export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): ResolvedNodeOptions {
   const given = read(nodeFields, asked, { of: 'createNode' });
   checkDisk(given);
@@ -56,7 +59,7 @@ function checkDisk({ data, storage, copies, registry, history }: ReadOptions): v
   if (copies !== undefined && !hasDisk) {
     throw new ClusterError('invalid-options', 'option copies needs the option data: replicas are kept on disk');
   }
-  // No other member would bring a registry, and without one the node would run and acknowledge nothing.
+  // A single node has no other member to provide a registry, and without one it would run but acknowledge nothing.
   if (copies === 1 && !registry) {
     const text = 'option copies: 1 needs the option registry, which lists what a report waits for: give registry: true';
     throw new ClusterError('invalid-options', text);

@@ -1,9 +1,9 @@
 import { converted, map, text } from '../../config/kinds.js';
 
-/** Names of tags with facts about the host begin with this. */
+/** Prefix of the tags that describe the host. */
 export const hostTagPrefix = 'host.';
 
-/** Most tags of a node. Every service of the node carries them, so a few short ones are best. */
+/** Maximum number of tags of a node. Every service of the node carries them, so a few short ones are best. */
 const tagsMax = 32;
 
 /** The option `tags`. */

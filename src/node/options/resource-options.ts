@@ -30,5 +30,5 @@ export const resourceFields = fields(
   { usual: {} },
 );
 
-/** What documents may use on this node. */
+/** The code, extensions and limits that apply to resource documents on this node. */
 export interface ResourceOptions extends Given<typeof resourceFields> {}

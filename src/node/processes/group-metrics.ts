@@ -4,12 +4,15 @@ import { operate, operationsContract } from '../../features/operations/operation
 import { textToBytes } from '../../base/text.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 
-/** The metrics of all processes that share the HTTP port of this node, each with the label `process`. A process that does not answer is left out. */
+/**
+ * Returns the metrics of all processes that share this node's HTTP port, each with the label `process`. A process that
+ * does not respond is omitted.
+ */
 export async function readGroupMetrics(own: ClusterNode): Promise<Uint8Array> {
   const { name, rpc, parts } = own;
   const all = rpc.instances(operationsContract.name);
   const group = all.find(({ node }) => node === name)?.tags['process.group'];
-  // The program keeps its metrics itself, or the node comes from a second copy of this package.
+  // The application supplied its own metrics, or the node comes from a second copy of this package.
   if (group === undefined && !(parts.metrics instanceof ProcessMetrics)) return textToBytes(own.metricsText());
   if (group === undefined) return mergeMetricLines(parts.clock, await readMetricLines(parts, { processes: 1 }));
   const members = all.filter(({ tags }) => tags['process.group'] === group);

@@ -5,7 +5,10 @@ import type { Address } from '../../base/address.js';
 import type { Logger } from '../../base/logger.js';
 import type { Connection, Connections, ConnectionServer, DialOptions } from '../../io/transport/connections.js';
 
-/** Links between the processes of one machine use Unix sockets, which cost less than TCP. Each socket has the name of its TCP port. */
+/**
+ * Uses Unix sockets, which are cheaper than TCP, for links between the processes of one machine. Each socket file is
+ * named after its TCP port.
+ */
 export class LocalConnections implements Connections {
   readonly #tcp: Connections;
   readonly #folder: string;
@@ -33,7 +36,7 @@ export class LocalConnections implements Connections {
       : [own.host];
     const path = join(this.#folder, String(own.port));
     try {
-      // This process has the port, so the file is that of a killed one.
+      // This process holds the port, so an existing file was left by a killed process.
       rmSync(path, { force: true });
       const unix = await this.#tcp.listen({ host: path, port: 0 }, accept);
       return { local: server.local, close: async () => void (await Promise.all([unix.close(), server.close()])) };
@@ -49,7 +52,7 @@ export class LocalConnections implements Connections {
   dial(to: Address, options: DialOptions): Promise<Connection> {
     const path = join(this.#folder, String(to.port));
     if (!this.#ownHosts.includes(to.host) || !existsSync(path)) return this.#tcp.dial(to, options);
-    // Another program may have the port of a killed process.
+    // Fall back to TCP: the file may be left by a killed process whose port another program now uses.
     return this.#tcp.dial({ host: path, port: 0 }, options).catch(() => this.#tcp.dial(to, options));
   }
 }

@@ -8,19 +8,22 @@ import { local } from '../../cluster/membership/node-profiles.js';
 import { isRestoredLabel } from '../../base/restored-label.js';
 import { readFolderName } from '../../io/nodejs/folder-name.js';
 
-/** One of the processes of a machine. */
+/** The position of one process among the processes of a machine. */
 export interface ProcessPlace {
-  /** From 1. */
+  /** The number of the process, starting at 1. */
   readonly number: number;
-  /** The name of the first node. */
+  /** The name of the process group, which is also that of the first node. */
   readonly group: string;
   /** The addresses of the other processes. */
   readonly seeds: readonly string[];
 }
 
-/** The options of one process. The first one keeps name, port and vote, so a single node can grow into several. */
+/**
+ * Derives the options of one process. The first process keeps the name, the port and the registry vote, so that a
+ * single node can grow into several.
+ */
 export function toProcessOptions(given: NodeOptions, { number, group, seeds }: ProcessPlace): NodeOptions {
-  // Each option then has one name, so none is given twice below.
+  // Normalize to one spelling per option, so that the overrides below cannot set an option twice.
   const options = read(nodeFields, given, { of: 'createNode', withoutDefaults: true });
   const { port, data, edge, profile = local() } = options;
   const offset = number - 1;
@@ -32,7 +35,7 @@ export function toProcessOptions(given: NodeOptions, { number, group, seeds }: P
       name: findRestoredName(options, number) ?? (offset === 0 ? group : `${group}.${number}`),
       profile: { ...profile, ports, seeds: [...seeds, ...profile.seeds] },
       seeds: options.seeds && [...seeds, ...options.seeds],
-      // The other processes exist, however busy they are. A start without them would be a partition.
+      // The other processes exist, however busy they are, so wait for them. Starting without them would be a partition.
       joinTimeoutMs: seeds.length === 0 ? undefined : Math.max(10_000, options.joinTimeoutMs ?? 0),
       port: port === undefined || port === 0 ? port : port + offset,
       advertise: advertised && addressToText({ ...advertised, port: advertised.port + offset }),
@@ -51,7 +54,10 @@ function withoutVote(registry: NodeOptions['registry']): NodeOptions['registry']
     : registry;
 }
 
-/** `scalebus restore --single` makes each node of a backup a process. Strict data knows its replicas by name, so they keep theirs. */
+/**
+ * Returns the node name stored in a restored data directory. `scalebus restore --single` turns each node of a backup
+ * into a process. Strict data identifies its replicas by name, so the nodes keep their names.
+ */
 function findRestoredName({ name, label, data }: NodeOptions, number: number): string | undefined {
   if (name !== undefined || data === undefined || !isRestoredLabel(label)) return undefined;
   return readFolderName(join(data, String(number)));

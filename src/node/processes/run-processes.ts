@@ -12,10 +12,12 @@ export interface ProcessesOptions extends NodeOptions {
 }
 
 /**
- * Runs this program in several processes with one node each. They share their TCP ports for clients. `setup` gets the started node of its process.
- * A dead process starts again, SIGHUP replaces one after the other, and SIGINT and SIGTERM stop all.
+ * Runs this program in several processes with one node each. They share their TCP ports for clients. `setup` gets the
+ * started node of its process. A dead process is restarted, SIGHUP replaces the processes one at a time, and SIGINT and
+ * SIGTERM stop all of them.
  *
- * The call returns only in the supervising process, when all others have ended. It rejects if one of them fails before all are ready.
+ * The call returns only in the supervising process, when all others have ended. It rejects if one of them fails before
+ * all are ready.
  */
 export async function runProcesses(options: ProcessesOptions, setup: (node: ClusterNode) => unknown): Promise<void> {
   checkObject('options', 'give the options of the nodes', options);

@@ -49,7 +49,7 @@ export async function supervise(processes: number | 'auto', options: NodeOptions
       send: (number, command) => {
         const worker = workers.get(number);
         if (command === 'drain') worker?.send({ scalebus: 'drain' });
-        // A signal also reaches a process that does not read its messages yet.
+        // Use a signal, which also reaches a process that is not reading its messages yet.
         else worker?.process.kill(command === 'kill' ? 'SIGKILL' : 'SIGTERM');
       },
       onEnd: (failure) => {
@@ -69,7 +69,7 @@ const workerText =
   'a worker of node:cluster cannot start several processes: run this program in the fork mode of PM2, or create one node in each worker';
 const processesMax = 64;
 
-/** The number of processes on this machine. Throws `invalid-options`. */
+/** Resolves the option `processes` to a number. Throws `invalid-options`. */
 export function countProcesses(processes: number | 'auto'): number {
   const count = processes === 'auto' ? Math.min(availableParallelism(), processesMax) : processes;
   checkInteger('option processes', count, 1, processesMax);

@@ -9,7 +9,7 @@ import { LocalConnections } from './local-connections.js';
 import { toProcessOptions } from './process-options.js';
 import { drainWaitMs } from './supervisor.js';
 
-/** What a process tells its supervisor. */
+/** A message from a process to its supervisor. */
 export type ProcessReport =
   | { readonly scalebus: 'address'; readonly address: string }
   | { readonly scalebus: 'ready' }
@@ -17,18 +17,21 @@ export type ProcessReport =
   | { readonly scalebus: 'refused'; readonly reason: string }
   | { readonly scalebus: 'failed'; readonly code: ErrorCode; readonly reason: string };
 
-/** The steps of a node that its supervisor waits for. */
+/** Callbacks for the startup steps that the supervisor waits for. */
 export interface NodeProgress {
   readonly onJoined: () => void;
   readonly onReady: () => void;
 }
 
-/** Runs the node of this process, and ends the process. `run` starts the node, and resolves when it has stopped on purpose. */
+/**
+ * Runs the node of this process, then exits the process. `run` starts the node, and resolves when it has stopped
+ * intentionally.
+ */
 export async function runSupervised(
   options: NodeOptions,
   run: (node: ClusterNode, progress: NodeProgress) => Promise<void>,
 ): Promise<never> {
-  // A terminal sends it to every process. Only the supervisor acts on it.
+  // A terminal sends SIGHUP to every process, but only the supervisor acts on it.
   process.on('SIGHUP', () => undefined);
   try {
     const node = createOwnNode(options);
@@ -47,7 +50,7 @@ export async function runSupervised(
     process.exitCode = 1;
     await report({ ...describe(error), scalebus: 'failed' });
   }
-  // Open handles of the program must not keep the next process from starting.
+  // Exit explicitly, so that the application's open handles do not keep the replacement process from starting.
   return process.exit();
 }
 
@@ -80,7 +83,9 @@ function describe(error: unknown): { readonly code: ErrorCode; readonly reason: 
   return { code, reason: withoutCode(message) };
 }
 
-/** Sending fails only without a supervisor, and Node then ends this process. */
+/**
+ * Sends a report to the supervisor. That fails only if the supervisor is gone, in which case Node.js ends this process.
+ */
 function report(message: ProcessReport): Promise<void> {
   return new Promise((resolve) => void process.send?.(message, () => resolve()));
 }

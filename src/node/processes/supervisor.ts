@@ -3,44 +3,61 @@ import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
 
-/** `drain`: stop when all replicas are complete. `kill`: end at once. */
+/** `drain`: stop once all replicas are complete. `kill`: terminate immediately. */
 export type ProcessCommand = 'drain' | 'stop' | 'kill';
 
-/** What a supervisor does to the world. Processes have numbers from 1. */
+/** The side effects of a supervisor. Processes are numbered from 1. */
 export interface SupervisorDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly count: number;
   readonly start: (number: number, seeds: readonly string[]) => void;
   readonly send: (number: number, command: ProcessCommand) => void;
-  /** No process runs, and none will. */
+  /** Called once, when no process is running and none will be started. */
   readonly onEnd: (error: ClusterError | undefined) => void;
 }
 
 interface Supervised {
   readonly number: number;
-  /** `waiting`: for its next start. */
+  /** `waiting` is the backoff before a restart, and `leaving` follows a `drain` or `stop` command. */
   state: 'down' | 'waiting' | 'starting' | 'ready' | 'leaving';
+  /** The address of the process's node. Empty until it has joined. */
   address: string;
   readyAt: number;
+  /** Number of recent restarts, for the backoff. Reset if the process ran longer than the maximum backoff. */
   failures: number;
+  /** Cancels the restart or kill timer of the current state. */
   cancelTimer: CancelTimer | undefined;
 }
 
-/** A process that is being replaced waits this long for complete replicas. */
+/** How long a process that is being replaced waits for complete replicas. */
 export const drainWaitMs = 300_000;
 const startMaxMs = 600_000;
 const stopMaxMs = 90_000;
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 30_000 };
 
-/** Decides when the processes of one machine start and stop. */
+/**
+ * State machine that decides when the processes of one machine start and stop. `supervise` performs the I/O and reports
+ * the events.
+ *
+ * - `starting`: process 1 starts first, and the others follow once it has an address. Any exit stops all processes.
+ * - `running`: entered when all are ready. A process that exits is restarted with backoff, unless it was drained.
+ * - `stopping`: all processes were sent `stop`.
+ * - `ended`: none is left, and `onEnd` was called.
+ *
+ * `replaceAll` performs a rolling restart. It replaces one process at a time, and only while all others are ready or
+ * down. It is aborted if a process refuses to drain or fails to start. A process that takes too long to start or to
+ * leave is killed.
+ */
 export class Supervisor {
   readonly #deps: SupervisorDeps;
   readonly #all: readonly Supervised[];
   #phase: 'starting' | 'running' | 'stopping' | 'ended' = 'starting';
-  /** The first one is being replaced. */
+  /** The processes that the rolling restart has yet to replace. The first one is in progress. */
   #replacing: Supervised[] = [];
+  /** True if a rolling restart was requested and has not begun. */
   #isReplaceDue = false;
+  /** The first failure outside the phase `running`, which is passed to `onEnd`. */
   #error: ClusterError | undefined;
 
   constructor(deps: SupervisorDeps) {
@@ -60,7 +77,10 @@ export class Supervisor {
     for (const first of this.#all.slice(0, 1)) this.#start(first);
   }
 
-  /** Its node has joined. It may need the other processes to become ready, because they hold a part of the data. */
+  /**
+   * Called when a process's node has joined. The other processes start now, because process 1 may need their data to
+   * become ready.
+   */
   onAddress(number: number, address: string): void {
     this.#find(number).address = address;
     if (this.#phase !== 'starting' || number !== 1) return;
@@ -77,14 +97,17 @@ export class Supervisor {
     this.#replaceNext();
   }
 
-  /** The process refuses to be drained. */
+  /** Called when a process refuses to be drained. */
   onRefused(number: number, reason: string): void {
     if (this.#phase !== 'running') return;
     this.#enter(this.#find(number), 'ready');
     this.#abortReplacing(reason);
   }
 
-  /** `failure` is `undefined` for a process that has shut down gracefully. Only a drained one stays stopped. */
+  /**
+   * Called when a process has exited. `failure` is `undefined` after a graceful shutdown. While running, only a drained
+   * process stays stopped.
+   */
   onExit(number: number, failure: ClusterError | undefined, isDrained = false): void {
     const one = this.#find(number);
     const before = one.state;
@@ -101,7 +124,7 @@ export class Supervisor {
     return this.#endIfDown();
   }
 
-  /** Replaces each process when all others are ready. Drained ones start again. */
+  /** Starts a rolling restart, which also restarts drained processes. */
   replaceAll(): void {
     this.#isReplaceDue = true;
     this.#replaceNext();

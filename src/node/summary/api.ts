@@ -1,9 +1,12 @@
 import type { SubscriptionStats } from '../../cluster/bus/api.js';
 import type { ProcessUsage } from '../../io/metrics/process-usage.js';
 
-/** Asks `stats` of the guest service for a `NodeSummary`. A node of an earlier release answers with all rows and without `totals`. */
+/**
+ * Input of the guest service's `stats` that requests a `NodeSummary`. A node of an earlier release responds with all
+ * rows and without `totals`.
+ */
 export interface SummaryQuery {
-  /** Most subscriptions, lanes and topics. Those that lose events or hold the most come first. */
+  /** Maximum number of subscriptions, lanes and topics. The rows that lose or queue the most events come first. */
   readonly rowsMax: number;
   /** Names of counters and gauges. */
   readonly metrics: readonly string[];

@@ -9,7 +9,7 @@ import type { AskedNode } from '../../host/operations/operation-request.js';
 import { defineWire } from '../../host/operations/wire.js';
 import { type ExplainQuery, guestContract } from '../guests/guest-contract.js';
 
-/** What happens to an event at one subscription, or at a node that has none or does not answer. */
+/** What happens to an event at one subscription, or at a node that has none or does not respond. */
 export interface Receiver {
   readonly node: string;
   readonly subscription?: string;
@@ -25,7 +25,7 @@ export interface Receivers {
   readonly receivers: readonly Receiver[];
   /** The groups, as the command `explain` lists them. */
   readonly groups: readonly ExplainedGroup[];
-  /** The nodes that answer requests on the topic. */
+  /** The nodes that respond to requests on the topic. */
   readonly responders: readonly string[];
 }
 
@@ -36,7 +36,7 @@ type Verdict = Pick<Receiver, 'gets' | 'reason'>;
 const explain = defineWire(guestContract, 'explain', call<ExplainQuery, NodeView>());
 const receiversMax = 500;
 
-/** Compares what the publisher knows with the subscriptions that each node really has. */
+/** Compares the publisher's routes with the subscriptions that each node actually has. */
 export async function explainReceivers(
   own: AskedNode,
   given: string,
@@ -127,13 +127,17 @@ function judgeGroup(name: string, id: string, view: NodeView, publisher: NodeVie
   return { gets: 'maybe', reason: `One of the ${count} members of the group ${name} gets it (${group.strategy}).` };
 }
 
-/** The strategy names one node, as the command `explain` does. That node names one of its members. */
+/**
+ * Judges a group member when the strategy picks a node, as shown by the command `explain`. That node then picks one of
+ * its own members.
+ */
 function judgeChosen({ name, strategy, winner }: ExplainedGroup, id: string, view: NodeView): Verdict {
   const group = `The group ${name} (${strategy})`;
   if (view.node !== winner) return { gets: 'no', reason: `${group} chooses ${winner}.` };
   const members = view.subscriptions.filter((one) => one.group === name);
   const named = view.groups.find((one) => one.name === name)?.member;
-  // A node chooses among other members for its own events than for those of other nodes, if some take only one kind.
+  // The node's pick is for its own events. If some members accept only local or only remote events, it may differ for
+  // events of other nodes.
   const isSure = members.every(({ local, broker }) => local && broker);
   const chosen = members.length === 1 ? id : isSure ? named : undefined;
   if (chosen === undefined) {
@@ -149,7 +153,7 @@ function unknownTo({ node }: NodeView): Verdict {
   };
 }
 
-/** What the command `explain` remarks, unless the verdict says it already. */
+/** Returns the notes that the command `explain` prints, except those that the verdict already implies. */
 function describeLimits({ priority, local, broker }: Match, isLocal: boolean): string {
   return (
     (priority === 0 ? '' : ` It has the priority ${priority}.`) +

@@ -3,23 +3,26 @@ import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
 import { updateInTurns } from '../../io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 
-/** The share of one node in the figures of the fleet. */
+/** One node's contribution to the figures of the fleet. */
 export interface NodeFigures {
   /** Time since the start of the node, by its monotonic clock. */
   readonly upMs: number;
-  /** Devices that are connected to its gateways. */
+  /** Devices that are connected to the node's gateways. */
   readonly devices: number;
-  /** Open connections at its listeners and its broker. */
+  /** Open connections at the node's listeners and broker. */
   readonly connections: number;
-  /** Reports and events of devices since its start. */
+  /** Reports and events of devices since the node's start. */
   readonly reports: number;
-  /** Active alarms that it owns. */
+  /** Active alarms that the node owns. */
   readonly alarms: number;
-  /** Messages that wait in its bridges. A node of an earlier release cannot say it. */
+  /** Messages queued in the node's bridges. Unknown for a node of an earlier release. */
   readonly bridges: number | undefined;
-  /** Events that consumers of its streams have not acknowledged. A node of an earlier release with a bridge cannot say it. */
+  /**
+   * Events that consumers of the node's streams have not acknowledged. Unknown for a node of an earlier release that
+   * has a bridge.
+   */
   readonly consumers: number | undefined;
-  /** At an edge: records that the hub has not stored. */
+  /** Records of an edge that the hub has not stored. */
   readonly edges: number;
 }
 
@@ -36,7 +39,10 @@ export const figureMetrics = {
 
 const copies = new WeakMap<Metrics, ProcessMetrics>();
 
-/** The metrics of a program cannot be read. So the node keeps a copy of those that the figures need. */
+/**
+ * Wraps metrics supplied by the application, which cannot be read back, so that the node keeps a copy of those that the
+ * figures need.
+ */
 export function withFigures(given: Metrics): Metrics {
   const copy = new ProcessMetrics();
   const names: ReadonlySet<string> = new Set(Object.values(figureMetrics));
@@ -63,7 +69,7 @@ export function withFigures(given: Metrics): Metrics {
   return metrics;
 }
 
-/** Reads the figures from counters. Its time does not depend on the number of devices. */
+/** Reads the figures from the metrics. The cost does not depend on the number of devices. */
 export async function readFigures(
   { metrics, clock }: { readonly metrics: Metrics; readonly clock: Clock },
   startedAt: MonotonicMs,

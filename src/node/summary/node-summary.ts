@@ -12,7 +12,7 @@ import { compareWith } from './similar-subscriptions.js';
 import { TopRows } from './top-rows.js';
 import { visitInTurns } from '../../base/time/turns.js';
 
-/** What a node answers the consoles from. */
+/** The sources from which a node builds its responses to consoles. */
 export interface SummarySources {
   readonly parts: RunningParts;
   readonly meter: TopicMeter;

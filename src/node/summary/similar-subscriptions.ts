@@ -1,6 +1,9 @@
 import type { SimilarSubscription, SubscriptionSummary } from './api.js';
 
-/** The function gives a subscription with its difference if it would match the topic after one small change, and otherwise nothing. */
+/**
+ * Returns a function that finds near misses for a topic. It returns the subscription with its `difference` if one small
+ * change would make it match, and otherwise an empty list.
+ */
 export function compareWith(topic: string): (subscription: SubscriptionSummary) => readonly SimilarSubscription[] {
   const segments = topic.split('/').slice(1);
   const stems = segments.map(toStem);
@@ -14,7 +17,10 @@ export function compareWith(topic: string): (subscription: SubscriptionSummary) 
   };
 }
 
-/** Describes the one difference between a pattern and a topic. `undefined` if there are more, or if they have no word in common. */
+/**
+ * Describes the single difference between a pattern and a topic. Returns `undefined` if there are several, or if the
+ * two have no segment in common.
+ */
 function findDifference(given: readonly string[], topic: readonly string[]): string | undefined {
   const rest = given.indexOf('**');
   const filled = Array.from({ length: rest < 0 ? 0 : topic.length - given.length + 1 }, () => '*');
@@ -39,7 +45,7 @@ function matches(wanted: string, segment: string): boolean {
   return wanted === '*' || wanted === '**' || wanted.startsWith('{') || wanted === segment;
 }
 
-/** A segment without capitals and plural. */
+/** Lowercases a segment and strips a plural `s`. */
 function toStem(segment: string): string {
   return segment.toLowerCase().replace(/s$/, '');
 }

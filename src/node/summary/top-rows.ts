@@ -1,6 +1,6 @@
 /** Keeps the rows with the highest scores, without sorting all the others. */
 export class TopRows<T> {
-  /** The highest first. Of two equal ones, the earlier. */
+  /** The rows by descending score. Equal scores stay in insertion order. */
   readonly rows: T[] = [];
   readonly #scores: number[] = [];
   readonly #size: number;

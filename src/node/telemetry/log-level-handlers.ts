@@ -19,7 +19,10 @@ type LevelMethods = Pick<typeof servedContract.methods, 'logLevels' | 'setLogLev
 
 const { ownLogLevel } = wiresOf(servedContract);
 
-/** The methods behind `scalebus log level`. The node that is called asks the others, so that a change is one entry of the audit log. */
+/**
+ * The methods behind `scalebus log level`. The called node forwards the request to the others, so that a change makes a
+ * single audit entry.
+ */
 export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): ServiceHandlers<LevelMethods> {
   const printer = logger instanceof NodeLogger ? logger.printer : undefined;
   return {

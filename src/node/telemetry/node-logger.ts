@@ -6,7 +6,10 @@ import { fieldToText, RepeatLimitLogger } from '../../io/nodejs/repeat-limit-log
 import type { FollowFeed } from '../../host/follow-feed.js';
 import { findDevice, type NodeTracing } from './node-tracing.js';
 
-/** Adds node, trace and device to each line, limits the stacks of handlers, and publishes the line while somebody follows the log. */
+/**
+ * Adds node, trace and device to each log line, rate limits the stack traces of handlers, and publishes the line while
+ * somebody follows the log.
+ */
 export class NodeLogger implements Logger {
   tracing: NodeTracing | undefined;
   feed: FollowFeed | undefined;
@@ -26,7 +29,7 @@ export class NodeLogger implements Logger {
     this.#stacks = new StackLimit(clock);
   }
 
-  /** The logger whose level the node can change. It is `undefined` if the program has given its own. */
+  /** The built-in logger, whose level the node can change. `undefined` if the application supplied its own. */
   get printer(): RepeatLimitLogger | undefined {
     return this.#inner instanceof RepeatLimitLogger ? this.#inner : undefined;
   }
@@ -35,9 +38,9 @@ export class NodeLogger implements Logger {
     const given = this.#stacks.take(text, all);
     if (given === undefined) return;
     const topic = typeof given['topic'] === 'string' ? given['topic'] : '';
-    // Many lines have a field `node` for the other node that they are about.
+    // The field is `nodeName`, because many lines use `node` for the other node that they are about.
     const fields = {
-      // The given fields come first, and win.
+      // `given` is spread twice, so that its fields come first and also take precedence.
       ...given,
       nodeName: this.#node,
       ...this.tracing?.logFields(given['error']),
@@ -45,11 +48,11 @@ export class NodeLogger implements Logger {
       ...given,
     };
     this.#inner[level](text, fields);
-    // A follower that fails must not be sent its own failure.
+    // Do not publish lines about telemetry topics, or a failing follower would be sent its own failure.
     if (this.feed === undefined || isTelemetryTopic(topic)) return;
     this.feed.send(`/logging/${level}/${this.#node}`, () => {
       const head = { level, text: toPlain(text), timeMs: this.#clock.wallMs() };
-      // A follower may be on another node, or a client.
+      // Send only plain values and no handler stack, because a follower may be on another node or be a client.
       const present = Object.entries<unknown>(fields).filter(
         ([name, value]) => value !== undefined && !(name in head) && name !== 'handlerStack',
       );
@@ -60,7 +63,7 @@ export class NodeLogger implements Logger {
 
 function toPlain(value: unknown): unknown {
   if (typeof value === 'number' || typeof value === 'boolean') return value;
-  // The cut may split a character.
+  // Truncation may split a surrogate pair.
   return fieldToText(value)
     .slice(0, 1000)
     .replaceAll(/\p{Surrogate}/gu, '\ufffd');

@@ -17,7 +17,6 @@ import {
 import type { FollowFeed } from '../../host/follow-feed.js';
 import type { SdkSpan, SdkSpans, SpanIds } from './sdk-spans.js';
 
-/** What tracing takes from its node. */
 export interface TracingDeps {
   readonly node: string;
   readonly clock: Clock;
@@ -26,10 +25,10 @@ export interface TracingDeps {
   readonly feed: FollowFeed | undefined;
 }
 
-/** Traces that begin on one node in a second because somebody follows them. */
+/** Maximum number of traces per second that a node starts because somebody follows them. */
 const tracesPerSecondMax = 100;
 
-/** A place in a trace. `origin` is the topic on which a followed trace began. */
+/** The parent of a span. `origin` is the topic on which a followed trace began. */
 interface Parent extends SpanIds {
   readonly origin: string | undefined;
 }
@@ -39,7 +38,7 @@ interface OpenSpan extends Parent {
   isOpen: boolean;
 }
 
-/** The spans of one node, for followers and for the trace SDK. */
+/** Creates the spans of one node, for followers and for the trace SDK. */
 export class NodeTracing implements Tracing {
   readonly #deps: TracingDeps;
   readonly #storage = new AsyncLocalStorage<OpenSpan>();
@@ -67,7 +66,10 @@ export class NodeTracing implements Tracing {
     return origin === undefined && sdk === undefined ? undefined : this.#open(work, parent, origin, sdk);
   }
 
-  /** The fields that a log line gets from the span that ended with its error, or else from the running span. */
+  /**
+   * Returns the trace fields for a log line: those of the span that failed with its error, or else those of the current
+   * span.
+   */
   logFields(error: unknown): Readonly<Record<string, string>> | undefined {
     const failed = [error, readField(error, 'cause')]
       .filter(isError)
@@ -80,7 +82,7 @@ export class NodeTracing implements Tracing {
       : { traceId: ids.traceId, spanId: ids.spanId, ...findDevice(own?.topic ?? '') };
   }
 
-  /** On Node 20 the storage slows down every promise of the process until this call. */
+  /** Disables the AsyncLocalStorage, which on Node 20 slows down every promise of the process while it is enabled. */
   pause(): void {
     this.#storage.disable();
   }
@@ -90,7 +92,10 @@ export class NodeTracing implements Tracing {
     return span?.isOpen === true ? span : undefined;
   }
 
-  /** A handler that passes on the headers of its event is a nearer parent than the publisher of that event. */
+  /**
+   * Chooses the parent span. If a handler forwards the headers of its event, the handler's span is a closer parent than
+   * the publisher of that event.
+   */
   #findParent(sent: Parent | undefined, isReceived: boolean): Parent | undefined {
     const running = isReceived ? undefined : this.#current();
     return sent === undefined || sent.traceId === running?.traceId ? running : sent;
@@ -135,7 +140,8 @@ export class NodeTracing implements Tracing {
         attributes,
       }));
     };
-    // What follows a send finds it in the headers. Batches and timers that the send starts also work for other events.
+    // A sending span is propagated only in the headers, and does not become the async context: the batches and timers
+    // that a send starts also serve other events.
     const isSending = kind === 'producer' || kind === 'client';
     const context = { traceparent: `00-${traceId}-${spanId}-01`, ...sdk?.headers };
     return {
@@ -173,7 +179,7 @@ function deviceAttributes(topic: string): SpanAttributes {
   return found === undefined ? {} : { 'device.id': found.device, 'device.model.identifier': found.product };
 }
 
-/** Devices can send these headers too, with any text. */
+/** Parses and validates the trace headers. Devices can send them too, with arbitrary content. */
 function readParent(headers: TracedWork['headers']): Parent | undefined {
   const text = headers?.['traceparent'];
   if (text === undefined) return undefined;
@@ -184,7 +190,10 @@ function readParent(headers: TracedWork['headers']): Parent | undefined {
     : { traceId, spanId, origin: origin?.startsWith('/') === true ? origin : undefined };
 }
 
-/** An event that is near the limits for headers travels without its trace. Rules and edges need some space too. */
+/**
+ * Adds trace headers, unless the result would be near the header limits. Rules and edges need room for their headers
+ * too.
+ */
 function addHeaders(headers: TraceSpan['headers'], more: TraceSpan['headers']): TraceSpan['headers'] {
   const all = { ...headers, ...more };
   const entries = Object.entries(all);

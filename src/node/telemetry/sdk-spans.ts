@@ -18,10 +18,13 @@ export interface SdkSpan extends SpanIds {
   end(attributes: SpanAttributes, failure: string | undefined): void;
 }
 
-/** Timers and sockets keep the context in which they were made. A span of ours that has ended is nobody's parent. */
+/**
+ * Our spans that have ended. Timers and sockets keep the context in which they were created, and an ended span must not
+ * become a parent.
+ */
 const ended = new WeakSet<Span>();
 
-/** Gives spans to the OpenTelemetry SDK of the process. */
+/** Passes spans to the OpenTelemetry SDK of the process. */
 export class SdkSpans {
   readonly #api = loadTraceApi();
   readonly #tracer = this.#api.trace.getTracer('scalebus', packageVersion);
