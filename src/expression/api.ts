@@ -9,21 +9,28 @@ export interface RuleMessage {
   readonly captures: Readonly<Record<string, string>>;
   /** Further names that expressions know, such as `key`, `previous` and the aggregates of a window. */
   readonly variables?: Readonly<Record<string, unknown>> | undefined;
-  /** What the rule reads of the device of the event: `labels`, `settings`, `wanted` and `latest`. */
+  /**
+   * The attributes of the event's device that the rule reads: `labels`, `settings`, `wanted` (the desired state) and
+   * `latest`.
+   */
   readonly facts?: Readonly<Record<string, unknown>> | undefined;
   /** Rules with state give each output an id. If an action is repeated after a failure, it gets the same one. */
   readonly id?: string;
-  /** What a rule with state publishes. `RuleContext.select` returns it. */
+  /** The value that a rule with state publishes. `RuleContext.select` returns it. */
   readonly output?: unknown;
 }
 
 /**
- * Functions for the expressions of rules, by name. They get and return plain data: strings, numbers, booleans, null, arrays and objects. They
- * MUST return at once, without a promise, and MUST declare all parameters without defaults, because the number of parameters is checked.
+ * Functions for the expressions of rules, by name. They get and return plain data: strings, numbers, booleans, null,
+ * arrays and objects. They MUST be synchronous, and MUST declare all parameters without defaults, because the number of
+ * parameters is checked.
  */
 export type RuleFunctions = Readonly<Record<string, (...values: never[]) => unknown>>;
 
-/** Computes a value from a message. Throws `handler-failed` if the message lacks something that the expression needs. */
+/**
+ * Computes a value from a message. Throws `handler-failed` if the message is missing something that the expression
+ * needs.
+ */
 export type RuleValue<T = unknown> = (message: RuleMessage) => T;
 
 /** A position in a file. */
@@ -32,22 +39,28 @@ export interface TextPlace {
   readonly column: number;
 }
 
-/** A text of a file that knows the position of each of its characters. */
+/** A string from a file, with the source position of each of its characters. */
 export interface PlacedText {
   readonly text: string;
-  /** The position of the character at `offset`. Where the form of the text hides it, the position where the text begins. */
+  /**
+   * Returns the position of the character at `offset`, or the start of the string if its notation does not allow an
+   * exact position.
+   */
   place(offset: number): TextPlace;
 }
 
-/** Takes a fault. Reading goes on after it, so that a person sees all faults at once. */
+/** Reports an error in a file. Parsing continues afterwards, so that the user sees all errors together. */
 export type ReportFault = (place: TextPlace, expected: string, found: string) => void;
 
-/** Gives expressions their `nowMs`. */
+/** The source of `nowMs` in expressions. */
 export interface WallClock {
   wallMs(): number;
 }
 
-/** Decides when an expression is compiled. The result is `undefined` for a wrong expression that was compiled at once. */
+/**
+ * Decides when an expression is compiled. `add` returns `undefined` for an invalid expression that was compiled
+ * immediately.
+ */
 export interface CompileLater {
   add<T>(textLength: number, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined;
 }

@@ -5,49 +5,63 @@ import { isBytes, isMap, isPlainObject, isSet } from '../base/data.js';
 import { ClusterError } from '../base/errors.js';
 import type { WallClock } from './api.js';
 
-/** A clock without turns belongs to a caller that limits its own time. */
+/** A clock without `afterTurn` belongs to a caller that limits its own running time. */
 type BudgetClock = WallClock & Partial<Pick<Clock, 'afterTurn'>>;
 
-/** The steps of one evaluation. A step is the work for one operator, or for `charactersPerStep` characters or bytes. */
+/**
+ * Maximum steps of one evaluation. A step is the work for one operator, or for `charactersPerStep` characters or bytes.
+ */
 const evaluationStepsMax = 100_000;
 
-/** The steps that all rules of a tenant may take at once on a node, and in each second. */
+/** Burst size of the quota that all rules of a tenant share on a node. It refills at `quotaStepsPerSecond`. */
 const quotaStepsMax = 250_000;
 const quotaStepsPerSecond = 1_000_000;
 
-/** So one evaluation reads and makes at most 800 kB of texts and bytes. */
+/**
+ * Characters or bytes that cost one step. One evaluation can therefore read and create at most 800 kB of strings and
+ * bytes.
+ */
 export const charactersPerStep = 8;
 
-/** An error records its stack. */
+/** Cost of creating an error, which captures a stack trace. */
 export const errorSteps = 300;
 
 const depthMax = 64;
 
-/** Work that can wait begins only while the quota has this many steps. Events need more, so that they leave capacity for the work that they cause. */
+/**
+ * Minimum remaining quota for starting deferrable work. Events need more, so that they leave capacity for the work that
+ * they cause.
+ */
 const stepsToBegin = { event: 0.75 * quotaStepsMax, work: 0.5 * quotaStepsMax };
 
-/** After this time, work that waits for the quota asks again. */
+/** Retry interval for work that is waiting for the quota. */
 export const quotaRetryMs = 100;
 
-/** The events behind a refused one are refused for this time too. Otherwise they would overtake it with the first steps that come back. */
+/**
+ * After an event is refused, later events are refused for this long too. Otherwise they would overtake it as soon as
+ * the quota starts to refill.
+ */
 const refusalMs = 50;
 
 /**
- * Counts the work of the expressions of one tenant on one node. A limit for each evaluation would not be enough, because a tenant chooses
- * how many rules, steps and expressions an event meets. Evaluations do not overlap, so one object counts them all.
+ * Meters the expression work of one tenant on one node, with a limit per evaluation and a token bucket (the quota)
+ * across evaluations. The first limit alone would not be enough, because a tenant chooses how many rules, steps and
+ * expressions an event passes through. Evaluations never overlap, so one object counts them all.
  */
 export class Budget {
   static readonly #byClock = new WeakMap<WallClock, Map<string, Budget>>();
   readonly tenant: string;
   readonly #clock: BudgetClock;
   readonly #refusedAtMs = { event: -Infinity, work: -Infinity };
+  /** Steps in the bucket at the last `begin`. `#used` is deducted at the next one. */
   #quota = quotaStepsMax;
   #filledAtMs = 0;
+  /** Steps spent since the last `begin`. */
   #used = 0;
-  /** The steps that have come back since `isLowFor` was first asked in this turn of the event loop. */
+  /** Steps refilled since the first call of `isLowFor` in this event loop turn. Undefined before that call. */
   #earnedInTurn: number | undefined;
   #refusal: ClusterError | undefined;
-  /** Made once, because its stack would be most of the work of a refusal. */
+  /** Cached error of `checkCapacity`, because capturing its stack would be most of the cost of a refusal. */
   #busy: ClusterError | undefined;
 
   private constructor(clock: BudgetClock, tenant: string) {
@@ -55,7 +69,10 @@ export class Budget {
     this.#clock = clock;
   }
 
-  /** The budget of a tenant on the node that has this clock. A new version of a rule goes on with it. */
+  /**
+   * Returns the budget of a tenant on the node that has this clock. A new version of a rule keeps using the same
+   * budget.
+   */
   static of(clock: BudgetClock, tenant: string): Budget {
     const budgets = this.#byClock.get(clock) ?? new Map<string, Budget>();
     const budget = budgets.get(tenant) ?? new Budget(clock, tenant);
@@ -63,12 +80,15 @@ export class Budget {
     return budget;
   }
 
-  /** Why the evaluation has ended. The language can catch an error, so each later step throws it again. */
+  /**
+   * The error that aborted the current evaluation. The expression language can catch errors, so every later step throws
+   * it again.
+   */
   get refusal(): ClusterError | undefined {
     return this.#refusal;
   }
 
-  /** Begins an evaluation. */
+  /** Starts an evaluation: deducts the previous one from the quota, and refills the quota for the elapsed time. */
   begin(): void {
     const nowMs = this.#clock.wallMs();
     const earned = (Math.max(0, nowMs - this.#filledAtMs) * quotaStepsPerSecond) / 1000;
@@ -80,21 +100,25 @@ export class Budget {
     this.#refusal = undefined;
   }
 
-  /** Gives the whole quota back, for a caller whose clock is not the real one and that limits its own time. */
+  /** Refills the quota completely, for a caller that uses a simulated clock and limits its own running time. */
   refill(): void {
     this.#quota = quotaStepsMax;
     this.#used = 0;
     this.#earnedInTurn = undefined;
   }
 
-  /** True if work that can wait should not begin now, because it might fail halfway. Not for use during an evaluation. */
+  /**
+   * True if deferrable work should not start now, because it might fail halfway. Must not be called during an
+   * evaluation.
+   */
   isLowFor(what: keyof typeof stepsToBegin): boolean {
     this.begin();
     if (this.#earnedInTurn === undefined && this.#clock.afterTurn !== undefined) {
       this.#earnedInTurn = 0;
       this.#clock.afterTurn(this.#endTurn);
     }
-    // On a slow machine the steps come back as fast as they are used, and the turn would never end.
+    // Ignore the steps refilled in this turn. On a slow machine they come back as fast as they are used, and the turn
+    // would never end.
     return this.#quota - (this.#earnedInTurn ?? 0) < stepsToBegin[what];
   }
 
@@ -113,7 +137,10 @@ export class Budget {
     throw this.#busy;
   }
 
-  /** Pays for work that is not done yet. Throws `too-large` above the limit of an evaluation, and `overloaded` above the quota. */
+  /**
+   * Charges steps before the work is done. Throws `too-large` above the limit of an evaluation, and `overloaded` above
+   * the quota.
+   */
   spend(steps: number): void {
     const used = this.#used + steps;
     if (used > evaluationStepsMax) this.#refuse('too-large', tooManySteps);
@@ -122,7 +149,10 @@ export class Budget {
     this.#used = used;
   }
 
-  /** Pays from the quota for work outside of an evaluation. Throws `overloaded`, or `too-large` if the quota can never have so much. */
+  /**
+   * Charges the quota for work outside an evaluation. Throws `overloaded`, or `too-large` if the steps exceed the burst
+   * size.
+   */
   take(steps: number): void {
     this.begin();
     if (steps > quotaStepsMax) {
@@ -132,15 +162,18 @@ export class Budget {
     this.#used = steps;
   }
 
-  /** Pays for the size of a value. A part that it has twice counts twice, as it does when the value is compared or sent. */
+  /**
+   * Charges for the size of a value. A part that occurs twice counts twice, as it does when the value is compared or
+   * sent.
+   */
   weigh(value: unknown, depth = 0): void {
     if (typeof value === 'string' || isBytes(value)) return this.spend(value.length / charactersPerStep);
     if (typeof value !== 'object' || value === null) return undefined;
     if (depth > depthMax) this.#refuse('too-large', `a value is nested deeper than ${depthMax}`);
-    // It is slow to tell the class of an object that may come from another realm.
+    // Determining the class of an object that may come from another realm is slow.
     if (!Array.isArray(value) && !isPlainObject(value) && !(value instanceof Optional)) this.spend(60);
     const parts = toParts(value);
-    // To list the fields of a map is work that is done already, so it counts also if the next line throws.
+    // Listing the fields of a map has already been done, so charge for it even if the next line throws.
     if (parts !== value) this.#used += parts.length * 2;
     this.spend(4 + parts.length);
     for (const part of parts) this.weigh(part, depth + 1);

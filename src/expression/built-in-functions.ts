@@ -9,7 +9,10 @@ import { findJsonInSlices, parseWithinHeap } from '../io/nodejs/parse-within-hea
 import { valueAt } from './value-at.js';
 import { readOffsetMs, timeMethods } from './zone-functions.js';
 
-/** Functions that get plain data, like those of a program. A name stands once for each number of parameters. */
+/**
+ * Built-in functions that take plain data, like application-defined ones. A name appears once for each number of
+ * parameters.
+ */
 export const dataFunctions: readonly (readonly [name: string, run: (...values: unknown[]) => unknown])[] = [
   ['abs', (value) => Math.abs(toNumber(value))],
   ['round', (value) => round(value, 0)],
@@ -22,7 +25,10 @@ export const dataFunctions: readonly (readonly [name: string, run: (...values: u
   ['isoTime', isoTimeInZone],
 ];
 
-/** Functions that get the values of the language, by their signatures. `number` is the type that their numbers have for the compiler. */
+/**
+ * Built-in functions that take CEL values, with their signatures. `number` is the CEL type that their numeric results
+ * have for the compiler.
+ */
 export function typedFunctions(number: 'double' | 'dyn'): readonly TypedFunction[] {
   return [
     [`${ownTimestamp}(dyn): google.protobuf.Timestamp`, timestamp],
@@ -38,10 +44,13 @@ export function typedFunctions(number: 'double' | 'dyn'): readonly TypedFunction
   ];
 }
 
-/** The library does not let its own `timestamp` be replaced, so calls are renamed to this. */
+/** The CEL library does not allow its `timestamp` to be overridden, so calls are rewritten to this name. */
 export const ownTimestamp = 'timestampOfAnyForm';
 
-/** The library refuses long fractions, reads a time without a zone as local, and takes every number for seconds. */
+/**
+ * Replaces the CEL library's `timestamp`, which rejects long fractions, reads a time without a zone as local, and
+ * treats every number as seconds.
+ */
 function timestamp(value: unknown): Date {
   return timeToDate(toTimeMs(value, 'timestamp'));
 }
@@ -53,11 +62,11 @@ function toTimeMs(value: unknown, functionName: string): number {
   throw new RangeError(`${functionName}() requires a string in ISO 8601 format, or a time since 1970`);
 }
 
-/** Such as `2026-01-05T11:00:00.000+01:00`. */
+/** Formats a time with the offset of a zone, such as `2026-01-05T11:00:00.000+01:00`. */
 function isoTimeInZone(time: unknown, zone: unknown): string {
   if (typeof zone !== 'string') throw new TypeError('isoTime() needs the name of a time zone, such as "Europe/Berlin"');
   const timeMs = toTimeMs(time, 'isoTime');
-  // The offsets of some early years have seconds, which ISO 8601 cannot write.
+  // Some historical offsets include seconds, which ISO 8601 cannot express.
   const offsetMs = Math.round(readOffsetMs(zone, timeMs) / 60_000) * 60_000;
   const offset = (offsetMs < 0 ? '-' : '+') + timeToText(Math.abs(offsetMs)).slice(11, 16);
   return timeToText(timeMs + offsetMs).replace('Z', offset);
@@ -65,11 +74,11 @@ function isoTimeInZone(time: unknown, zone: unknown): string {
 
 function textToTimestamp(text: string): number | undefined {
   if (/^\d+$/.test(text)) return findEpochMs(Number(text));
-  // Earlier releases took every form of this length that JavaScript reads.
+  // Earlier releases accepted every format of this length that JavaScript can parse.
   return findIsoTimeMs(text) ?? (text.length >= 20 && text.length <= 30 ? textToTime(text) : undefined);
 }
 
-/** A small integer is seconds, as CEL specifies. */
+/** Converts a number since 1970 to milliseconds. A small integer means seconds, as CEL specifies. */
 function countToTimestamp(value: unknown): number | undefined {
   if (typeof value === 'bigint') return findEpochMs(Number(value)) ?? Number(value) * 1000;
   return typeof value === 'number' ? findEpochMs(value) : undefined;
@@ -114,25 +123,28 @@ function toMap(names: readonly string[], value: unknown): object {
   return Object.fromEntries(names.map((name) => [name, value]));
 }
 
-/** An event that has a field `constructor` comes as a `Map`. */
+/** Converts a CEL map to an object. An event with a field named `constructor` arrives as a `Map`. */
 function toObject(fields: object): object {
   return fields.constructor !== Object && isMap(fields) ? Object.fromEntries(fields) : fields;
 }
 
-/** Reads bytes or a string, such as the payload of an MQTT client. Other values are data already. */
+/** Parses bytes or a string as JSON, such as the payload of an MQTT client. Other values are returned unchanged. */
 function json(value: unknown): unknown {
   const text = value instanceof Uint8Array ? bytesToText(value) : value;
   return typeof text === 'string' ? parseWithinHeap(text.trim()) : value;
 }
 
-/** Gives what `json` gives, or `undefined`: then that function decides, and finds the words for an error. */
+/**
+ * Time-sliced version of `json`. If it returns `undefined`, the caller falls back to `json`, which produces the result
+ * or the error message.
+ */
 export function* readJsonInSlices(payload: string | Uint8Array): Sliced<unknown> {
   return yield* findJsonInSlices((typeof payload === 'string' ? payload : bytesToText(payload)).trim());
 }
 
 const earthRadiusM = 6_371_008.8;
 
-/** Halves go away from zero. */
+/** Rounds halves away from zero. */
 function round(value: unknown, digits: unknown): number {
   const number = toNumber(value);
   const scale = 10 ** toNumber(digits);
@@ -150,7 +162,10 @@ function distanceM(fromLat: unknown, fromLon: unknown, toLat: unknown, toLon: un
   return 2 * earthRadiusM * Math.asin(Math.min(1, Math.sqrt(square)));
 }
 
-/** Counts the edges to the east of the point. Longitudes count from the first corner, so an area may cross the date line. */
+/**
+ * Ray casting: counts the edges east of the point. Longitudes are relative to the first corner, so the polygon may
+ * cross the date line.
+ */
 function inPolygon(givenLat: unknown, givenLon: unknown, polygon: unknown): boolean {
   if (!Array.isArray(polygon) || polygon.length < 3) throw new Error('inPolygon needs three or more [lat, lon]');
   const [, origin] = toCorner(polygon[0], 0);

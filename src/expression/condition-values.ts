@@ -1,6 +1,7 @@
 /**
- * Finds the values that have made a condition true. It reads fields and does arithmetic, but runs no loop and no function of a program. So it cannot
- * fail, has no side effects, and its work depends only on the length of the condition.
+ * Finds the values that made a condition true. This reads fields and does arithmetic, but runs no loops and no
+ * application functions. It therefore cannot fail, has no side effects, and its cost depends only on the length of the
+ * condition.
  */
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
 import { isShortList } from '../base/value-paths.js';
@@ -11,10 +12,10 @@ import { valueAt } from './value-at.js';
 
 /** A value that a condition has read or calculated. */
 export interface ConditionValue {
-  /** A name with the fields below it, or the text of a calculation. */
+  /** A variable name followed by field names, or the source text of a calculation. */
   readonly path: readonly string[];
   readonly value: unknown;
-  /** How it relates to the number that it was compared with. */
+  /** The comparison that the value satisfied, with the number that it was compared with. */
   readonly bound?: { readonly operator: Operator; readonly limit: number };
 }
 
@@ -25,13 +26,16 @@ interface Scope {
   readonly roots: readonly string[];
 }
 
-/** `undefined` for a part that does not have the wanted result. */
+/** The values that explain a subexpression, or `undefined` if it does not have the expected result. */
 type Found = readonly ConditionValue[] | undefined;
 
 const negated = { '<': '>=', '<=': '>', '>': '<=', '>=': '<' } as const;
 const mirrored = { '<': '>', '<=': '>=', '>': '<', '>=': '<=' } as const;
 
-/** The values below `roots`, each once, those with a bound first. Other names only give limits, because a setting or a table may hold a PIN. */
+/**
+ * Returns the values under the variables in `roots`, without duplicates, and those with a bound first. Other variables
+ * appear only as limits, because a setting or a table may contain a PIN.
+ */
 export function findConditionValues(
   ast: ASTNode,
   roots: readonly string[],
@@ -45,7 +49,7 @@ export function findConditionValues(
   return [...byPath.values()];
 }
 
-/** The field that an expression gives, if it does no more than read one. */
+/** Returns the path of the field that an expression reads, if it does nothing else. */
 export function findFieldPath(node: ASTNode | undefined): readonly string[] | undefined {
   if (node === undefined) return undefined;
   const { op, args } = node;
@@ -103,7 +107,7 @@ function readPath([root = '', ...names]: readonly string[], { value, variables, 
   return (names.length === 0 ? whole : valueAt(whole, names.join('.'))) ?? undefined;
 }
 
-/** `undefined` if the result is not known. */
+/** Evaluates a simple expression. Returns `undefined` if the result cannot be determined. */
 function evaluate(node: ASTNode | undefined, message: RuleMessage): unknown {
   if (node === undefined) return undefined;
   const { op, args } = node;
@@ -120,7 +124,7 @@ function calculate({ op, args }: ASTNode, message: RuleMessage): unknown {
   if (op === '-_') return combine('-', 0, evaluate(args, message));
   const parts: readonly unknown[] = Array.isArray(args) ? args : [];
   const nodes = parts.filter((part) => isNode(part));
-  // Integers among themselves divide without a fraction.
+  // A division without a field operand may be an integer division, which truncates, so its result is unknown here.
   if (op === '/' && nodes.every((part) => findFieldPath(part) === undefined)) return undefined;
   const [first, second, third] = nodes.map((part) => evaluate(part, message));
   if (op === '?:' && typeof first === 'boolean') return first ? second : third;
