@@ -1,4 +1,7 @@
-/** Makes the expressions of the operator pay for their work. The library has no hook for this, so it uses parts that are not in the library's types. */
+/**
+ * Counts the evaluation steps of expressions that belong to the cluster operator. Those of tenants are metered by
+ * `meterExpression`. cel-js has no hook for this, so this file patches internals that are not in its type declarations.
+ */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { assert } from '../base/assert.js';
 import { isPlainObject } from '../base/data.js';
@@ -16,7 +19,7 @@ import {
 } from './work-costs.js';
 import { halt, type StepCounter } from './work-meter.js';
 
-/** The evaluator of the library. Each environment has its own, and each part of an expression passes it. */
+/** The internal evaluator of cel-js. Each environment has its own, and every AST node is evaluated through it. */
 export interface Evaluator {
   run(node: ASTNode, context: unknown): unknown;
   tryEval(node: ASTNode, context: unknown): unknown;
@@ -27,13 +30,15 @@ interface Runnable {
   evaluate(evaluator: Evaluator, node: ASTNode, context: unknown): unknown;
 }
 
-/** What the library does for each part of an expression. */
+/** Evaluates one AST node, as the unpatched `Evaluator.run` does. */
 export function evaluateNode(evaluator: Evaluator, node: ASTNode, context: unknown): unknown {
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the library gives every node this method and leaves it out of its types; a check would run for each step
   return (node as unknown as Runnable).evaluate(evaluator, node, context);
 }
 
-/** Does the work of a node, when its operands are known. No handler of the library takes more arguments. */
+/**
+ * Computes the value of an AST node from its evaluated operands. No handler of cel-js takes more than four arguments.
+ */
 export type Handler<First = unknown, Second = unknown> = (
   first: First,
   second: Second,
@@ -41,7 +46,9 @@ export type Handler<First = unknown, Second = unknown> = (
   fourth: unknown,
 ) => unknown;
 
-/** Runs `prepare` once, just before the first evaluation, because the library chooses the handlers of the nodes only then. */
+/**
+ * Runs `prepare` once, just before the first evaluation, because cel-js only assigns the handlers of the nodes then.
+ */
 export function beforeFirstRun(root: ASTNode, prepare: (evaluator: Evaluator) => void): void {
   Reflect.set(root, 'evaluate', (evaluator: Evaluator, _root: ASTNode, context: unknown): unknown => {
     Reflect.deleteProperty(root, 'evaluate');
@@ -60,13 +67,16 @@ export function wrapHandler<First, Second>(
   if (typeof handle === 'function') Reflect.set(node, 'handle', wrap(handle as Handler<First, Second>));
 }
 
-/** The loop that the library has made of a macro such as `map`. */
+/** Returns the loop node into which cel-js has expanded a macro such as `map`. */
 export function findLoop(node: ASTNode): ASTNode | undefined {
   const alternate = readField(readField(node, 'meta'), 'alternate');
   return node.op === 'rcall' && isNode(alternate) ? alternate : undefined;
 }
 
-/** Makes a parsed expression pay. All expressions of its environment MUST have the same counter, and the caller pays for the result. */
+/**
+ * Instruments a parsed expression to charge its steps to `counter`. All expressions of one environment MUST use the
+ * same counter. The caller charges for the size of the result.
+ */
 export function countExpression(root: ASTNode, counter: StepCounter, functions: RuleFunctions): void {
   beforeFirstRun(root, (evaluator) => {
     countOperations(root, counter, functions);
@@ -78,7 +88,7 @@ export function countExpression(root: ASTNode, counter: StepCounter, functions: 
   });
 }
 
-/** Makes the calls, operators and loops pay for the size of their operands. */
+/** Instruments calls, operators and loops to charge for the size of their operands. */
 export function countOperations(root: ASTNode, counter: StepCounter, functions: RuleFunctions): void {
   for (const node of listNodes(root)) {
     const loop = findLoop(node);
@@ -105,7 +115,7 @@ export function countOperations(root: ASTNode, counter: StepCounter, functions: 
   }
 }
 
-/** A map has no handler, and takes longer than its parts. */
+/** Instruments a map literal, which has no handler to wrap and costs more than the sum of its entries. */
 function countMap(node: ASTNode, fieldCount: number, counter: StepCounter): void {
   const evaluate = readField(readField(node, 'meta'), 'evaluate');
   assert(typeof evaluate === 'function', 'the function of a map');
@@ -116,10 +126,13 @@ function countMap(node: ASTNode, fieldCount: number, counter: StepCounter): void
 }
 
 const preparedEvaluators = new WeakSet<Evaluator>();
-/** An evaluation in slices meets an error again in each of them. */
+/** Errors that were already charged for. A sliced evaluation rethrows the same error in every slice. */
 const paidErrors = new WeakSet<Error>();
 
-/** Makes errors and the types of wide objects pay. Returns false if that was done before. */
+/**
+ * Patches the evaluator to charge for caught errors and for type detection on objects with many fields. Returns false
+ * if it was already patched.
+ */
 export function prepareEvaluator(evaluator: Evaluator, counter: StepCounter): boolean {
   if (preparedEvaluators.has(evaluator)) return false;
   preparedEvaluators.add(evaluator);
@@ -137,9 +150,13 @@ export function prepareEvaluator(evaluator: Evaluator, counter: StepCounter): bo
   return true;
 }
 
+/** Caches the name of the first field of each wide object. */
 const firstNames = new WeakMap<object, string>();
 
-/** The type of an object is that of its first field. To find that field, V8 lists all of them, which a loop would repeat for each item. */
+/**
+ * Reduces a wide object to its first field, from which cel-js derives the type of the object. To find that field, V8
+ * enumerates all of them, which a loop would repeat for every item.
+ */
 function toNarrow(fields: object, counter: StepCounter): object {
   const known = firstNames.get(fields);
   if (known !== undefined && Object.hasOwn(fields, known)) return { [known]: Reflect.get(fields, known) as unknown };

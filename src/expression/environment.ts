@@ -6,16 +6,21 @@ import { dataFunctions, typedFunctions } from './built-in-functions.js';
 import { toData } from './plain-values.js';
 import { matchesFunction } from './parse-expression.js';
 
-/** What differs between the users of expressions. */
 export interface EnvironmentOptions {
-  /** Bridges calculate like rules. */
+  /** Selects the operator overloads. Bridges use `rules`. */
   readonly arithmetic: keyof typeof ownOperators;
-  /** Each replaces all built-in functions of its name, so that a new built-in function breaks no program. */
+  /**
+   * User-defined functions. Each replaces all built-in overloads of its name, so adding a built-in function cannot
+   * break an existing program.
+   */
   readonly functions?: RuleFunctions;
   readonly acceptsEveryName?: boolean;
 }
 
-/** CEL with all functions, and no variables yet. Throws `invalid-options` for a function whose name the language does not allow. */
+/**
+ * Creates a CEL environment with all functions and no variables. Throws `invalid-options` if CEL does not allow the
+ * name of a function.
+ */
 export function createEnvironment({ arithmetic, functions = {}, acceptsEveryName }: EnvironmentOptions): Environment {
   const ownNames = Object.keys(functions);
   const key = JSON.stringify([arithmetic, ownNames.filter((name) => builtInNames.has(name))]);
@@ -26,7 +31,10 @@ export function createEnvironment({ arithmetic, functions = {}, acceptsEveryName
   return environment;
 }
 
-/** A rule needs several environments, and a copy costs much less than the functions. */
+/**
+ * Cache of base environments. A rule needs several environments, and cloning one is much cheaper than registering the
+ * functions again.
+ */
 const bases = new Map<string, Environment>();
 
 const nameOf = ([signature]: readonly [string, unknown]): string => signature.replace(/\(.*/, '');
@@ -52,7 +60,7 @@ function createBase(arithmetic: EnvironmentOptions['arithmetic'], ownNames: read
   return environment.registerOperator(signature, calculate);
 }
 
-/** The first line of an error of the library says what is wrong; the others repeat the expression. */
+/** Returns the first line of a cel-js error, which says what is wrong. The other lines only quote the expression. */
 export function firstLine(error: unknown): string {
   return errorText(error).replace(/\n.*/s, '');
 }

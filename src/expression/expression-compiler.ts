@@ -20,49 +20,67 @@ import { type Instrument, parseExpression } from './parse-expression.js';
 import { runCounted, runInLibrary, runWithPauses } from './run-expression.js';
 import type { WorkMeter } from './work-meter.js';
 
-/** What the expressions of one rule or bridge can use. */
+/** The names, functions and limits that apply to the expressions of one rule or bridge. */
 export interface ExpressionScope {
-  /** Names that every pattern of the rule captures; `undefined` if a pattern is wrong: then every name is accepted. */
+  /**
+   * Names that every pattern of the rule captures. `undefined` if a pattern is invalid, in which case any name is
+   * accepted.
+   */
   readonly captures: readonly string[] | undefined;
   /** Names whose values are in `variables` of the message. */
   readonly variables?: readonly string[];
   readonly functions: RuleFunctions;
   readonly clock: WallClock;
-  /** Is told what works, but should be changed. */
+  /** Receives warnings about expressions that work but should be changed. */
   readonly warn?: ((doubt: string) => void) | undefined;
   /** Limits the work of the expressions of a tenant. */
   readonly budget?: Budget | undefined;
-  /** Limits the work of the expressions of a rule of the operator. */
+  /** Limits the work of the expressions of a rule that belongs to the cluster operator. */
   readonly meter?: WorkMeter | undefined;
-  /** Without it, each expression is compiled and checked at once. */
+  /** Defers compilation. If undefined, each expression is compiled and checked immediately. */
   readonly later?: CompileLater | undefined;
   readonly offered?: OfferedFacts | undefined;
-  /** The offered names that this compiler knows. Their values are in `facts` of the message. */
+  /** The names from `offered` that are declared in this compiler. Their values are in `facts` of the message. */
   readonly facts?: readonly string[];
 }
 
-/** Names that only an expression gets which is wrong without them. So they take no name away, and change no correct expression. */
+/**
+ * Device attributes that are only declared for an expression that would be invalid without them. They therefore reserve
+ * no name, and never change the meaning of a valid expression.
+ */
 export interface OfferedFacts {
-  /** The type of each name. */
+  /** The CEL type of each name. */
   readonly types: Readonly<Record<string, string>>;
-  /** Gets the first use of each name. */
+  /** The position at which each name is first used. The compiler fills this map. */
   readonly used: Map<string, TextPlace>;
 }
 
 /**
- * Compiles the expressions of one rule or bridge. The language is CEL, the Common Expression Language. An expression knows `value`, `topic`, `headers`,
- * `source`, `nowMs` and the names that the rule's patterns capture.
+ * Compiles the expressions of one rule or bridge. The language is CEL, the Common Expression Language. An expression
+ * can use `value`, `topic`, `headers`, `source`, `nowMs` and the names that the rule's patterns capture.
+ *
+ * Each expression is type-checked by cel-js, and then runs in one of two ways:
+ * - With a `budget` (tenants), it always runs in cel-js, which charges every step to the budget.
+ * - Otherwise a simple expression is also compiled to closures (`compileFast`). cel-js only runs if they give no short
+ *   scalar result, and its steps are counted by `meter`, if there is one.
  */
 export class ExpressionCompiler {
-  /** The names in the expressions so far, also in those of `withVariables`. */
+  /**
+   * All names that the compiled expressions use. The set is shared with derived compilers, such as those of
+   * `withVariables`.
+   */
   readonly used: Set<string>;
   readonly #environment: Environment;
   readonly #scope: ExpressionScope;
   readonly #report: ReportFault;
   readonly #clock: WallClock;
   readonly #names: readonly string[];
-  /** The results of `withVariables`. Each field of each step asks for one, and its expressions keep it. */
+  /**
+   * Cache of `withVariables`. Every field of every step requests a compiler, and its expressions keep that compiler
+   * alive.
+   */
   readonly #wider = new Map<string, ExpressionCompiler>();
+  /** A variant of this compiler that also declares the device attributes. Created on first use. */
   #withFacts: ExpressionCompiler | undefined;
 
   constructor(scope: ExpressionScope, report: ReportFault, used: Set<string> = new Set()) {
@@ -91,22 +109,22 @@ export class ExpressionCompiler {
     return this.#names;
   }
 
-  /** The offered names that expressions have used so far. */
+  /** The device attributes that the compiled expressions use. */
   get usedFacts(): readonly string[] {
     return [...(this.#scope.offered?.used.keys() ?? [])];
   }
 
-  /** What limits the work of the expressions, if they belong to a tenant. */
+  /** Limits the work of the expressions if they belong to a tenant. */
   get budget(): Budget | undefined {
     return this.#scope.budget;
   }
 
-  /** The same for a rule of the operator. */
+  /** Limits the work of the expressions if they belong to a rule of the cluster operator. */
   get meter(): WorkMeter | undefined {
     return this.#scope.meter;
   }
 
-  /** A compiler that knows these names too. Their values are in `variables` of the message. */
+  /** Returns a compiler that also declares `names`. Their values are in `variables` of the message. */
   withVariables(names: readonly string[]): ExpressionCompiler {
     const { variables = [] } = this.#scope;
     const key = JSON.stringify(names);
@@ -117,12 +135,12 @@ export class ExpressionCompiler {
     return wider;
   }
 
-  /** The same compiler, which reports its mistakes elsewhere. */
+  /** Returns a compiler with the same scope that sends its errors to `report`. */
   withReport(report: ReportFault): ExpressionCompiler {
     return new ExpressionCompiler(this.#scope, report, this.used);
   }
 
-  /** Returns the expression. If it is wrong, reports where and why, and returns `undefined`. */
+  /** Compiles an expression. If it is invalid, reports the position and the reason, and returns `undefined`. */
   compile(given: PlacedText): RuleValue | undefined {
     return this.#plan(given, () => {
       const placed = { ...given, text: repairSpaces(given.text) };
@@ -131,12 +149,15 @@ export class ExpressionCompiler {
     });
   }
 
-  /** The same for an expression that must give true or false. Another result fails the message. */
+  /** Like `compile`, for an expression that must return a boolean. Any other result fails the message. */
   compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
     return this.#plan(condition, () => this.#withFactsOf(condition).#compileCondition(condition));
   }
 
-  /** Makes `whole`, the compiled `text`, unknown for a message that lacks a field below one of `roots`. It is parsed at its first message, when it is known to be correct. */
+  /**
+   * Wraps `whole`, the compiled form of `text`, so that it evaluates to unknown if a field below one of `roots` is
+   * missing from the message. `text` is only parsed at the first message, when it is known to be valid.
+   */
   toPartial(text: string, whole: RuleValue<boolean>, roots: readonly string[], unknownIf: UnknownIf): PartialCondition {
     const compile = (part: string): RuleValue<boolean> => {
       const placed = { text: part, place: () => ({ line: 1, column: 1 }) };
@@ -148,19 +169,25 @@ export class ExpressionCompiler {
     return (message) => (run ??= create())(message);
   }
 
-  /** See `findLack`, for the fields of `value`. */
+  /**
+   * Returns a function that names a field of `value` that `text` needs and that is missing from a message. See
+   * `findLack`.
+   */
   toLack(text: string, isInAnyBranch: boolean, unknownIf: UnknownIf): RuleValue<string | undefined> {
     let run: RuleValue<string | undefined> | undefined;
     return (message) => (run ??= findLack(this.parse(text), ['value'], isInAnyBranch, unknownIf))(message);
   }
 
-  /** See `toServesAsPrevious`, for any of these expressions. */
+  /** Returns a test of whether a report has a property that any of these expressions reads from `previous`. */
   toServesAsPrevious(texts: readonly string[]): RuleValue<boolean> {
     let runs: readonly RuleValue<boolean>[] | undefined;
     return (report) => (runs ??= texts.map((text) => toServesAsPrevious(this.parse(text)))).some((run) => run(report));
   }
 
-  /** A correct expression as work that pauses. Unless it is simple and gives a short result, it is parsed for each message, so use it only for long values. No budget or meter counts it. */
+  /**
+   * Compiles a valid expression to a generator that pauses between time slices. No budget or meter counts its work.
+   * Unless it is simple and has a short result, it is parsed again for each message, so use this only for large values.
+   */
   toSliced(text: string): RuleValue<Sliced<unknown>> {
     const expression = { environment: this.#environment, functions: this.#scope.functions, text: repairSpaces(text) };
     const fast = compileFast(this.parse(text), (name) => this.#nameToValue(name));
@@ -212,15 +239,16 @@ export class ExpressionCompiler {
   }
 
   /**
-   * The parts of a correct expression.
+   * Returns the AST of a valid expression.
    *
-   * @internal The types of cel-js must not reach the declarations of the package: a project with `module: node16` cannot read them.
+   * @internal The types of cel-js must not reach the declarations of the package: a project with `module: node16`
+   * cannot read them.
    */
   parse(text: string): ASTNode {
     return this.#environment.parse(repairSpaces(text)).ast;
   }
 
-  /** The type of a correct expression. */
+  /** Type-checks an expression and returns its type. Reports an error and returns `undefined` if it is invalid. */
   #check(placed: PlacedText): string | undefined {
     const { valid, error, type = 'dyn' } = this.#environment.check(placed.text);
     const mistake =

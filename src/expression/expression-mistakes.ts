@@ -1,6 +1,6 @@
 import type { TypeCheckResult } from '@marcbachmann/cel-js';
 
-/** A mistake in an expression, for the person who wrote it. */
+/** An error in an expression, described for its author. */
 export interface Mistake {
   readonly offset: number;
   readonly expected: string;
@@ -8,8 +8,9 @@ export interface Mistake {
 }
 
 /**
- * Finds what a person probably meant. People know other languages better than this one, so the most frequent habits have an answer that says
- * what to write; for everything else the compiler's own words are used. `names` are those that the expression can use.
+ * Guesses what the author of an invalid expression meant. Most people know other languages better than CEL, so common
+ * habits from those get a message that says what to write instead. Other errors keep the message of cel-js. `names` are
+ * the variables in scope.
  */
 export function explainMistake(text: string, error: TypeCheckResult['error'], names: readonly string[]): Mistake {
   const [code, summary, offset] = [error?.code, error?.summary ?? 'something else', error?.range?.start ?? 0];
@@ -25,7 +26,10 @@ export function explainMistake(text: string, error: TypeCheckResult['error'], na
   return findHabit(text, offset) ?? findForeign(text, offset) ?? { offset, expected: 'an expression', found: summary };
 }
 
-/** Replaces non-breaking and other wide spaces outside of texts, which come with expressions from web pages. Offsets stay the same. */
+/**
+ * Replaces non-breaking and wide spaces outside string literals, which come with expressions pasted from web pages.
+ * Offsets are preserved.
+ */
 export function repairSpaces(text: string): string {
   if (!/[\u00a0\u2000-\u200a\u202f\u3000]/.test(text)) return text;
   const plain = withoutTexts(text);
@@ -40,10 +44,10 @@ export function runtimeHint(why: string, value?: unknown): string {
   return why.startsWith('No such key') ? '; ask with has(…) first if it may be missing' : '';
 }
 
-/** The words of the library for a text that is compared or calculated with a number. */
+/** Matches the cel-js error for a comparison or calculation between a string and a number. */
 const textWithNumber = /string>? [<>=!*/%-]=? (?:dyn<)?(?:int|double)|(?:int|double)>? [<>=!*/%-]=? (?:dyn<)?string/;
 
-/** `2024-01-01` is a subtraction, with 2022 as the result. */
+/** Detects an unquoted date. CEL would evaluate `2024-01-01` as a subtraction, with the result 2022. */
 export function findDate(text: string): Mistake | undefined {
   const match = /(?<![\w.-])\d{4}-\d\d-\d\d(?![\d.])/.exec(withoutTexts(text));
   if (match === null) return undefined;
@@ -83,7 +87,7 @@ function isRuleWithoutKey(names: readonly string[]): boolean {
 
 const literals: ReadonlySet<string> = new Set(['true', 'false', 'null']);
 
-/** Operators of other languages, as they are found at the place that the compiler complains about. */
+/** Detects an operator from another language at the offset of the compile error. */
 function findHabit(text: string, offset: number): Mistake | undefined {
   const plain = withoutTexts(text);
   for (const [pattern, right] of habits) {
@@ -97,7 +101,7 @@ function findHabit(text: string, offset: number): Mistake | undefined {
   return isSentence ? { offset: 0, expected: `a string in quotes of its own: '"${text}"'`, found: text } : undefined;
 }
 
-/** Characters that no expression has outside of its texts. */
+/** Detects non-ASCII characters outside string literals, such as typographic quotes. */
 function findForeign(text: string, offset: number): Mistake | undefined {
   const plain = withoutTexts(text);
   const at = plain.search(/[^\u0000-\u007f]/);
@@ -109,6 +113,7 @@ function findForeign(text: string, offset: number): Mistake | undefined {
   return { offset: 0, expected: `a string in quotes of its own: '"${text}"'`, found: text };
 }
 
+/** Syntax of other languages, and what to write in CEL instead. */
 const habits: readonly (readonly [RegExp, string])[] = [
   [/!==/g, '!='],
   [/===/g, '=='],
@@ -122,6 +127,7 @@ const habits: readonly (readonly [RegExp, string])[] = [
   [/\d,\d/g, 'a number with a decimal point'],
 ];
 
+/** JavaScript functions and their CEL equivalents. */
 const otherNames: Readonly<Record<string, string>> = {
   includes: 'contains("…")',
   indexOf: 'contains("…")',
@@ -142,8 +148,7 @@ function functionHint(summary: string): string {
   return known ?? 'a function of the language, with values that it takes';
 }
 
-/** The expression with blanks in place of its texts, so that offsets stay the same. */
-/** Spaces in place of each quoted text, so offsets stay the same. */
+/** Replaces each string literal with spaces, so offsets are preserved. */
 export function withoutTexts(text: string): string {
   return text.replaceAll(/"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/g, (quoted) => ' '.repeat(quoted.length));
 }

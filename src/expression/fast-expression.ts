@@ -1,10 +1,16 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import type { RuleMessage } from './api.js';
 
-/** Gives what the library would give, or `undefined`: then the library decides, and finds the words for an error. */
+/**
+ * Returns the same result as cel-js would, or `undefined`. The caller then falls back to cel-js, which also produces
+ * any error message.
+ */
 export type FastValue = (message: RuleMessage) => unknown;
 
-/** Compiles the common part of CEL to closures: fields, comparisons, logic and the arithmetic of doubles. `undefined` if an expression has more. */
+/**
+ * Compiles the common subset of CEL to closures: field access, comparisons, logic and arithmetic on doubles. Returns
+ * `undefined` if the expression uses anything else.
+ */
 export function compileFast(node: ASTNode, nameToValue: (name: string) => FastValue): FastValue | undefined {
   let isComplete = true;
   const compile = (part: ASTNode): FastValue => {
@@ -17,7 +23,7 @@ export function compileFast(node: ASTNode, nameToValue: (name: string) => FastVa
   return isComplete ? whole : undefined;
 }
 
-/** Adds all names that an expression uses. */
+/** Adds all identifiers that an expression uses to `names`. */
 export function collectNames(node: unknown, names: Set<string>): void {
   if (Array.isArray(node)) for (const part of node) collectNames(part, names);
   else if (typeof node === 'object' && node !== null && 'op' in node && 'args' in node) {
@@ -126,7 +132,7 @@ function calculate(
   operands: readonly ASTNode[],
 ): FastValue | undefined {
   const operator = numberOperators[sign];
-  // Integers among themselves divide without a fraction, and can overflow.
+  // Arithmetic on two integers is left to cel-js, because it truncates a division and can overflow.
   if (operator === undefined || operands.every((operand) => mayBeInteger(operand))) return undefined;
   return (message) => {
     const first = left(message);
@@ -142,10 +148,10 @@ function mayBeInteger({ op, args }: ASTNode): boolean {
   return op === '-_' ? mayBeInteger(args) : op === 'value' && typeof args === 'bigint';
 }
 
-/** Work with a longer text is left to the library, where it is counted. */
+/** Maximum string length on the fast path. Longer strings are left to cel-js, where the work is counted. */
 const shortLengthMax = 4096;
 
-/** True for a short text, a number, true and false. */
+/** True for a short string, a number or a boolean. */
 export function isShort(value: unknown): boolean {
   return typeof value === 'string' ? value.length <= shortLengthMax : isScalar(value);
 }

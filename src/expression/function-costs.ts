@@ -2,7 +2,10 @@ import { isBytes } from '../base/data.js';
 import { charactersPerStep, errorSteps } from './budget.js';
 import { ownTimeMethods } from './zone-functions.js';
 
-/** The steps that a call needs besides the sizes of its arguments and of its result. The receiver is the first argument. */
+/**
+ * Returns the steps that a call costs in addition to the sizes of its arguments and its result. The receiver of a
+ * method is the first argument.
+ */
 export type FunctionCost = (values: readonly unknown[]) => number;
 
 const lengthOf = (value: unknown): number =>
@@ -19,7 +22,7 @@ const match: FunctionCost = ([text, pattern]) => (lengthOf(text) + 1) * (2 + mea
 
 const readTime: FunctionCost = ([text]) => 20 + lengthOf(text) ** 2 / 32;
 
-/** Each call with a time zone can make a formatter. */
+/** Cost of a date method. Any call with a time zone may have to create a formatter. */
 const inZone: FunctionCost = (values) => (values.length > 1 ? 2000 : 0);
 
 const named = (names: string, cost: FunctionCost): [string, FunctionCost][] =>
@@ -27,9 +30,9 @@ const named = (names: string, cost: FunctionCost): [string, FunctionCost][] =>
 
 /** All functions and macros that an expression with a budget can use. A new function needs a row here, or tenants cannot use it. */
 export const functionCosts: ReadonlyMap<string, FunctionCost> = new Map([
-  // Their parts are counted while they run.
+  // The arguments of these are counted as they are evaluated.
   ...named('has all exists exists_one map filter bind or orValue', () => 0),
-  // Their time, and the memory that they take, are at most a small multiple of the size of their arguments.
+  // The time and memory that these take are at most a small multiple of the size of their arguments.
   ...named('dyn type bool size bytes double int uint string hasValue value none of at', () => 2),
   ...named('startsWith endsWith lowerAscii upperAscii trim substring hex base64', () => 2),
   ...named('abs round distanceM inPolygon bits merge without toMap', () => 10),
@@ -48,14 +51,17 @@ export const functionCosts: ReadonlyMap<string, FunctionCost> = new Map([
   ['split', (values) => lengthOf(values[0]) + search(values)],
   ['join', ([list, separator]) => (lengthOf(list) * lengthOf(separator)) / charactersPerStep],
   ['valueAt', ([, path]) => 10 + lengthOf(path) ** 2 / charactersPerStep],
-  // The library searches with a pattern that backtracks.
+  // cel-js parses a duration with a regular expression that backtracks.
   ['duration', ([text]) => 20 + lengthOf(text) ** 3 / 32],
 ]);
 
-/** An escape, a class, a counted repetition, or one character. */
+/** Matches one token of a regular expression: an escape, a class, a counted repetition, or one character. */
 const patternParts = /\\[^]|\[(?:\\[^]|[^\\\]])*\]|\{(\d+)(?:,(\d*))?\}|[^]/g;
 
-/** About the size of the program of a pattern. It is known before the pattern is compiled, which takes long for a large one. */
+/**
+ * Estimates the size of the compiled program of a regular expression without compiling it, which is slow for a large
+ * one.
+ */
 export function measurePattern(pattern: string): number {
   const groupStarts: number[] = [];
   let size = 0;

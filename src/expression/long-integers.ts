@@ -3,8 +3,8 @@ import { isLongInteger } from '../base/parse-json.js';
 import { numberOperators } from './fast-expression.js';
 
 /**
- * A copy of the environment that calculates with an integer above 2^53, which is a text in messages. It must not check expressions, because it
- * would accept `topic > 5`.
+ * Returns a clone of the environment whose numeric operators also accept integers above 2^53, which messages carry as
+ * strings. The clone must not be used for type checks, because it would accept `topic > 5`.
  */
 export function withLongIntegers(environment: Environment): Environment {
   const known = copies.get(environment);
@@ -12,7 +12,7 @@ export function withLongIntegers(environment: Environment): Environment {
   const copy = environment.clone();
   for (const [sign, calculate] of Object.entries({ ...numberOperators, '%': remainder })) {
     const result = /[<>]/.test(sign) ? 'bool' : 'double';
-    // The language joins and compares two texts itself.
+    // CEL already defines concatenation and comparison of two strings.
     const pairs = result === 'bool' || sign === '+' ? mixedPairs : [...mixedPairs, ['string', 'string']];
     for (const [left, right] of pairs) {
       copy.registerOperator(`${left} ${sign} ${right}: ${result}`, (one: unknown, other: unknown) =>

@@ -9,10 +9,13 @@ const typeDepthMax = 3;
 const patternSizeMax = 2000;
 const patternCharactersMax = 1000;
 
-/** Their results would keep the whole text alive, while the memory of a tenant counts only the part. */
+/**
+ * Functions whose results must be copied. A substring would keep the whole string alive, while only the substring
+ * counts towards the tenant's memory.
+ */
 const cuttingFunctions: ReadonlySet<string> = new Set(['substring', 'trim', 'split']);
 
-/** What an expression with a budget cannot have. */
+/** Describes a construct that is not allowed in an expression with a budget. */
 export interface Unmetered {
   readonly offset: number;
   readonly expected: string;
@@ -26,7 +29,7 @@ export function findUnmetered(root: ASTNode): Unmetered | undefined {
     const [name] = node.args;
     const offset = node.start;
     if (!functionCosts.has(name)) return { offset, expected: 'a function whose cost is known', found: name };
-    // By the name of our own function, a pattern would avoid all checks.
+    // Calling the internal name directly would bypass the checks of the pattern below.
     if (name === 'matchesPattern') return { offset, expected: 'matches', found: name };
     const pattern = node.op === 'rcall' && name === 'matches' ? node.args[2][0] : undefined;
     const text = pattern?.op === 'value' && typeof pattern.args === 'string' ? pattern.args : '';
@@ -38,7 +41,7 @@ export function findUnmetered(root: ASTNode): Unmetered | undefined {
   return undefined;
 }
 
-/** The evaluator of the library. Each environment has its own, and each part of an expression passes it. */
+/** The internal evaluator of cel-js. Each environment has its own, and every AST node is evaluated through it. */
 interface Evaluator {
   run(node: ASTNode, context: unknown): unknown;
   tryEval(node: ASTNode, context: unknown): unknown;
@@ -46,22 +49,28 @@ interface Evaluator {
   debugTypeDeep(value: unknown): unknown;
 }
 
-/** The parts whose values are paid for. They are operands, so this happens before an operator or a function gets them. */
+/**
+ * AST nodes whose values are charged by size. They are operands, so the charge comes before an operator or function
+ * receives the value.
+ */
 const weighed = new WeakSet<ASTNode>();
 const meteredEvaluators = new WeakSet<Evaluator>();
 
 /**
- * Makes a parsed expression pay for its work. All expressions of its environment MUST have the same budget, and the caller pays for the
- * result. The library has no hook for this, so it uses `evaluate`, `handle` and the evaluator, which are not in the library's types.
+ * Instruments a parsed expression to charge its work to `budget`. All expressions of one environment MUST use the same
+ * budget. The caller charges for the size of the result.
+ *
+ * cel-js has no hook for this, so this function patches `evaluate`, `handle` and the evaluator, which are not in its
+ * type declarations.
  */
 export function meterExpression(root: ASTNode, budget: Budget): void {
   const nodes = listNodes(root);
   for (const node of nodes) weighed.add(node);
-  // To read a field costs the same in a large value.
+  // The cost of reading a field does not depend on the size of the object.
   for (const { op, args } of nodes) {
     if (op === '.' || op === '.?' || op === '[]' || op === '[?]') weighed.delete(args[0]);
   }
-  // The library chooses the handlers of calls just before the first evaluation.
+  // cel-js only assigns the handlers of calls just before the first evaluation.
   Reflect.set(root, 'evaluate', (evaluator: Evaluator, _root: ASTNode, context: unknown): unknown => {
     meterEvaluator(evaluator, budget);
     for (const node of nodes) meterCall(node, budget);
@@ -92,7 +101,10 @@ function meterEvaluator(evaluator: Evaluator, budget: Budget): void {
   };
 }
 
-/** The library keeps each type that it meets, such as `list<map<string, double>>`. With any depth, events could bring new ones without end. */
+/**
+ * Limits the depth of detected types. cel-js caches every type that it sees, such as `list<map<string, double>>`, so
+ * without a limit events could grow that cache indefinitely.
+ */
 function limitTypes(evaluator: Evaluator): void {
   const findType = evaluator.debugTypeDeep.bind(evaluator);
   let depth = 0;
@@ -126,7 +138,7 @@ function copyParts(value: unknown): unknown {
   return Array.isArray(value) ? value.map(copyParts) : value;
 }
 
-/** A node with all nodes below it. */
+/** Lists an AST node and all its descendants. */
 export function listNodes(part: unknown, nodes: ASTNode[] = []): ASTNode[] {
   if (Array.isArray(part)) for (const one of part) listNodes(one, nodes);
   else if (isNode(part)) {
@@ -136,7 +148,6 @@ export function listNodes(part: unknown, nodes: ASTNode[] = []): ASTNode[] {
   return nodes;
 }
 
-/** Whether a part of the arguments of a node is a node. */
 export function isNode(value: unknown): value is ASTNode {
   return typeof value === 'object' && value !== null && 'op' in value && 'args' in value;
 }

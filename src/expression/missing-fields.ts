@@ -1,4 +1,10 @@
-/** Conditions with a third result, *unknown*, for a message that lacks a field which they read. `&&`, `||` and `!` work as in SQL. */
+/**
+ * Three-valued conditions. A condition is *unknown* for a message in which a field that it reads is missing, which is
+ * normal because a device may report any subset of its properties. `&&`, `||` and `!` treat unknown as SQL does.
+ *
+ * The fields that a condition reads are taken from its AST. If a message has all of them, the normal compiled condition
+ * runs. Otherwise the condition is split at its logical operators, and each operand is evaluated separately.
+ */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { ClusterError, readField } from '../base/errors.js';
 import { hasFields } from '../base/value-paths.js';
@@ -8,39 +14,47 @@ import { withoutTexts } from './expression-mistakes.js';
 import { isNode } from './metered-expression.js';
 import { valueAt } from './value-at.js';
 
-/** Gives `undefined` for unknown. */
+/** A condition that returns `undefined` for unknown. */
 export type PartialCondition = RuleValue<boolean | undefined>;
 
 /**
- * When a condition is unknown. `failing`: only if CEL has no result without the field. `missing`: also if it reads a field that is `null`.
- * `guarded`: also for `has(x) && x > 80` without `x`; see `findGuarded`.
+ * Selects when a condition is unknown. Each level includes the previous one.
+ * - `failing`: only if CEL cannot evaluate it without the field.
+ * - `missing`: also if it reads a field that is `null`.
+ * - `guarded`: also for `has(x) && x > 80` without `x`. See `findGuarded`.
  */
 export type UnknownIf = 'failing' | 'missing' | 'guarded';
 
-/** A correct condition. */
+/** A condition that has passed its type check. */
 export interface ParsedCondition {
   readonly text: string;
   readonly ast: ASTNode;
-  /** The names whose fields may be missing. */
+  /** The variables whose fields may be missing. */
   readonly roots: readonly string[];
   readonly unknownIf: UnknownIf;
   readonly whole: RuleValue<boolean>;
   compile(text: string): RuleValue<boolean>;
 }
 
-/** A name with the fields below it. `valuePath` is the argument of `valueAt`. */
+/**
+ * A field access: `names` has the variable and then its nested fields. `valuePath` is the path argument of a `valueAt`
+ * call on them.
+ */
 interface Path {
   readonly names: readonly string[];
   readonly valuePath?: string;
-  /** It is compared with `null`, which is then a value like any other. */
+  /** True if `null` counts as a value and not as missing, as when the field is compared with `null`. */
   readonly takesNull?: boolean;
-  /** It is an operand that is certain to fail for `null`. */
+  /** True if the field is an operand of an operator that always fails for `null`. */
   readonly refusesNull?: boolean;
 }
 
 const needsNumbers: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '+', '-', '*', '/', '%']);
 
-/** A message with all fields runs the whole condition. For another one its parts run, and none of them throws for the missing field. */
+/**
+ * Makes a condition three-valued. A message with all fields runs the whole condition. For any other message the
+ * operands run separately, and none of them throws because of a missing field.
+ */
 export function toPartialCondition(condition: ParsedCondition): PartialCondition {
   const paths = findPaths(condition.ast, condition.roots, true);
   const guarded = condition.unknownIf === 'guarded' ? findGuarded(condition.ast, paths) : [];
@@ -52,14 +66,15 @@ export function toPartialCondition(condition: ParsedCondition): PartialCondition
   };
 }
 
-/** True if an expression asks whether the value has a field. */
+/** True if an expression tests whether `value` has a field. */
 export function testsPresence(ast: ASTNode): boolean {
   return findTests(ast).length > 0;
 }
 
 /**
- * The fields of the value that a condition reads, if each of its tests of presence only guards such a field. A value that has none of them is
- * about something else. Any other test gives the absence of a field a meaning, so the result is empty.
+ * Returns the fields of `value` that a condition reads, provided that each of its presence tests only guards one of
+ * them. A value with none of these fields is unrelated to the condition. Any other presence test gives a meaning to the
+ * absence of a field, so the result is then empty.
  */
 function findGuarded(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
   const read = dropParents(paths).filter((path) => path.names[0] === 'value' && path.takesNull !== true);
@@ -71,7 +86,10 @@ function findGuarded(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
   return tests.length > 0 && tests.every(isGuard) ? read : [];
 }
 
-/** The parts that ask whether the value has a field. `x.?y` and `has(x.y) ? … : …` are among them, and guard nothing. */
+/**
+ * Returns the AST nodes that test whether `value` has a field. These include `x.?y` and `has(x.y) ? … : …`, which do
+ * not count as guards.
+ */
 function findTests(node: unknown): readonly ASTNode[] {
   if (Array.isArray(node)) return node.flatMap((part) => findTests(part));
   if (!isNode(node)) return [];
@@ -81,7 +99,10 @@ function findTests(node: unknown): readonly ASTNode[] {
   return path?.names[0] === 'value' ? [node] : findTests(args);
 }
 
-/** Names a field that an expression needs and a message lacks. `isInAnyBranch`: also one that only a side of `&&`, `||` or `?:` needs. */
+/**
+ * Returns a function that names a field that the expression needs and that is missing from a message. With
+ * `isInAnyBranch`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
+ */
 export function findLack(
   ast: ASTNode,
   roots: readonly string[],
@@ -89,7 +110,7 @@ export function findLack(
   unknownIf: UnknownIf,
 ): RuleValue<string | undefined> {
   const read = findPaths(ast, roots, isInAnyBranch);
-  // The guard in `x != null && int(x) > 1` says that the other branch has no use for `null`.
+  // A guard as in `x != null && int(x) > 1` shows that the other branch cannot handle `null`.
   const guardsNull = isInAnyBranch && read.some((path) => path.takesNull === true);
   const paths = unknownIf === 'failing' && !guardsNull ? allowNull(read) : read;
   return (message) => {
@@ -98,7 +119,10 @@ export function findLack(
   };
 }
 
-/** Says whether a report has a property that an expression reads of `previous`. If it only tests their presence, every report will do. */
+/**
+ * Returns a test of whether a report has a property that the expression reads from `previous`. If the expression only
+ * tests for the presence of properties, every report passes.
+ */
 export function toServesAsPrevious(ast: ASTNode): RuleValue<boolean> {
   const paths = findPaths(ast, ['previous'], true).filter(({ names }) => names[1] === 'properties');
   const own = Array.from(dropParents(paths), (path) => ({ ...path, names: path.names.with(0, 'value') }));
@@ -107,12 +131,15 @@ export function toServesAsPrevious(ast: ASTNode): RuleValue<boolean> {
 
 const missingFields = new WeakMap<Error, string>();
 
-/** The property of a report that was missing when an expression failed with this error. */
+/** Returns the report property that was missing when an expression failed with this error. */
 export function findMissingField(error: unknown): string | undefined {
   return error instanceof Error ? missingFields.get(error) : undefined;
 }
 
-/** Gives the errors of `run` their `findMissingField`. A device reports any part of its properties, while other events have a form that a rule can rely on. */
+/**
+ * Wraps `run` so that `findMissingField` works for its errors. This only applies to reports: a device may report any
+ * subset of its properties, while other events have a fixed shape that a rule can rely on.
+ */
 export function noteMissingFields(run: RuleValue, ast: ASTNode): RuleValue {
   let paths: readonly Path[] | undefined;
   return (message) => {
@@ -130,7 +157,10 @@ export function noteMissingFields(run: RuleValue, ast: ASTNode): RuleValue {
   };
 }
 
-/** An expression may do without a field, and fail for another reason. */
+/**
+ * True if the missing field can explain the error message `why`. An expression may tolerate a missing field and fail
+ * for another reason.
+ */
 function mayCause({ names }: Path, why: string): boolean {
   return /\bnull\b/.test(why) || names.some((name) => why.endsWith(`No such key: ${name}`));
 }
@@ -155,7 +185,7 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
   const paths = findPaths(node, condition.roots, false);
   const plain = condition.compile(textOf(node, condition.text));
   if (condition.unknownIf === 'failing') {
-    // Only the evaluation shows whether a function takes `null`.
+    // Only evaluating a function shows whether it accepts `null`.
     return unless(allowNull(paths), (message) =>
       lacksSome(paths, message) ? findResult(plain, message) : plain(message),
     );
@@ -163,14 +193,17 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
   const run = unless(paths, plain);
   const tested = findTested(node);
   if (tested?.names[0] !== 'value' || tested.valuePath !== undefined) return run;
-  // A guard must not let `null` pass, or the other fields of the condition could not decide.
+  // A presence test must be false for `null`. Otherwise the other fields of the condition could not decide its result.
   return (message) => {
     const holds = run(message);
     return holds === true && lacks(tested, message) ? false : holds;
   };
 }
 
-/** Gives unknown if a condition has no result for a message. It still throws when it exceeds a limit. */
+/**
+ * Evaluates a condition, and returns `undefined` (unknown) if it fails. It still throws if the condition exceeds a
+ * limit.
+ */
 export function findResult(condition: PartialCondition, message: RuleMessage): boolean | undefined {
   try {
     return condition(message);
@@ -197,7 +230,10 @@ function choose(test: PartialCondition, whenTrue: PartialCondition, whenFalse: P
   };
 }
 
-/** As in CEL, a side that decides wins over the error of the other one. */
+/**
+ * Three-valued `||` (`decisive` is true) or `&&` (false). As in CEL, an operand that decides the result overrides an
+ * error of the other one.
+ */
 function logic(decisive: boolean, left: PartialCondition, right: PartialCondition): PartialCondition {
   return (message) => {
     let first: boolean | undefined;
@@ -213,7 +249,9 @@ function logic(decisive: boolean, left: PartialCondition, right: PartialConditio
   };
 }
 
-/** The range of a node leaves out the parentheses at its ends. */
+/**
+ * Returns the source of an AST node. The node's range omits parentheses at its start and end, so they are added back.
+ */
 function textOf({ start, end }: ASTNode, whole: string): string {
   const text = whole.slice(start, end);
   let [opened, closed] = [0, 0];
@@ -251,7 +289,7 @@ function findComparedWithNull({ op, args }: ASTNode): Path | undefined {
 
 function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyBranch: boolean): readonly Path[] {
   const paths: Path[] = [];
-  // A name alone and `valueAt` give `null`, so they are missing only where that makes no sense.
+  // A bare variable or `valueAt` may evaluate to `null`, so it only counts as missing where an operator rejects `null`.
   const visit = (node: unknown, refusesNull = false): void => {
     if (Array.isArray(node)) for (const part of node) visit(part, refusesNull);
     if (!isNode(node)) return;
@@ -306,12 +344,15 @@ function lacksSome(paths: readonly Path[], message: RuleMessage): boolean {
   return false;
 }
 
-/** `null` is a missing value, as from a broken sensor. */
+/** `null`, such as from a broken sensor, counts as missing unless `takesNull` is set. */
 function isMissing(value: unknown, takesNull: boolean): boolean {
   return value === undefined || (value === null && !takesNull);
 }
 
-/** A value of another type, such as bytes in place of a map, is a failure and no missing field. */
+/**
+ * True if the field is missing from the message. A parent of the wrong type, such as bytes instead of a map, is an
+ * evaluation error and does not count as missing.
+ */
 function lacks({ names, valuePath, takesNull }: Path, { value, variables, facts }: RuleMessage): boolean {
   const root = names[0] ?? '';
   let inner = root === 'value' ? value : (facts?.[root] ?? variables?.[root]);

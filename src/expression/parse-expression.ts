@@ -6,7 +6,10 @@ import { isNode } from './metered-expression.js';
 import { toPattern } from './patterns.js';
 import { findOwnTimeMethod } from './zone-functions.js';
 
-/** The library does not let its own `matches` be replaced, so calls are renamed to this. */
+/**
+ * Internal name to which calls of `matches` are rewritten, because cel-js does not allow its own `matches` to be
+ * replaced.
+ */
 const ownMatches = 'matchesPattern';
 
 /** The function that `parseExpression` needs in its environment. */
@@ -15,16 +18,18 @@ export const matchesFunction = [
   (text: string, pattern: string): boolean => toPattern(pattern).test(text),
 ] as const;
 
-/** An expression that can run. */
 export interface ParsedExpression {
   (context: Record<string, unknown>): unknown;
   readonly ast: ASTNode;
 }
 
-/** Makes a parsed expression pay for its work. */
+/** Instruments a parsed expression so that its work is counted. */
 export type Instrument = (root: ASTNode) => void;
 
-/** Parses an expression that has passed its check. `warn` is told of each pattern that is wrong, or whose time may have no limit. */
+/**
+ * Parses an expression that has passed its type check. `warn` is called for each regular expression that is invalid or
+ * may run for an unbounded time.
+ */
 export function parseExpression(
   environment: Environment,
   text: string,
@@ -41,7 +46,7 @@ export function parseExpression(
       try {
         return (lenient ??= parseWith(withLongIntegers(environment), text, undefined, instrument))(context);
       } catch {
-        // The text was no long integer, and the first error names the types.
+        // The string was not a long integer. Throw the first error, which names the operand types.
         throw error;
       }
     }
@@ -49,12 +54,12 @@ export function parseExpression(
   return Object.assign(run, { ast: usual.ast });
 }
 
-/** True for the error of an expression that may have calculated with an integer above 2^53. */
+/** True if the error may come from arithmetic on an integer above 2^53, which messages carry as a string. */
 export function mayNeedLongIntegers(error: unknown): boolean {
   return /^no such overload: .*string/.test(errorText(error));
 }
 
-/** Like `parseExpression`, without a second try for long integers. */
+/** Like `parseExpression`, but without the retry for long integers. */
 export function parseWith(
   environment: Environment,
   text: string,
@@ -87,7 +92,7 @@ function findDoubt(pattern: ASTNode | undefined): string | undefined {
     const { whySlow } = toPattern(pattern.args);
     return whySlow && `this pattern can hold up the node: it runs in the engine of JavaScript, because ${whySlow}`;
   } catch (error) {
-    // Earlier releases started such a rule, and failed only the messages that reached the pattern.
+    // Only a warning: earlier releases started such a rule, and failed only the messages that reached the pattern.
     return errorText(error);
   }
 }

@@ -2,19 +2,22 @@ import { RE2JS } from 're2js';
 import { BoundedMap } from '../base/collections/bounded-map.js';
 import { errorText } from '../base/errors.js';
 
-/** A pattern of `matches()`. */
+/** A compiled regular expression of `matches()`. */
 export interface Pattern {
   test(text: string): boolean;
-  /** Why it runs in the engine of JavaScript, whose time has no limit. Not set if its time is linear. */
+  /**
+   * The reason why the pattern runs in JavaScript's engine, whose running time is unbounded. Undefined if it runs in
+   * RE2, in linear time.
+   */
   readonly whySlow?: string;
 }
 
-/** Patterns may come from messages, so there can be any number of them. */
+/** Cache of compiled patterns. It is bounded, because patterns may come from messages. */
 const patterns = new BoundedMap<string, Pattern>(256);
 
 /**
- * Compiles a pattern with RE2, as CEL specifies. Earlier releases used JavaScript, so a pattern that it accepts keeps the meaning that it has there.
- * Throws if neither accepts it.
+ * Compiles a pattern with RE2, as CEL specifies. Earlier releases used JavaScript's engine, so a pattern that is valid
+ * in JavaScript keeps its JavaScript meaning. Throws if neither engine accepts the pattern.
  */
 export function toPattern(source: string): Pattern {
   const pattern = patterns.get(source) ?? compile(source);
@@ -31,10 +34,10 @@ function compile(source: string): Pattern {
   throw new Error(`Invalid regular expression: ${source}`);
 }
 
-/** A pattern of RE2, which also gives the groups of its matches. */
+/** An RE2 pattern that also exposes the groups of its matches. */
 export type LinearPattern = Pick<RE2JS, 'matcher' | 'programSize'>;
 
-/** Compiles a pattern from a stranger, which must never run in the engine of JavaScript. Returns the reason if RE2 rejects it. */
+/** Compiles an untrusted pattern, which must never run in JavaScript's engine. Returns the reason if RE2 rejects it. */
 export function toLinearPattern(source: string): LinearPattern | string {
   const linear = attempt(() => RE2JS.compile(source));
   return linear instanceof RE2JS ? linear : linear.why;
@@ -52,17 +55,21 @@ function attempt<Engine>(create: () => Engine): Engine | Refusal {
   }
 }
 
-/** The white space of JavaScript, and all other characters. RE2 knows only five spaces. */
+/** The characters that `\s` matches in JavaScript. In RE2 it matches only five. */
 const spaces = String.raw`\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}`;
+/** The complement of `spaces`, for `\S`. */
 const others = String.raw`\x00-\x08\x0e-\x1f\x21-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`;
 const anyInLine = String.raw`[^\n\r\x{2028}\x{2029}]`;
 
-/** An escape, the start of a class, a repetition that begins with a zero, or one character. */
+/**
+ * Matches one token of a pattern: an escape, the start of a class, a repetition count with a leading zero, or one
+ * character.
+ */
 const tokens = /\\(?:u[\da-fA-F]{4}|x[\da-fA-F]{2}|[^])|\[\^?\]|\[:|\{(?:\d+,)?0\d|[^]/g;
-/** Both engines accept these, with different meanings. */
+/** Matches tokens that both engines accept, but with different meanings. */
 const twoMeanings = /^(?:\\[pPAzQECax\d]|\[\^?\]|\{.+|\\u[dD][89a-fA-F]..)$/;
 
-/** Writes a pattern of JavaScript for RE2. */
+/** Translates a JavaScript pattern to RE2 syntax. */
 function translate(source: string): { readonly source: string } | Refusal {
   let result = '';
   let isInClass = false;

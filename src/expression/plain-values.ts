@@ -5,14 +5,14 @@ import { ClusterError } from '../base/errors.js';
 /** A plain object. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** `isPlainObject` that tells the compiler. */
+/** `isPlainObject` as a type guard. */
 export function isFields(value: object): value is Fields {
   return isPlainObject(value);
 }
 
 /**
- * Converts a result of the expression language to plain data: integers, unsigned integers, maps and durations of the language are objects of
- * its own. Returns the same value, without a copy, if there is nothing to convert.
+ * Converts a CEL result to plain data. cel-js has its own representations of integers, unsigned integers, maps and
+ * durations. Returns the same value, without copying, if there is nothing to convert.
  */
 export function toData(value: unknown, depth = 0): unknown {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value;
@@ -22,7 +22,10 @@ export function toData(value: unknown, depth = 0): unknown {
   return isFields(value) ? mapFields(value, toData, depth + 1) : instanceToData(value, depth);
 }
 
-/** Dates and bytes are data already. A duration becomes milliseconds, and a missing optional value `null`. */
+/**
+ * Converts a class instance. Dates and bytes are returned unchanged, a duration becomes milliseconds, and an empty
+ * optional becomes `null`.
+ */
 function instanceToData(value: object, depth: number): unknown {
   if (isOpaque(value)) return value;
   if (value instanceof Optional) return value.hasValue() ? toData(value.value(), depth + 1) : null;
@@ -35,8 +38,9 @@ function instanceToData(value: object, depth: number): unknown {
 }
 
 /**
- * Copies what the expression language cannot read, because it recognises values by their `constructor`: values of another realm, such as those
- * of `node:vm` and Jest, and objects with a property of that name. Returns the same value if it can read all of it.
+ * Copies the parts of a value that cel-js cannot read because it recognises types by their `constructor`. These are
+ * values from another realm, such as `node:vm` or Jest, and objects with a property named `constructor`. Returns the
+ * same value if all of it is readable.
  */
 export function toReadable(value: unknown, depth = 0): unknown {
   if (typeof value !== 'object' || value === null || depth > depthMax) return value;
@@ -53,20 +57,26 @@ export function toReadable(value: unknown, depth = 0): unknown {
 
 function toReadableObject(value: Fields, depth: number): unknown {
   const fields = mapFields(value, toReadable, depth + 1);
-  // The language reads a Map like an object, and the keys of a Map cannot hide its constructor.
+  // cel-js reads a Map like an object, and the keys of a Map cannot shadow its constructor.
   if (Object.hasOwn(value, 'constructor')) return new Map(Object.entries(fields));
   const prototype: unknown = Object.getPrototypeOf(fields);
   return prototype === null || prototype === Object.prototype ? fields : { ...fields };
 }
 
-/** No conversion looks into these. They are found first, because `isMap` and `isDate` are slow when they say no. */
+/**
+ * True for values whose contents are never converted. This is checked first, because `isMap` and `isDate` are slow when
+ * the result is false.
+ */
 function isOpaque(value: object): boolean {
   return ArrayBuffer.isView(value) || value instanceof ArrayBuffer || Object.getPrototypeOf(value) === Set.prototype;
 }
 
 type Convert = (value: unknown, depth: number) => unknown;
 
-/** Copies only from the first change on. An account can send a million parts, and most values have nothing to convert. */
+/**
+ * Maps an array, and copies it only if an item changes. An account can send a million items, and most values have
+ * nothing to convert.
+ */
 function mapItems(items: readonly unknown[], convert: Convert, depth: number): readonly unknown[] {
   let copy: unknown[] | undefined;
   for (let at = 0; at < items.length; at += 1) {
@@ -78,7 +88,7 @@ function mapItems(items: readonly unknown[], convert: Convert, depth: number): r
   return copy ?? items;
 }
 
-/** The same for an object. */
+/** Maps the fields of an object, and copies it only if a field changes. */
 function mapFields(object: Fields, convert: Convert, depth: number): object {
   let copy: Map<string, unknown> | undefined;
   for (const name in object) {

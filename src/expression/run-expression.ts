@@ -1,4 +1,4 @@
-/** Runs a parsed expression for a message: gives it its names, converts its result, and finds the words for its error. */
+/** Runs a parsed expression for a message: builds its variables, converts its result, and formats its errors. */
 import { ClusterError } from '../base/errors.js';
 import type { Sliced } from '../base/time/slices.js';
 import { hasFields } from '../base/value-paths.js';
@@ -12,7 +12,10 @@ import { type StepCounter, WorkMeter } from './work-meter.js';
 
 type Run = (context: Record<string, unknown>) => unknown;
 
-/** `payForSearch` runs after an error, because the search for what the language cannot read walks through all values. */
+/**
+ * Runs an expression in cel-js. After an error, it retries once if the message has values that cel-js cannot read (see
+ * `toReadable`). The search for them visits all values, so `payForSearch` is called first.
+ */
 export function runInLibrary(
   text: string,
   run: Run,
@@ -36,7 +39,7 @@ export function runInLibrary(
   };
 }
 
-/** The same for a rule of the operator. `run` MUST pay to the meter. */
+/** Like `runInLibrary`, for a rule of the cluster operator. `run` MUST charge its steps to `meter`. */
 export function runCounted(expression: SlicedExpression, run: Run, clock: WallClock, meter: WorkMeter): RuleValue {
   const { text } = expression;
   const evaluate = runInLibrary(
@@ -61,7 +64,7 @@ export function runCounted(expression: SlicedExpression, run: Run, clock: WallCl
   };
 }
 
-/** Gives what `runInLibrary` gives, with pauses and without limits. */
+/** Computes the same result as `runInLibrary`, in time slices and without limits. */
 export function runWithPauses(
   expression: Omit<SlicedExpression, 'meter'>,
   message: RuleMessage,
@@ -89,7 +92,7 @@ function* finishInSlices(
   }
 }
 
-/** Like `runInLibrary`. */
+/** The counterpart of `runInLibrary` for a sliced evaluation. */
 function* runInSlices(
   { text, meter }: SlicedExpression,
   evaluation: SlicedEvaluation,
@@ -131,7 +134,7 @@ function countSearch({ value, variables, facts }: RuleMessage, most: number): nu
   return failureSteps + countParts(facts === undefined ? [value, variables] : [value, variables, facts], most);
 }
 
-/** The same message if the language can read all of it. */
+/** Applies `toReadable` to the values of a message. Returns the same message if cel-js can read all of them. */
 function toReadableMessage(message: RuleMessage): RuleMessage {
   const value = toReadable(message.value);
   const variables = Object.entries(message.variables ?? {}).map(([name, one]) => [name, toReadable(one)] as const);

@@ -21,20 +21,21 @@ import { mayNeedLongIntegers, parseWith } from './parse-expression.js';
 import { countListing, nodeSteps } from './work-costs.js';
 import { halt, type StepCounter, toTooLarge, type WorkMeter } from './work-meter.js';
 
-/** An expression with what it needs to run. */
+/** The source of an expression, with everything that is needed to parse and run it. */
 export interface SlicedExpression {
   readonly environment: Environment;
   readonly functions: RuleFunctions;
   readonly text: string;
-  /** The size of a slice and the limit of all slices follow from its `stepsMax`. */
+  /** The size of a slice and the limit for all slices together are derived from `meter.stepsMax`. */
   readonly meter: Pick<WorkMeter, 'stepsMax' | 'isHard' | 'warn'>;
 }
 
-/** Under a hard limit, an evaluation ends after this many times `stepsMax`. */
+/** With a hard limit, an evaluation fails after `stepsMax` times this factor. */
 const totalTimes = 100;
+/** A slice has `stepsMax` divided by this many steps. */
 const slicesInStepsMax = 20;
 
-/** What the library knows of a loop. */
+/** The internal representation of a macro's loop in cel-js. */
 interface Loop {
   readonly errorsAreFatal: boolean;
   readonly init: ASTNode;
@@ -50,7 +51,7 @@ interface LoopContext {
   setIterValue(item: unknown, evaluator: Evaluator): LoopContext;
 }
 
-/** Where a loop stands. */
+/** Progress of a loop, saved across slices. `sum` is the accumulator. */
 interface LoopState {
   readonly items: readonly unknown[];
   at: number;
@@ -67,28 +68,41 @@ class Failure {
   }
 }
 
-/** What a slice knows of a node: how it has ended, or `#bytes` at its start if it has not. */
+/** Saved state of an AST node: its outcome if it has finished, or else the value of `#bytes` when it started. */
 type Left = { readonly outcome: unknown } | { readonly startBytes: number };
 
 /**
- * One evaluation that can pause. The library cannot, so a slice ends with an exception, and the next one starts at the root again. On its way
- * down, the operands that have ended give their earlier outcomes, and the loops go on at their items. So no work is done twice.
+ * One evaluation of an expression that can pause, so that long work does not block the event loop.
+ *
+ * cel-js cannot pause, so a slice ends by throwing `halt`, and the next slice starts again at the root. On the way down
+ * to the node where it paused, finished operands return their saved outcomes, and loops continue at their current item.
+ * No work is therefore done twice.
+ *
+ * `halt` is also thrown when a limit on steps or memory is exceeded. `#refusal` is then set, and no further slice runs.
  */
 export class SlicedEvaluation implements StepCounter {
   readonly #expression: SlicedExpression;
   readonly #bytesMax: number;
-  /** A stack of the operands that have ended, of all nodes that have not. */
+  /** Stack of the finished operands of all unfinished nodes. Only the first `#endedCount` entries are valid. */
   readonly #endedNodes: ASTNode[] = [];
+  /** The value or `Failure` of each node in `#endedNodes`, at the same index. */
   readonly #outcomes: unknown[] = [];
   #endedCount = 0;
-  /** From the last slice. The way down empties it. */
+  /**
+   * Node states saved by the previous slice. Each is removed when its node is resumed, so the map is empty once new
+   * work starts.
+   */
   readonly #left = new Map<ASTNode, Left>();
+  /** Progress of the loops that have started and not finished. */
   readonly #loops = new Map<Loop, LoopState>();
   #refusal: ClusterError | undefined;
+  /** Steps used by all slices so far. */
   #used = 0;
+  /** The value of `#used` above which this slice ends. Undefined until the slice reaches its first new node. */
   #sliceEnd: number | undefined;
+  /** Cost of the latest charged operation, from which the size of its result is estimated. */
   #lastCost = 0;
-  /** An estimate of the heap for the values that it has made and may still hold. */
+  /** Estimated heap size of the values that the evaluation has created and may still hold. */
   #bytes = 0;
 
   constructor(expression: SlicedExpression, bytesMax: number = shareOfHeap('evaluation', readHeapLimit())) {
@@ -100,7 +114,7 @@ export class SlicedEvaluation implements StepCounter {
     return this.#expression.meter.stepsMax;
   }
 
-  /** The limit that has ended the evaluation. Other errors follow from it. */
+  /** The limit error that ended the evaluation. If it is set, any other error is only a consequence of it. */
   get refusal(): ClusterError | undefined {
     return this.#refusal;
   }
@@ -115,9 +129,9 @@ export class SlicedEvaluation implements StepCounter {
     this.#lastCost = steps;
   }
 
-  /** Gives what `ParsedExpression` gives. */
+  /** Computes the same result as calling a `ParsedExpression`, and yields between slices. */
   *run(context: Record<string, unknown>): Sliced<unknown> {
-    // A copy has an evaluator of its own.
+    // A clone has its own evaluator, which this evaluation can patch.
     const environment = this.#expression.environment.clone();
     try {
       return yield* this.#runIn(environment, context);
@@ -126,7 +140,7 @@ export class SlicedEvaluation implements StepCounter {
       try {
         return yield* this.#runIn(withLongIntegers(environment), context);
       } catch {
-        // The text was no long integer, and the first error names the types.
+        // The string was not a long integer. Throw the first error, which names the operand types.
         throw error;
       }
     }
@@ -144,7 +158,7 @@ export class SlicedEvaluation implements StepCounter {
         if (error !== halt || this.#refusal !== undefined) throw error;
         const ended = this.#endedNodes.slice(0, this.#endedCount);
         for (const [at, node] of ended.entries()) this.#left.set(node, { outcome: this.#outcomes[at] });
-        // The library passes the root to its evaluator only in the first slice.
+        // cel-js passes the root through its evaluator only in the first slice.
         this.#left.delete(parsed.ast);
       } finally {
         this.#endedCount = 0;
@@ -173,16 +187,17 @@ export class SlicedEvaluation implements StepCounter {
   #runNode(evaluator: Evaluator, node: ASTNode, context: unknown): unknown {
     const op: string = node.op;
     this.#used += nodeSteps;
-    // These give the same again.
+    // These nodes give the same value when evaluated again, so their outcomes are not saved.
     if (op === 'id' || op === 'value' || op === 'accuValue') return evaluateNode(evaluator, node, context);
     if (this.#left.size > 0) return this.#resumeNode(evaluator, node, context);
-    // A slice begins at its first new node, because the way down to it may take more steps than a slice has.
+    // A slice is counted from its first new node, because the way down to that node may take more steps than a slice
+    // has.
     this.#sliceEnd ??= this.#used + this.capacity / slicesInStepsMax;
     if (this.#used > this.#sliceEnd) throw halt;
     return this.#evaluate(evaluator, node, context, this.#bytes);
   }
 
-  /** The way down to the place of the last pause. */
+  /** Replays a node on the way down to where the previous slice paused. */
   #resumeNode(evaluator: Evaluator, node: ASTNode, context: unknown): unknown {
     const left = this.#left.get(node) ?? { startBytes: this.#bytes };
     this.#left.delete(node);
@@ -196,7 +211,7 @@ export class SlicedEvaluation implements StepCounter {
     let outcome: unknown;
     try {
       outcome = evaluateNode(evaluator, node, context);
-      // All that a node has made is garbage if its value is a number or a boolean.
+      // If the value is a number or a boolean, everything that the node allocated is garbage.
       if (typeof outcome !== 'object' && typeof outcome !== 'string') this.#bytes = startBytes;
       else this.#weigh(node, outcome);
     } catch (error) {
@@ -234,7 +249,7 @@ export class SlicedEvaluation implements StepCounter {
       let state = this.#loops.get(loop);
       const context = loop.iterCtx.reuse(outer);
       if (state === undefined) {
-        // The library finds the words for what is no collection.
+        // Let cel-js throw its own error for a value that is not a collection.
         if (typeof given !== 'object' || given === null) return handle(given, loop, third, outer);
         context.accuValue = evaluateNode(evaluator, loop.init, context);
         state = { items: this.#toItems(given), at: 0, sum: context.accuValue, firstError: undefined };
@@ -269,7 +284,10 @@ export class SlicedEvaluation implements StepCounter {
     return collection instanceof Map || collection instanceof Set ? [...collection.keys()] : Object.keys(collection);
   }
 
-  /** A payload is often as long as the value that it holds, so `json()` pauses too. */
+  /**
+   * Wraps the handler of `json()` so that it pauses too, because a payload is often as large as the value that it
+   * encodes.
+   */
   #toJsonReader(handle: Handler<readonly unknown[]>): Handler<readonly unknown[]> {
     let reading: Sliced<unknown> | undefined;
     return (values, second, third, fourth) => {

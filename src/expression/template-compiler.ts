@@ -4,8 +4,9 @@ import type { PlacedText, ReportFault, RuleMessage, RuleValue } from './api.js';
 import type { ExpressionCompiler } from './expression-compiler.js';
 
 /**
- * Compiles texts that may contain `{expressions}`, such as `/alarm/{device}`. In a topic the value of an expression is escaped, so it is always
- * one segment or a part of one. In other texts it stands unchanged.
+ * Compiles templates, which are strings that may contain `{expressions}`, such as `/alarm/{device}`. In a topic, the
+ * value of an expression is escaped, so it is always one segment or part of one. In other templates it is inserted
+ * unchanged.
  */
 export class TemplateCompiler {
   readonly #expressions: ExpressionCompiler;
@@ -16,7 +17,7 @@ export class TemplateCompiler {
     this.#report = report;
   }
 
-  /** A topic to publish on. The text outside of the braces is checked at once. */
+  /** Compiles the template of a topic to publish on. The parts outside the braces are validated at compile time. */
   compileTopic(placed: PlacedText): RuleValue<string> | undefined {
     const pieces = this.#pieces(placed);
     if (pieces === undefined) return undefined;
@@ -29,7 +30,7 @@ export class TemplateCompiler {
     return join(pieces, topicSegment);
   }
 
-  /** A text, such as a device's id. */
+  /** Compiles the template of any other string, such as a device id. */
   compileText(placed: PlacedText, escape = (text: string): string => text): RuleValue<string> | undefined {
     const pieces = this.#pieces(placed);
     return pieces === undefined ? undefined : join(pieces, escape);

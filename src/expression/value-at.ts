@@ -1,6 +1,9 @@
 import { isMap } from '../base/data.js';
 
-/** The value at a path such as `ENERGY.Power.0`, or `null` if there is none. A name may have dots of its own. */
+/**
+ * Returns the value at a path such as `ENERGY.Power.0`, or `null` if there is none. A field name may itself contain
+ * dots.
+ */
 export function valueAt(value: unknown, path: unknown): unknown {
   if (typeof path !== 'string') throw new Error('valueAt needs a path as a string, such as "ENERGY.Power"');
   let inner = value;
