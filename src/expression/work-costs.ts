@@ -1,32 +1,41 @@
-/** The steps for the work of an expression of the operator. They follow the usual time. Those of a tenant, in `function-costs.ts`, follow the worst one. */
+/**
+ * Step costs for the expressions of the cluster operator. They model the typical running time, while the costs for
+ * tenants in `function-costs.ts` model the worst case.
+ */
 import { Optional } from '@marcbachmann/cel-js';
 import { must } from '../base/assert.js';
 import { functionCosts } from './function-costs.js';
 import { type Fields, isFields } from './plain-values.js';
 import { ownTimeMethods } from './zone-functions.js';
 
-/** The steps of a call or an operator. It may stop counting above `most`. A receiver is the first value. */
+/** Returns the steps that a call costs. Counting may stop above `most`. The receiver of a method is the first value. */
 export type CallCost = (values: readonly unknown[], most: number) => number;
-/** The same for the two operands of an operator. */
+/** Returns the steps that a binary operator costs. Counting may stop above `most`. */
 export type OperatorCost = (left: unknown, right: unknown, most: number) => number;
 
-/** A name, a constant or an operator. */
+/** Cost of evaluating one AST node: a name, a constant or an operator. */
 export const nodeSteps = 4;
 
-/** An error records its stack. */
+/** Cost of an error. It is high because an error captures its stack. */
 export const failureSteps = 400;
 
-/** Of copying or comparing a text or bytes. */
+/** Number of characters or bytes that are copied or compared in one step. */
 export const copiedPerStep = 64;
 
-/** V8 keeps the fields of a wider object in a table, and sorts them whenever they are listed. */
+/**
+ * Maximum number of fields of a narrow object. V8 stores the fields of a wider object in a hash table, and sorts them
+ * whenever they are enumerated.
+ */
 export const narrowFieldsMax = 128;
-/** For each field of such an object. */
+/** Cost of enumerating one field of an object with more than `narrowFieldsMax` fields. */
 export const wideFieldSteps = 10;
 
 const depthMax = 64;
 
-/** The steps for visiting all parts of a value. A part that it has twice counts twice. It stops counting soon after `most`. */
+/**
+ * Returns the steps for visiting all parts of a value. A part that is referenced twice counts twice. Counting stops
+ * soon after `most`.
+ */
 export function countParts(value: unknown, most: number, depth = 0): number {
   if (typeof value === 'string') return 0.25 + value.length / copiedPerStep;
   if (typeof value !== 'object' || value === null || depth > depthMax) return 0.25;
@@ -35,7 +44,7 @@ export function countParts(value: unknown, most: number, depth = 0): number {
   if (ArrayBuffer.isView(value)) return 2 + value.byteLength / copiedPerStep;
   if (value instanceof Optional) return 2 + countParts(value.orValue(null), most, depth + 1);
   if (!(value instanceof Map || value instanceof Set)) return 10;
-  // A `Map` becomes an object.
+  // A `Map` costs more, because it is converted to an object.
   const own = value.size * (value instanceof Map ? 25 : 1);
   return own > most ? own : 2 + own + countItems([...value.values()], most - own, depth + 1);
 }
@@ -49,7 +58,7 @@ function countItems(items: readonly unknown[], most: number, depth: number): num
   return steps;
 }
 
-/** In a loop of this form V8 reads each field without a search. */
+/** Uses `for...in`, in which V8 reads each field without a lookup. */
 function countFields(fields: Fields, most: number, depth: number): number {
   let steps = 0;
   let count = 0;
@@ -62,13 +71,16 @@ function countFields(fields: Fields, most: number, depth: number): number {
   return steps;
 }
 
-/** The steps for listing the items or names of a collection, without their parts. */
+/** Returns the steps for enumerating the items or keys of a collection, without visiting their contents. */
 export function countListing(value: unknown): number {
   if (value instanceof Map || value instanceof Set) return value.size;
   return typeof value === 'object' && value !== null && isFields(value) ? countWide(value) * wideFieldSteps : 0;
 }
 
-/** Counting takes as long as the work itself. A program may change the object, which only makes the estimate wrong. */
+/**
+ * Caches the field counts of wide objects, because counting takes as long as the work itself. A program may change an
+ * object later, which only makes the estimate wrong.
+ */
 const widths = new WeakMap<object, number>();
 
 /** The number of fields of a wide object, and 0 for any other. */
@@ -87,7 +99,9 @@ function lengthOf(value: unknown): number {
 const countLinear = (value: unknown): number =>
   typeof value === 'string' || value instanceof Uint8Array ? value.length / copiedPerStep : lengthOf(value);
 
-/** A comparison ends with the smaller value, so the larger one is not counted to its end. */
+/**
+ * Cost of `==` and `!=`. A comparison stops at the end of the smaller value, so the larger one is not counted in full.
+ */
 function countEquality(left: unknown, right: unknown, most: number): number {
   if (typeof left !== 'object' || typeof right !== 'object') return countOrder(left, right);
   if (left === null || right === null || left === right) return 0;
@@ -103,7 +117,7 @@ function countOrder(left: unknown, right: unknown): number {
     : 0;
 }
 
-/** The operators whose work grows with their operands. */
+/** Costs of the operators whose work grows with their operands. */
 export const operatorCosts: ReadonlyMap<string, OperatorCost> = new Map<string, OperatorCost>([
   ['==', countEquality],
   ['!=', countEquality],
@@ -115,7 +129,10 @@ export const operatorCosts: ReadonlyMap<string, OperatorCost> = new Map<string, 
 
 const callSteps = 12;
 
-/** A function that gets plain data visits its arguments. So do those of the program, whose own time is not known. */
+/**
+ * The default cost of a call: converting the arguments to plain data visits all of them. It also applies to
+ * user-defined functions, whose own running time is unknown.
+ */
 const visitAll: CallCost = (values, most) => callSteps + countItems(values, most, 0);
 
 const forEachPart =
@@ -160,7 +177,7 @@ const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
   ...named(ownTimeMethods.join(' '), asForTenant('getDate', 3)),
 ]);
 
-/** The cost of a function. `isOwn`: the program has replaced it. */
+/** Returns the cost of a function. `isOwn` means that a user-defined function has this name. */
 export function findCallCost(name: string, isOwn: boolean): CallCost {
   return (isOwn ? undefined : callCosts.get(name)) ?? visitAll;
 }

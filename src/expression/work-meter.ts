@@ -1,45 +1,62 @@
 import { ClusterError } from '../base/errors.js';
 import type { Sliced } from '../base/time/slices.js';
 
-/** What an expression of the operator pays its work to. `work-costs.ts` has the prices. */
+/** Counts the steps of an expression of the cluster operator. The costs are in `work-costs.ts`. */
 export interface StepCounter {
-  /** Nobody needs the exact cost of work above this number of steps. It is finite, because shared parts count each time. */
+  /**
+   * Costs above this number of steps need not be computed exactly. It is always finite, because shared parts of a value
+   * count once per reference, so counting could take very long.
+   */
   readonly capacity: number;
-  /** Pays for work that cannot pause, before it is done. Throws if it must not be done now. */
+  /** Charges for work that cannot pause, before the work is done. Throws if it must not be done now. */
   pay(steps: number): void;
 }
 
-/** Evaluates an expression again, in slices. Its result gives the value of the expression, or throws its error. */
+/** An evaluation that ran out of steps, and can be run again in slices. */
 export interface Unfinished {
   readonly expression: object;
-  /** `prepare` gets the value first. */
+  /**
+   * Evaluates the expression again in slices, and runs `prepare` on its value. The resulting function returns the value
+   * or throws the error of the expression.
+   */
   readonly finish: (prepare?: (value: unknown) => Sliced<void>) => Sliced<() => unknown>;
 }
 
-/** The results of `Unfinished`, by their expressions. */
+/** Results of `Unfinished.finish`, by expression. */
 export type KnownResults = ReadonlyMap<object, () => unknown>;
 
-/** Without `expressionStepsMax`, more work than this without a pause gives a warning. */
+/**
+ * The default of `stepsMax` if `expressionStepsMax` is not set. More work than this without a pause only causes a
+ * warning.
+ */
 export const warnedSteps = 2_000_000;
 
-/** Ends an evaluation. It is made once, because an error records its stack. */
+/** Thrown to interrupt an evaluation. It is created once, because capturing a stack is slow. */
 export const halt = new ClusterError('too-large', 'the expression goes on in slices');
 
 /**
- * Counts the work of the expressions of one rule of the operator. Between `open` and `close` its evaluations share their steps. Otherwise each
- * has `stepsMax`. Nothing waits in between, so all runners of the rule can use one meter.
+ * Counts the work of the expressions of one rule of the cluster operator. `#span` is the current mode:
+ * - `one` (the default): each evaluation may use `stepsMax`.
+ * - `shared`, from `open` to `close`: all evaluations share `stepsMax`.
+ * - `repeatable`, from `openRepeatable` to `close`: all evaluations share the given steps. When those run out, the
+ *   evaluation throws `halt`, and the caller can finish it in slices and repeat its work.
+ *
+ * The code between `open` and `close` is synchronous, so all runners of the rule can use one meter.
  */
 export class WorkMeter implements StepCounter {
-  /** The most work without a pause. */
+  /** Maximum number of steps without a pause. */
   readonly stepsMax: number;
-  /** True if more work fails. Otherwise it goes on, after a call of `warn`. */
+  /** True if exceeding `stepsMax` fails the evaluation. Otherwise `warn` is called and it continues. */
   readonly isHard: boolean;
-  /** The runner of the rule sets it. */
+  /** Called when a soft limit is exceeded. Set by the runner of the rule. */
   warn: (() => void) | undefined = undefined;
+  /** Steps used in the current span. */
   used = 0;
-  /** The first evaluation that has used up the steps of `open`. */
+  /** The first evaluation that ran out of steps since `openRepeatable`. */
   unfinished: Unfinished | undefined = undefined;
+  /** Results from earlier attempts at the repeatable work. Their expressions are not evaluated again. */
   known: KnownResults | undefined = undefined;
+  /** Steps allowed in the current span. `Infinity` after a soft limit was exceeded. */
   #limit: number;
   #span: 'one' | 'shared' | 'repeatable' = 'one';
 
@@ -53,7 +70,7 @@ export class WorkMeter implements StepCounter {
     return Math.min(this.#limit - this.used, this.stepsMax);
   }
 
-  /** The language can catch an error, so each later step throws again. */
+  /** True once the limit is exceeded. CEL can catch an error, so every later step throws again. */
   get isOver(): boolean {
     return this.used > this.#limit;
   }
@@ -70,13 +87,16 @@ export class WorkMeter implements StepCounter {
     this.#reset('shared', this.stepsMax);
   }
 
-  /** Begins work that the caller can repeat when `unfinished` is done. It then passes the result in `known`. */
+  /**
+   * Begins work that the caller can repeat after finishing `unfinished`. It passes that result in `known` for the next
+   * attempt.
+   */
   openRepeatable(steps: number, known: KnownResults | undefined): void {
     this.#reset('repeatable', Math.min(steps, this.stepsMax));
     this.known = known;
   }
 
-  /** Returns the steps that were done since `open`. Idempotent. */
+  /** Ends the span, and returns the steps used since `open`. Idempotent. */
   close(): number {
     const steps = this.#span === 'one' ? 0 : Math.min(this.used, this.#limit);
     this.#reset('one', this.stepsMax);
@@ -88,7 +108,10 @@ export class WorkMeter implements StepCounter {
     if (this.#span === 'one') this.#reset('one', this.stepsMax);
   }
 
-  /** The error of an evaluation that has used up the steps. */
+  /**
+   * Returns the error for an evaluation that ran out of steps. In repeatable work, it records `unfinished` and returns
+   * `halt`.
+   */
   toError(text: string, unfinished: Unfinished): ClusterError {
     if (this.#span !== 'repeatable') return toTooLarge(text, `more than ${this.stepsMax} steps without a pause`);
     this.unfinished ??= unfinished;
@@ -104,7 +127,7 @@ export class WorkMeter implements StepCounter {
   }
 }
 
-/** The error of an expression that `needs` too much. */
+/** Creates the error for an expression that exceeds a limit. `needs` describes the amount. */
 export function toTooLarge(text: string, needs: string, limit: string = 'expressionStepsMax'): ClusterError {
   const advice = `use smaller values or fewer loops, or raise ${limit}`;
   return new ClusterError('too-large', `${text.slice(0, 80)}: the expression needs ${needs}; ${advice}`);

@@ -3,23 +3,32 @@ import type { BridgeCounters, BridgeServerInfo } from './api/bridge-results.js';
 
 export type { BridgeCounters, BridgeDropReason, BridgeServerInfo } from './api/bridge-results.js';
 
-/** Bridges carry events to outside systems and back. Methods with a name reject with `not-found` if there is no such bridge. */
+/**
+ * Bridges carry events to external systems and back. Methods that take a name reject with `not-found` if there is no
+ * such bridge.
+ */
 export interface Bridges {
   /** Runs a bridge on this node, without a registry. `fields` are those of a bridge file. A second call replaces the fields. */
   start(name: string, fields: Readonly<Record<string, unknown>>): Promise<void>;
-  /** Stops a bridge on this node. Its queue stays. */
+  /** Stops a bridge on this node. Its queue is retained. */
   stop(name: string): Promise<void>;
-  /** Gives a message to a bridge without publishing it. Resolves as the field `ack` says. Do not change the value or the options until then. */
+  /**
+   * Sends a message through a bridge without publishing it. Resolves at the point that the bridge's `ack` field
+   * selects. Do not change the value or the options until then.
+   */
   send(name: string, topic: string, value: unknown, options?: BridgeSendOptions): Promise<void>;
   /** The bridges of the cluster, sorted by name. */
   list(page?: BridgePage): Promise<readonly BridgeInfo[]>;
   info(name: string): Promise<BridgeInfo>;
-  /** Disconnects until `resume`, also over restarts. The queue keeps filling. */
+  /** Disconnects the bridge until `resume`, also across restarts. The queue keeps filling. */
   pause(name: string): Promise<void>;
   resume(name: string): Promise<void>;
-  /** Tries the dead letters again, with their ids. Resolves with their number. */
+  /** Retries the dead letters with their original ids. Resolves with their number. */
   replay(name: string): Promise<number>;
-  /** Moves the oldest message that has failed and waits again to the dead letters, one in each part. Resolves with their number. */
+  /**
+   * In each part, moves the oldest failed message that is waiting for a retry to the dead letters. Resolves with the
+   * number of moved messages.
+   */
   skip(name: string): Promise<number>;
   /** Adds a connector (`BridgeEnd`) on this node, for bridges with this `type` or scheme. */
   defineEnd(type: string, end: BridgeEnd): void;
@@ -37,7 +46,7 @@ export interface BridgeSendOptions {
   readonly isKept?: true;
 }
 
-/** A part of the list. */
+/** Selects one page of the list of bridges. */
 export interface BridgePage {
   /** The last name of the previous page. */
   readonly after?: string;
@@ -45,13 +54,19 @@ export interface BridgePage {
   readonly limit?: number;
 }
 
-/** `backup`: connected, but not to the first server. `away`: no node can send from the queue now. */
+/** `backup`: connected, but not to the first server. `away`: no node can currently send from the queue. */
 export type BridgeState = 'connected' | 'backup' | 'paused' | 'connecting' | 'away';
 
-/** Events that are not in the queue, since the start of their node. `arriving`: on their way to it. `missed`: it could not take them. */
+/**
+ * Counts events that are not in the queue, since their node started. `arriving`: on their way to the queue. `missed`:
+ * the queue could not accept them.
+ */
 export type BridgeIntakeCounters = Readonly<Record<'arriving' | 'filtered' | 'looped' | 'missed', number>>;
 
-/** What became of the messages of subscriptions, since the start of their node. `unheard`: published without a subscriber. */
+/**
+ * Counts the outcomes of messages from subscriptions, since their node started. `unheard`: published without a
+ * subscriber.
+ */
 export type BridgeReceiveCounters = Readonly<
   Record<'published' | 'unheard' | 'filtered' | 'looped' | 'repeated' | 'dead', number>
 >;
@@ -61,26 +76,29 @@ export interface BridgePartInfo {
   readonly part: number;
   readonly node: string;
   readonly state: BridgeState;
-  /** Why it cannot write, in the words of the server. */
+  /** The server's error, if the part cannot write. */
   readonly trouble?: string;
-  /** The names of its streams. */
+  /** The name of the queue's stream. `deadLetters` is the name of its dead-letter stream. */
   readonly queue: string;
   readonly deadLetters: string;
   readonly counters: BridgeCounters;
   readonly servers: readonly BridgeServerInfo[];
 }
 
-/** A bridge in the whole cluster. It holds no secrets. */
+/** The status of a bridge across the cluster. It contains no secrets. */
 export interface BridgeInfo {
   readonly name: string;
   readonly type: string;
   /** The worst state of its parts. */
   readonly state: BridgeState;
-  /** Every part is connected and can write. The queue fills either way. Absent in the answer of a node of an earlier release. */
+  /**
+   * True if every part is connected and can write. The queue fills either way. Absent in responses from nodes of an
+   * earlier release.
+   */
   readonly ready?: boolean;
-  /** That of the first part that has one. */
+  /** The error of the first part that cannot write. */
   readonly trouble?: string;
-  /** The sum of the parts that answer. */
+  /** The sum over the parts that respond. */
   readonly counters: BridgeCounters;
   readonly intake: BridgeIntakeCounters;
   readonly received: BridgeReceiveCounters;

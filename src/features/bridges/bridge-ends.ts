@@ -1,7 +1,10 @@
 import type { EndEntry } from './file/read-bridge.js';
 import { mqttEnd } from './mqtt/mqtt-end.js';
 
-/** The built-in ends, by the field `type`. Without that field, the first end that has the scheme is used. */
+/**
+ * The built-in connectors, by the field `type`. Without that field, the first connector that has the URL scheme is
+ * used.
+ */
 export const bridgeEnds: Readonly<Record<string, EndEntry>> = {
   mqtt: {
     schemes: ['tcp', 'mqtt', 'mqtt-tcp'],

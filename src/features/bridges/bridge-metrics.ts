@@ -41,7 +41,10 @@ const bridgeMetrics = {
   ),
 };
 
-/** Shows a bridge in the metrics until the returned function is called. The numbers of a queue are gauges, because they move with it. */
+/**
+ * Exports the metrics of a bridge until the returned function is called. The counts of a queue are gauges, because they
+ * move with the queue to other nodes.
+ */
 export function showBridge({ metrics, clock }: HostParts, report: () => NodeReport): () => void {
   let shown = new Map<string, GaugeReading>();
   const show = (all: readonly GaugeReading[]): void => {

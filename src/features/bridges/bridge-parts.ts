@@ -16,32 +16,41 @@ import type { Sinks } from '../../state/sinks/api.js';
 /** A queue whose leader is this node. */
 export interface QueueLeader {
   readonly log: Pick<Log, 'id' | 'first' | 'end' | 'next' | 'trim'>;
-  /** Only one half of a partition can store a position. */
+  /** True if only one side of a network partition can store a position. */
   readonly isStrict: boolean;
-  /** Both halves of a partition can have a leader. Their records are merged afterwards, but only one progress remains. */
+  /**
+   * True if both sides of a network partition can have a leader. Their records are merged afterwards, but only the
+   * progress of one side survives.
+   */
   readonly canMerge: boolean;
   /** Reads in chunks. `next` waits for records, and resolves with `undefined` after `close`. */
   read(from: number): { next(): Promise<readonly (StreamEvent | StreamGap)[] | undefined>; close(): void };
-  /** The age of the first record from a sequence on. */
+  /** Returns the age of the first record at or after sequence `from`. */
   findAgeMs(from: number): number | Promise<number>;
   loadProgress(): Uint8Array | undefined;
-  /** Resolves when every replica of the queue has it. */
+  /** Resolves when every replica of the queue has stored the progress. */
   saveProgress(bytes: Uint8Array): Promise<void>;
 }
 
 /** The streams of the cluster, as bridges use them. */
 export interface Queues extends Pick<Streams, 'open'> {
   has(stream: string): boolean;
-  /** Makes the stream on this node if it is new. At its leader, it changes the definition. */
+  /** Creates the stream on this node if it is new. On its leader, updates the definition. */
   define(stream: string, definition: StreamDefinition): Promise<void>;
-  /** The nodes with a data folder, sorted. */
+  /** The nodes with a data directory, sorted. */
   dataNodes(): readonly string[];
-  /** The same object as long as the stream stays open on this node. */
+  /**
+   * Returns the queue if this node is its leader. The result is the same object as long as the stream stays open on
+   * this node.
+   */
   findLeader(stream: string): QueueLeader | undefined;
   listen(onChange: () => void): Unlisten;
   encode(value: unknown): Uint8Array;
   createAppendQueue(stream: string, store: StoreBatch): AppendQueue;
-  /** If this node is the leader, stores records without looking whether it has their ids. Otherwise `elsewhere` does it, by default with one call. */
+  /**
+   * Appends records that are known to be new. On the leader, this skips the check for duplicate ids. On any other node
+   * it calls `elsewhere`, which by default sends them in one call.
+   */
   appendNew(
     stream: string,
     records: readonly NewRecord[],
@@ -49,39 +58,40 @@ export interface Queues extends Pick<Streams, 'open'> {
   ): Promise<readonly AppendResult[]>;
 }
 
-/** The id of a record that is finished, and why if it was not delivered. */
+/** The id of a finished record and, if it was not delivered, the reason. */
 export type Receipt = readonly [id: string, failure?: string];
 
-/** The waiting retained messages of one queue. */
+/** The retained MQTT messages that are still waiting in one queue. */
 export interface FoundRetained {
   readonly topics: readonly string[];
+  /** True if `topics` was truncated at a limit. */
   readonly isPartial: boolean;
-  /** The sequence of the last one. */
+  /** The sequence of the last of these messages. */
   readonly last: number;
 }
 
-/** How far the queue of a part is sent. */
+/** The send progress of one part's queue. */
 export interface QueueState {
   readonly node: string;
   readonly part: number;
   /** The first sequence that is not finished. */
   readonly oldest: number;
   readonly end: number;
-  /** So long it may stand still although its server works. */
+  /** How long the queue may make no progress although its server works. */
   readonly standstillMs: number;
 }
 
-/** What the nodes say about the queues of one bridge. */
+/** The responses of all nodes to a query for the queues of one bridge. */
 export interface QueueAnswers {
-  /** It is known to send to the place. */
+  /** True if a node has confirmed that the bridge sends to the given server (`place`). */
   readonly isSender: boolean;
   readonly states: readonly QueueState[];
   readonly errors: readonly unknown[];
 }
 
-/** The MQTT bridges of all nodes, by their `place`. */
+/** Queries the MQTT bridges on all nodes. A `place` identifies a bridge's first server by its hosts and user. */
 export interface OtherBridges {
-  /** Those that send to the place, and those whose file this node does not have. */
+  /** Lists the bridges that may send to `place`: those known to do so, and those whose file this node does not have. */
   names(place: string): readonly string[];
   queues(bridge: string, place: string): Promise<QueueAnswers>;
   retained(
@@ -92,45 +102,50 @@ export interface OtherBridges {
   ): Promise<FoundRetained | undefined>;
 }
 
-/** What a bridge takes from its node. */
+/** The services of the node that a bridge uses. */
 export interface BridgeDeps {
   readonly self: string;
   readonly bus: BusApi;
   readonly queues: Queues;
-  /** Until the result is called, a leader that does not run the bridge hands this queue to a node that does. */
+  /**
+   * Registers this node as a preferred leader of the queue, until the returned function is called. A leader that does
+   * not run the bridge hands the queue to a node that does.
+   */
   readonly preferAsLeader: (queue: string) => () => void;
-  /** Only with replication. */
+  /** Defined only if replication is on. */
   readonly sinks?: Sinks | undefined;
-  /** Also without replication, because other nodes may have it. */
+  /**
+   * Registers the bridge as a sink. Defined even without replication on this node, because other nodes may have it on.
+   */
   readonly claims?: Pick<Sinks, 'claim' | 'remove'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly concerns: Concerns;
-  /** The bridge connects to no server, as if it were paused. */
+  /** If true, the bridge connects to no server, as if it were paused. */
   readonly isIsolated?: boolean;
-  /** False while the node starts or stops: its rules and listeners would miss a received message. */
+  /** False while the node starts or stops, when its rules and listeners would miss a received message. */
   readonly canPublish: () => boolean;
-  /** Resolves when no more bridges are about to start on this node, or with false when the time is over. */
+  /** Resolves with true when no more bridges are about to start on this node, or with false after the timeout. */
   readonly untilStarted: (timeoutMs: number) => Promise<boolean>;
   readonly others: OtherBridges;
   readonly newId: () => string;
   readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;
   readonly sendReceipts: (node: string, bridge: string, receipts: readonly Receipt[]) => Promise<void>;
-  /** Asks all parts of a bridge why it cannot write. */
+  /** Queries all parts of a bridge for the reason why it cannot write. */
   readonly askTrouble: (bridge: string) => Promise<string | undefined>;
 }
 
-/** What all parts of one bridge on one node share. */
+/** The state and services that all parts of one bridge share on one node. */
 export interface BridgeParts extends BridgeDeps {
   readonly name: string;
-  /** For warnings that each message can cause. */
+  /** Rate-limited log, for warnings that every message could cause. */
   readonly log: LimitedLog;
   readonly intake: Record<keyof BridgeIntakeCounters, number>;
   readonly received: Record<keyof BridgeReceiveCounters, number>;
 }
 
-/** The stream of one part. */
+/** Returns the name of the stream that is the queue of one part. */
 export function queueName(bridge: string, part: number): string {
   return part === 0 ? `bridge.${bridge}` : `bridge.${bridge}.${part}`;
 }

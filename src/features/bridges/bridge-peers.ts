@@ -21,8 +21,8 @@ export interface SentMessage {
   readonly value: unknown;
   readonly options: BridgeSendOptions;
   /**
-   * The output of a rule that is repeated with its id until the queue has it, whatever `ack` says. It stands beside the options, because an
-   * earlier release refuses those that it does not know.
+   * Marks the output of a rule that is retried with the same id until the queue has stored it, regardless of `ack`. It
+   * is separate from `options`, because an earlier release rejects unknown options.
    */
   readonly isKept?: true | undefined;
 }
@@ -32,30 +32,36 @@ interface RetainedQuestion {
   readonly filters: readonly string[];
 }
 
-/** Each node has one instance for each bridge that it runs, with the name of the bridge as its id. */
+/**
+ * The service between the nodes of a bridge. Each node registers one instance for each bridge that it runs, with the
+ * bridge's name as the instance id.
+ */
 const peersContract = defineService('scalebus.bridge-peers', {
   version: '1.0.0',
   methods: {
     report: call<void, NodeReport>({ idempotent: true }),
     command: call<Command, number>(),
-    // An earlier release takes each unknown command for `resume`.
+    // Not a `Command`, because an earlier release treats every unknown command as `resume`.
     skip: call<void, number>(),
     send: call<SentMessage>(),
     receipts: call<readonly Receipt[]>({ idempotent: true }),
-    // An earlier release knows neither of these. `queues` answers `undefined` unless the bridge sends to the given place.
+    // An earlier release has neither `queues` nor `retained`. `queues` returns `undefined` unless the bridge sends to
+    // the given server (`place`).
     queues: call<string, readonly QueueState[] | undefined>({ idempotent: true }),
     retained: call<RetainedQuestion, FoundRetained | undefined>({ idempotent: true }),
-    // Only for the bridges of features, which an earlier release does not run. Both get the longest wait.
+    // `flush` and `awaitSent` are only for the bridges of features, which an earlier release does not run. Their input
+    // is the timeout.
     flush: call<number, boolean>({ idempotent: true }),
     awaitSent: call<number, readonly number[]>({ idempotent: true }),
-    // The same without the keys that wait. An earlier release has only `awaitSent`.
+    // Like `awaitSent`, but does not wait for keys that the connector has put on hold. An earlier release has only
+    // `awaitSent`.
     awaitPassing: call<number, readonly SentState[]>({ idempotent: true }),
   },
 });
 
 const sendOptionNames = new Set(['id', 'key', 'headers']);
 
-/** Checks a message and gives it to a bridge of this node. */
+/** Validates a message and passes it to a bridge on this node. */
 export function sendHere({ intake }: RunningBridge, { topic, value, options, isKept }: SentMessage): Promise<void> {
   checkOptionNames(options, sendOptionNames, 'send');
   // The id is stored as a header.
@@ -79,7 +85,7 @@ async function readRetainedHere(
   return runner.readRetained(filters, cancel);
 }
 
-/** The bridges of all nodes. */
+/** Serves the bridges of this node to other nodes, and queries and controls the bridges of all nodes. */
 export class BridgePeers implements OtherBridges {
   readonly #rpc: HostNode['rpc'];
   readonly #client;
@@ -90,12 +96,12 @@ export class BridgePeers implements OtherBridges {
     this.#client = rpc.client(peersContract);
   }
 
-  /** Whether a node runs bridges of a release that knows no `EndState`. */
+  /** True if any node runs bridges of a release that does not support `EndState`. */
   get hasEarlierRelease(): boolean {
     return findLacking(this.#rpc.instances(peersContract.name), byMethod('awaitPassing')).length > 0;
   }
 
-  /** Returns what ends the offer. */
+  /** Registers the service instance of a bridge. Returns a function that unregisters it. */
   offer(bridge: RunningBridge): () => void {
     const run = async (command: Command | 'skip'): Promise<number> => {
       let count = 0;
@@ -174,7 +180,7 @@ export class BridgePeers implements OtherBridges {
     );
   }
 
-  /** The parts of a node that does not answer are `away`. */
+  /** If a node does not respond, its parts are missing and the bridge is `away`. */
   async info(name: string): Promise<BridgeInfo> {
     const answers = await Promise.allSettled(
       this.#nodesOf(name).map((node) => this.#client.report(undefined, { node, instanceId: name, timeoutMs: 2000 })),
@@ -185,7 +191,10 @@ export class BridgePeers implements OtherBridges {
     );
   }
 
-  /** Waits until what the nodes have taken for a bridge with one part is finished, apart from the keys that wait for its end. */
+  /**
+   * Waits until all messages that the nodes have accepted for a single-part bridge are finished, except those of keys
+   * that the connector has put on hold.
+   */
   async awaitSent(name: string, waitMs: number): Promise<SentState> {
     const nodes = this.#nodesOf(name);
     const options = { instanceId: name, timeoutMs: waitMs + 3000 };
@@ -221,7 +230,7 @@ export class BridgePeers implements OtherBridges {
     return counts.reduce((sum, count) => sum + count, 0);
   }
 
-  /** Always through the same node, which keeps the order. */
+  /** Always sends through the same node, which preserves the order. */
   send(name: string, message: SentMessage): Promise<void> {
     return this.#client.send(message, { node: this.#nodesOf(name)[0], instanceId: name, timeoutMs: 60_000 });
   }

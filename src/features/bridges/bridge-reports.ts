@@ -3,11 +3,11 @@ import type { BridgeInfo, BridgePartInfo, BridgeState } from './api.js';
 
 /** A bridge as one node sees it. */
 export interface NodeReport extends Omit<BridgeInfo, 'state' | 'ready' | 'trouble' | 'counters'> {
-  /** The parts that the bridge should have. */
+  /** The configured number of parts. */
   readonly count: number;
 }
 
-/** The counters of a bridge that has just started on a node. */
+/** Creates the zeroed counters of a bridge that starts on a node. */
 export function createNodeCounters(): Pick<BridgeInfo, 'intake' | 'received'> {
   return {
     intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 },
@@ -17,7 +17,7 @@ export function createNodeCounters(): Pick<BridgeInfo, 'intake' | 'received'> {
 
 const worstFirst: readonly BridgeState[] = ['away', 'connecting', 'paused', 'backup', 'connected'];
 
-/** Says whether a part is connected and can write. */
+/** True if a part is connected and can write. */
 export function isReady({ state, trouble }: BridgePartInfo): boolean {
   return (state === 'connected' || state === 'backup') && trouble === undefined;
 }

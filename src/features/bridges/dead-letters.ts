@@ -10,7 +10,7 @@ import { QueueWriter } from './queue-writer.js';
 const reasonHeader = 'dead-letter-reason';
 const cutHeadersBytesMax = 32 * 1024;
 
-/** The stream with the messages that one part of a bridge has given up. It is made by the first one. */
+/** The dead-letter stream of one part of a bridge. The stream is created when the first letter is added. */
 export class DeadLetters {
   readonly name: string;
   readonly #parts: BridgeParts;
@@ -25,7 +25,7 @@ export class DeadLetters {
       ...withoutUndefined({ copies: copies ?? (strict === true ? 2 : undefined) }),
       retention: { bytes: 1024 ** 3 },
     };
-    // These records are counted elsewhere.
+    // The writer gets throwaway counters, because dead letters are counted elsewhere.
     this.#writer = new QueueWriter(this.name, { ...parts, intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 } });
   }
 
@@ -40,7 +40,7 @@ export class DeadLetters {
       this.#defining = queues.define(this.name, this.#definition).finally(() => (this.#defining = undefined));
     }
     await this.#defining;
-    // A stream stores an id once, and a replayed message can fail again.
+    // Add a unique suffix, because a stream stores each id only once and a replayed message can fail again.
     const id = `${letter.id ?? newId()} ${newId()}`;
     const value = queues.encode(letter.value);
     const write = (headers: StreamEvent['headers']): Promise<unknown> =>
@@ -59,7 +59,9 @@ export class DeadLetters {
     });
   }
 
-  /** The letters from a position until now, as they were before, in groups. */
+  /**
+   * Reads the letters from a position up to the current end, in groups, with their original ids and headers restored.
+   */
   async *read([known, position]: Progress['replay']): AsyncGenerator<{
     readonly letters: readonly StreamEvent[];
     readonly next: Progress['replay'];
@@ -86,7 +88,10 @@ export class DeadLetters {
   }
 }
 
-/** Makes space for the reason. A replay needs the marks of the bridge, so they stay. */
+/**
+ * Drops headers to make space for the reason. The bridge's route and loop marks always stay, because a replay needs
+ * them.
+ */
 function cutHeaders(headers: StreamEvent['headers']): StreamEvent['headers'] {
   let space = cutHeadersBytesMax;
   const kept = Object.entries(headers).filter(([name, value]) => {

@@ -3,12 +3,12 @@ import { Pending } from '../../base/pending.js';
 import { endsInTime, within } from '../../base/time/waiting.js';
 import type { BridgeParts, Receipt } from './bridge-parts.js';
 
-/** The error of a late message waits so long for the words of the server. */
+/** Timeout for fetching the server's error, which is added to the error of a late message. */
 const askMs = 500;
-/** Many messages are late at once, and share one answer. */
+/** How long the fetched error is cached. Many messages time out together, and share one query. */
 const freshMs = 1000;
 
-/** The messages of this node whose senders wait with `ack: delivered`. */
+/** Tracks the messages of this node whose senders are waiting for delivery (`ack: delivered`). */
 export class Deliveries {
   readonly #parts: BridgeParts;
   readonly #awaited = new Map<string, Pending>();
@@ -18,14 +18,17 @@ export class Deliveries {
     this.#parts = parts;
   }
 
-  /** Resolves with the receipt of a message. After `timeoutMs` it rejects, with the words of the server if the bridge cannot write. */
+  /**
+   * Resolves when the receipt of a message arrives. Rejects after `timeoutMs`, and includes the server's error if the
+   * bridge cannot write.
+   */
   async wait(id: string, stored: Promise<unknown> | undefined, timeoutMs: number): Promise<void> {
     const { clock, name } = this.#parts;
     const delivered = new Pending();
     this.#awaited.set(id, delivered);
     stored?.catch(delivered.reject);
     const isInTime = await endsInTime(clock, timeoutMs, delivered.promise).finally(() => {
-      // A repetition may wait under the same id.
+      // A retry may now be waiting under the same id.
       if (this.#awaited.get(id) === delivered) this.#awaited.delete(id);
     });
     if (isInTime) return;
@@ -43,7 +46,7 @@ export class Deliveries {
     }
   }
 
-  /** No more receipts will come. */
+  /** Rejects all waiters, because no more receipts will come. */
   abandon(): void {
     for (const awaited of this.#awaited.values()) {
       awaited.reject(new ClusterError('stopped', 'the bridge has stopped before the delivery'));

@@ -6,10 +6,14 @@ import { mayAddOnce } from './file/read-routes.js';
 import { type Match, toEvent } from './forwards.js';
 import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/marks.js';
 
-/** Finds the events that another bridge has received, and that this one would only send back to where they came from. */
+/**
+ * Detects echoes: events that another bridge has received, and that this bridge would only send back to where they came
+ * from.
+ */
 export class Echoes {
   readonly #parts: BridgeParts;
   readonly #unlisten: Unlisten;
+  /** The id that this bridge uses in loop marks, derived from its first queue. Undefined until it has been fetched. */
   #origin: string | undefined;
   #isAsking = false;
 
@@ -44,7 +48,7 @@ export class Echoes {
       const { id } = await (await queues.open(queue)).info();
       if (id !== undefined) this.#origin = toOrigin(id);
     } catch (error) {
-      // Until the next attempt, the number of hops ends a loop.
+      // Until the next attempt, only the hop limit ends a loop.
       logger.debug('a bridge does not know its own mark yet', { bridge, error });
     }
     this.#isAsking = false;
@@ -55,7 +59,7 @@ function findRemoteTopic(event: BusEvent, match: Match): string | undefined {
   try {
     return match.forward.topic(toEvent(event, match, ''));
   } catch {
-    // The sender meets the same error, and makes a dead letter.
+    // The sender will hit the same error, and create a dead letter.
     return undefined;
   }
 }

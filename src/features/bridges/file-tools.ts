@@ -10,7 +10,10 @@ import { ExpressionCompiler } from '../../expression/expression-compiler.js';
 import type { PlacedText, ReportFault, RuleFunctions } from '../../expression/api.js';
 import { TemplateCompiler } from '../../expression/template-compiler.js';
 
-/** The rule language and the secrets for one bridge file. `isApplied`: it is a resource, not a part of the program. */
+/**
+ * Creates the expression compilers and the secret source for one bridge file. `isApplied` is true for a resource, and
+ * false for a bridge that the program starts.
+ */
 export function createFileTools(
   clock: Clock,
   functions: RuleFunctions,
@@ -55,7 +58,10 @@ const anySource: SecretSource = (kind, name) => async () => {
   return read.text.replace(/[\r\n]+$/, '');
 };
 
-/** A resource chooses its server. Without this limit, its author could send any secret of a node there. */
+/**
+ * The secret source for resources. A resource chooses its server, so without this restriction its author could send any
+ * secret of a node there.
+ */
 const limitedSource: SecretSource = (kind, name) => {
   if (kind === 'env') {
     if (!name.startsWith('BRIDGE_')) throw new Error('a resource reads only variables that begin with BRIDGE_');

@@ -30,32 +30,43 @@ import { decodeInSlices, type Forward } from './file/read-routes.js';
 
 type Texts = BusEvent['headers'];
 
-/** What follows from the topic and the headers of an event. */
+/**
+ * The remote topic, key and headers that are derived from an event's topic and headers. `given` has the headers of that
+ * event.
+ */
 interface Address extends Pick<BridgeMessage, 'topic' | 'key' | 'headers'> {
   readonly given: Texts;
 }
 
-/** A forward that takes a topic. */
+/** A forward that matches a topic. */
 export interface Match {
   readonly route: number;
   readonly forward: Forward;
   readonly captures: Texts;
-  /** See `RouteMark`. */
+  /** The traits of all forwards that match the topic. See `RouteMark.among`. */
   readonly among: string;
-  /** That of the last message. Most messages of a topic have the same. */
+  /** Caches the address of the last message, because most messages of a topic have the same address. */
   address?: Address;
 }
 
 /** A record of the queue, ready to send. */
 export interface Outgoing extends WindowItem {
   readonly record: StreamEvent;
-  /** Missing if the mapping has failed. */
+  /** Undefined if the mapping has failed. */
   readonly message: BridgeMessage | undefined;
 }
 
 const topicsMax = 100_000;
 
-/** Finds the forwards of a topic, and maps records to messages. */
+/**
+ * Finds the forwards that match a topic, and maps queued records to outgoing messages.
+ *
+ * The bridge file can change while records wait in the queue. Each record therefore carries a `RouteMark`, with the
+ * index of its forward and the traits of the forwards that matched when it was queued. If the same forwards still
+ * match, the index is used directly. Otherwise `followRoute` finds the forward's successor, and the mapping fails if
+ * there is none. Records from earlier releases have no traits, which are then taken from `past`, the stored history of
+ * the forwards.
+ */
 export class Forwards {
   readonly #forwards: readonly Forward[];
   readonly #known = new Map<string, readonly Match[]>();
@@ -68,7 +79,10 @@ export class Forwards {
     this.#forwards = forwards;
   }
 
-  /** A message that `isSent` to the bridge and matches no pattern takes the first forward without patterns, or else the first one. */
+  /**
+   * Returns the forwards that match a topic. A message that was sent to the bridge (`isSent`) and matches no pattern
+   * uses the first forward without patterns, or else the first forward.
+   */
   match(topic: string, isSent: boolean): readonly Match[] {
     const matches = this.#known.get(topic) ?? this.#learn(topic);
     if (matches.length > 0 || !isSent) return matches;
@@ -77,18 +91,22 @@ export class Forwards {
     return forward === undefined ? [] : [{ route, forward, captures: {}, among: this.#amongAll }];
   }
 
-  /** The headers of a record with a whole mark. A record of an earlier release gets it from the forwards under which it came. */
+  /**
+   * Returns the headers of a record with a complete route mark. For a record from an earlier release, the mark is
+   * completed from the forwards that applied when it was queued.
+   */
   completeHeaders({ topic, headers, sequence }: StreamEvent): Texts {
     const mark = readRouteMark(headers);
     if (mark.among !== undefined) return headers;
     const among = this.#amongOf(topic, sequence, mark);
-    // No known forward takes it. An empty list would keep it from the one that is put back.
+    // If no known forward matches, leave the mark incomplete. An empty list would prevent a match with a forward that
+    // is restored later.
     return among === '' ? headers : { ...headers, [routeHeader]: routeMarkToText({ ...mark, among }) };
   }
 
   /**
-   * Throws if the mapping fails, if the forward of the record is gone, or if the record does not meet its condition. For a long value it returns the
-   * work that makes the message, which can throw too.
+   * Maps a record to a message. Throws if the mapping fails, if the record's forward is gone, or if the record does not
+   * meet its condition. For a large value, returns a sliced task that builds the message and can throw too.
    */
   toMessage(record: StreamEvent, origin: string): BridgeMessage | Sliced<BridgeMessage> {
     const mark = readRouteMark(record.headers);
@@ -100,7 +118,7 @@ export class Forwards {
       record.id ??
       `${origin}-${timeMs}-${sequence}`;
     const { forward } = match;
-    // An earlier release may have taken the record under a file that nobody knows any more.
+    // An earlier release may have queued the record under a version of the file that is no longer known.
     const isUnasked = isWhereNew || (mark.among === undefined && !forward.asksTime);
     const mapping = { record, match, id, origin, isUnasked };
     if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
@@ -157,7 +175,7 @@ export class Forwards {
   }
 }
 
-/** The event as the expressions of a forward see it. */
+/** Returns the event as the expressions of a forward see it. */
 export function toEvent(
   { topic, value, headers, source }: BusEvent,
   { forward, captures }: Match,
@@ -170,22 +188,28 @@ function decodeValue({ decode }: Forward, value: unknown): unknown {
   return decode !== undefined && value instanceof Uint8Array ? decode(value) : value;
 }
 
-/** Throws if the expression fails. */
+/** Returns the key of an event. Throws if the key expression fails. */
 export function keyOf(forward: Forward, event: BusEvent): string {
   const key = forward.key === undefined ? event.topic : forward.key(event);
   return typeof key === 'string' ? key : toJson(key);
 }
 
-/** Each forward needs its own id, or a server would drop the second message as a repetition. */
+/**
+ * Returns the id that the sender chose. Each forward needs a distinct id, or a server would drop the second message as
+ * a duplicate.
+ */
 function findGivenId(headers: Texts, index: number): string | undefined {
   const id = headers[idHeader];
   return id === undefined || index === 0 ? id : `${id}#${index + 1}`;
 }
 
-/** A shorter payload is not worth a walk through its value. */
+/** Payload size below which the heap size of the value is not worth measuring. */
 const weighedBytesMin = 512;
 
-/** About the memory that a message holds beside its payload: the value of its record, what was decoded of that, and the result of its mapping. */
+/**
+ * Estimates the memory that a message holds besides its payload: the value of its record, the decoded value, and the
+ * result of its mapping.
+ */
 export function findKeptBytes({ value: stored }: StreamEvent, { event, value, payload }: BridgeMessage): number {
   if (value === stored && event.value === stored) {
     return payload.length < weighedBytesMin || stored instanceof Uint8Array ? 0 : toHeapBytes(stored);
@@ -200,7 +224,7 @@ interface Mapping {
   readonly match: Match;
   readonly id: string;
   readonly origin: string;
-  /** The record may never have met the condition. */
+  /** True if the record may never have been checked against the forward's current `where` condition. */
   readonly isUnasked: boolean;
 }
 
@@ -208,9 +232,15 @@ type BegunMessage = { -readonly [Name in keyof BridgeMessage]: BridgeMessage[Nam
 
 const noPayload = new Uint8Array(0);
 
-/** A text or bytes that take more memory are decoded and mapped in slices. As JSON, they take about ten milliseconds to parse. */
+/**
+ * Maximum heap size of a string or bytes that is decoded and mapped synchronously. Parsing this much JSON takes about
+ * 10 ms. Larger values are processed in slices.
+ */
 const encodedAtOnceBytesMax = 524_288;
-/** The same for a decoded value, whose estimated heap is many times the length of its JSON. The factor is lower than that, because the value may have one long text. */
+/**
+ * Maximum heap size of an already decoded value that is mapped synchronously. Its estimated heap size is many times the
+ * length of its JSON. The factor is lower than that, because the value may consist of one long string.
+ */
 const decodedAtOnceBytesMax = 4 * encodedAtOnceBytesMax;
 
 function isLongToMap(forward: Forward, value: unknown): boolean {
@@ -220,7 +250,7 @@ function isLongToMap(forward: Forward, value: unknown): boolean {
   return toLiveBytes(value, bytesMax, true) > bytesMax;
 }
 
-/** The message with the value of its event, and without a payload. */
+/** Builds the message with the unmapped value of its event and an empty payload. */
 function beginMessage({ record, match, id, origin, isUnasked }: Mapping, value: unknown): BegunMessage {
   const { sequence, timeMs, source } = record;
   const { route, forward } = match;
@@ -239,7 +269,7 @@ function beginMessage({ record, match, id, origin, isUnasked }: Mapping, value: 
   return { id, sequence, timeMs, route, topic, key: record.key ?? key, value, payload: noPayload, headers, event };
 }
 
-/** Bytes that were decoded only for a condition travel unchanged. */
+/** Returns the value to encode as the payload. Bytes that were only decoded for a condition are sent unchanged. */
 function findSent({ record, match }: Mapping, { value }: BridgeMessage): unknown {
   return match.forward.value === undefined ? record.value : value;
 }
@@ -256,10 +286,10 @@ function* mapInSlices(mapping: Mapping): Sliced<BridgeMessage> {
   return { ...message, payload };
 }
 
-/** Writes the JSON of a long value in slices. */
+/** Encodes a large value as JSON in slices. */
 function* addLongPayload(message: BridgeMessage): Sliced<BridgeMessage> {
   const payload = yield* toJsonBytesInSlices(message.value);
-  // `findKeptBytes` follows, and walks through the value.
+  // Pause before the caller runs `findKeptBytes`, which traverses the whole value.
   yield;
   return { ...message, payload };
 }
@@ -284,7 +314,7 @@ function isSame(left: Texts, right: Texts): boolean {
   return true;
 }
 
-/** `undefined` if the JSON of the value is long. */
+/** Encodes a value synchronously, or returns `undefined` if its JSON is too long for that. */
 function findShortPayload(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array) return value;
   if (value === undefined) return new Uint8Array(0);
@@ -294,7 +324,7 @@ function findShortPayload(value: unknown): Uint8Array | undefined {
 }
 
 function textToPayload(text: string): Uint8Array {
-  // Counting the bytes of a long text takes longer than encoding it.
+  // Counting the bytes of a long string takes longer than encoding it.
   if (text.length > 4096) return textToBytes(text);
   const bytes = shortLivedBytes(utf8Length(text));
   textInto(text, bytes);

@@ -14,17 +14,33 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
 import { QueueWriter } from './queue-writer.js';
 
-/** How an event came, if not by the bus: by `send`, or as a report that waits for its acknowledgement. The output of a rule for such a report is both. */
+/**
+ * How an event reached the bridge. `sent` is set for a call of `send`. `keptId` is set for a report that is waiting for
+ * its acknowledgement. The output of a rule for such a report has both, and an ordinary bus event has neither.
+ */
 interface Way {
   readonly sent?: BridgeSendOptions;
   readonly keptId?: string;
 }
 
 const byBus: Way = {};
-/** Longest wait of a kept output for its queue. It is below the deadline of a call from another node. */
+/**
+ * Maximum time that a durable rule output waits for the queue. It is below the deadline of a call from another node.
+ */
 const keptMaxMs = 30_000;
 
-/** Takes the events of a bridge from the bus. It runs on each node, so an event does not depend on the node that sends. */
+/**
+ * Appends the events of a bridge to its queues. It runs on every node that has the bridge, so accepting an event does
+ * not depend on the node that sends to the server.
+ *
+ * Events arrive in three ways: from a bus subscription, from `send`, and as device reports for which the bridge is a
+ * sink. Each matching forward gets its own record, unless its condition or loop detection filters the event out. The
+ * key selects the part.
+ *
+ * The field `ack` decides when the caller is acknowledged, except that a report is always acknowledged once it is
+ * stored. Reports and durable rule outputs may be retried, so their record ids are derived from `keptId`, which lets
+ * the queue deduplicate them.
+ */
 export class Intake {
   readonly #parts: BridgeParts;
   readonly #writers: QueueWriter[] = [];
@@ -42,7 +58,7 @@ export class Intake {
     this.#echoes = new Echoes(parts);
   }
 
-  /** Events that both versions forward are not missed. */
+  /** Switches to a new version of the file. Events that both versions forward are not missed. */
   async use(file: BridgeFile): Promise<void> {
     const patterns = [...new Set(file.forwards.flatMap((forward) => forward.patterns.map(({ text }) => text)))];
     if (patterns.length === 0 || file.intake !== this.#file.intake) {
@@ -64,7 +80,8 @@ export class Intake {
     });
     const take = (event: KeptEvent): Promise<unknown> | undefined =>
       this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
-    // A history answers and removes by the position of its queue, and would not see a backlog before that.
+    // A bridge with connector state is a history. It serves queries and removals by the position of its queue, and
+    // would not see events in a backlog ahead of the queue.
     const takesBacklog = file.endState === undefined || undefined;
     this.#claim = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
@@ -73,7 +90,7 @@ export class Intake {
     await this.#claim?.known();
   }
 
-  /** Reports do not wait for the bridge of this node any more. */
+  /** Withdraws this node's sink, so that reports no longer wait for it. */
   async withdraw(): Promise<void> {
     await this.#claim?.withdraw();
   }
@@ -83,7 +100,7 @@ export class Intake {
     this.#claim?.handOver();
   }
 
-  /** See `SentMessage.isKept`. */
+  /** Queues a message that was sent to the bridge directly. For `isKept`, see `SentMessage.isKept`. */
   async send(topic: string, value: unknown, options: BridgeSendOptions, isKept: boolean): Promise<void> {
     const { self, clock, name } = this.#parts;
     if (this.#file.forwards.length === 0) {
@@ -111,12 +128,12 @@ export class Intake {
     this.#deliveries.onReceipts(receipts);
   }
 
-  /** Resolves with false if the events that it has now do not reach their queues in time. */
+  /** Waits until the events accepted so far have reached their queues. Resolves with false on timeout. */
   flush(timeoutMs: number): Promise<boolean> {
     return endsInTime(this.#parts.clock, timeoutMs, Promise.all(this.#writers.map((writer) => writer.flushed())));
   }
 
-  /** Takes no more events, and stores those that it has. */
+  /** Stops accepting events, and waits briefly for the accepted ones to be stored. */
   async stop(): Promise<void> {
     const { clock, logger, intake, name: bridge } = this.#parts;
     this.#subscription?.stop();
@@ -128,7 +145,7 @@ export class Intake {
     for (const writer of this.#writers) writer.stop();
   }
 
-  /** No more receipts will come. */
+  /** Rejects all senders that are waiting for delivery, because no more receipts will come. */
   abandon(): void {
     this.#deliveries.abandon();
   }
@@ -174,25 +191,25 @@ export class Intake {
       const waits = !isReport && this.#file.ack === 'delivered';
       const kind = sent === undefined ? 'event' : 'sent';
       const mark = routeMarkToText({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
-      // The order of a report means nothing outside the cluster. A mark that a publisher has set is replaced.
+      // A report's order header has no meaning outside the cluster. A route mark that a publisher has set is replaced.
       const { [orderHeader]: _order, ...headers }: Record<string, string> = event.headers;
       headers[routeHeader] = mark;
       const value = queues.encode(event.value);
       const head = { source, id, key, headers, edge: undefined, missed: undefined };
       const stored = this.#writerOf(part).write({ topic, value, head }, mayRepeat);
-      // A report is acknowledged when the queue has it, whatever `ack` says: a repetition would get no second receipt.
+      // A report is acknowledged once it is stored, regardless of `ack`, because a retry would get no second receipt.
       if (isReport) return stored;
       return mayRepeat ? this.#acknowledgeKept(id, stored) : this.#acknowledge(id, stored);
     } catch (error) {
       this.#miss(1, `${topic}: ${errorText(error)}`);
       const fault = ClusterError.from(error, 'invalid-value');
-      // A condition that fails for a report would fail for each repetition too.
+      // A condition that fails for a report would fail for every retry too.
       const isFinal = keptId !== undefined && fault.code === 'handler-failed';
       return Promise.reject(isFinal ? new ClusterError('invalid-value', withoutCode(fault.message)) : fault);
     }
   }
 
-  /** Counts the event if its forward does not take it. */
+  /** True if the forward's condition or echo detection rejects the event, which is then counted. */
   #leavesOut(event: BusEvent, match: Match, id: string, isSent: boolean): boolean {
     const { intake } = this.#parts;
     if (match.forward.where?.(toEvent(event, match, id)) === false) intake.filtered += 1;
@@ -208,11 +225,14 @@ export class Intake {
     return must(this.#writers[part], 'the writer of a part');
   }
 
-  /** Rejects with `deadline-exceeded` only if the queue has the message. */
+  /**
+   * Waits for the acknowledgement of a durable rule output. Rejects with `deadline-exceeded` only if the queue has
+   * stored the message.
+   */
   async #acknowledgeKept(id: string, stored: Promise<unknown>): Promise<void> {
     const { ackTimeoutMs, name } = this.#file;
     const acknowledged = this.#acknowledge(id, stored);
-    // It is awaited only if the queue answers in time.
+    // Avoid an unhandled rejection: the promise is only awaited if the queue responds in time.
     acknowledged?.catch(() => undefined);
     if (!(await endsInTime(this.#parts.clock, Math.min(ackTimeoutMs, keptMaxMs), stored))) {
       throw new ClusterError('unavailable', `the queue of bridge ${name} has not stored the message yet`);
@@ -231,7 +251,10 @@ export class Intake {
     return this.#deliveries.wait(id, stored, ackTimeoutMs);
   }
 
-  /** The bus reports a gap for each lost node, also if nothing was on its way. Kept reports do not depend on the bus. */
+  /**
+   * Warns of possible loss. The bus reports a gap for every lost node, even if nothing was in flight. Acknowledged
+   * reports do not depend on the bus.
+   */
   #onGap(node: string): void {
     const { log, sinks, name: bridge } = this.#parts;
     const doubt = `events of node ${node} may have been lost on their way to this node`;
@@ -250,7 +273,7 @@ function findKey(event: BusEvent, match: Match, id: string): string {
   try {
     return keyOf(match.forward, toEvent(event, match, id));
   } catch {
-    // The sender meets the same error, and makes a dead letter.
+    // The sender will hit the same error, and create a dead letter.
     return event.topic;
   }
 }

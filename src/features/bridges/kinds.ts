@@ -15,7 +15,7 @@ import { readDocument as readFields } from '../../config/read.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { findLacking } from '../../host/capabilities.js';
 
-/** The kind `bridge`. Deleting the document keeps the queue. */
+/** Creates the resource kind `bridge`. Deleting a document does not delete its queue. */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
   const load = (): ReturnType<typeof loadBridges> => loadBridges(host);
   const read = async (document: ResourceDocument): Promise<BridgeFile> => {
@@ -24,7 +24,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
   };
   const run = async (document: ResourceDocument): Promise<void> => (await load()).run(await read(document));
   const bridge: ResourceKind = {
-    // Before the rules that send to it.
+    // Bridges start before the rules that send to them.
     stage: 'storage',
     check: async (document) => checkCopies(host, document, await read(document)),
     test: async (document) => (await load()).test(await read(document)),
@@ -36,7 +36,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     start: async (document) => {
       await run(document);
       const bridges = await load();
-      // The node stops its bridges itself, after all that may publish.
+      // At shutdown, the node stops its bridges itself, after everything that may publish.
       return {
         update: run,
         trouble: () => {
@@ -54,7 +54,9 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
   return { bridge };
 }
 
-/** Only this field is read, because the node that commits may lack the secrets and libraries of the bridge. */
+/**
+ * Reads only the field `queue`, because the node that commits may not have the bridge's secrets and client libraries.
+ */
 function readQueue(document: ResourceDocument): BridgeFile['queue'] {
   const name = findSpelling('queue', Object.keys(document.fields)) ?? 'queue';
   const [own, texts] = [document.fields, document.texts].map((all) => ({ queue: all[name] ?? {} }));
@@ -72,12 +74,16 @@ async function readDocument(
   read: (source: BridgeSource) => Promise<BridgeFile>,
 ): Promise<BridgeFile> {
   if (!selectsNodes(document)) return read(document);
-  // Other nodes would choose one of the selected nodes for each event, which breaks the order.
+  // Default to `oldest`. Otherwise, other nodes would choose one of the selected nodes for each event, which breaks the
+  // order.
   const intake = findSpelling('intake', Object.keys(document.fields)) ?? 'intake';
   return read({ ...document, fields: { [intake]: 'oldest', ...document.fields } });
 }
 
-/** A node of an earlier release could take the queue over, and would not hand it to a selected node. */
+/**
+ * Rejects a replicated queue on selected nodes while a data node runs an earlier release. That node could take over the
+ * queue, and would not hand it to a selected node.
+ */
 function checkCopies(host: FeatureHost, document: ResourceDocument, { queue }: BridgeFile): void {
   const { copies = 1, strict = false } = queue;
   if ((copies === 1 && !strict) || !selectsNodes(document)) return;
@@ -97,7 +103,10 @@ async function readAlone(source: BridgeSource, functions: RuleFunctions): Promis
   return readBridge(source, new Map(Object.entries(bridgeEnds)), createFileTools(new NodeClock(), functions, true));
 }
 
-/** What is known about the kind `bridge` without a node. It knows only the built-in ends, and needs their client libraries. */
+/**
+ * Validates the kind `bridge` without a node. Only the built-in connectors are known, and their client libraries must
+ * be installed.
+ */
 export const documentKinds: Record<string, DocumentKind> = {
   bridge: {
     fields: bridgeResource,

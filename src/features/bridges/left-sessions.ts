@@ -4,24 +4,30 @@ import { waitFor, within } from '../../base/time/waiting.js';
 import type { BridgeParts } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 
-/** Ends the session at the server `left` while `active` is in use. Resolves with true if there was one. */
+/**
+ * Ends the session on the server with index `left` while `active` is in use. Resolves with true if there was a session.
+ */
 export type EndSession = (left: number, active: number, cancel: CancelToken) => Promise<boolean>;
 
-/** So many connections follow each other in one attempt. */
+/** Maximum number of consecutive connections in one attempt, which determines its timeout. */
 const connectionsMax = 7;
+/** Delay between attempts, in probe intervals. */
 const probesBetween = 12;
 
 /**
- * A backup server goes on collecting messages for a bridge that has left it. At the next failover, days later, they would arrive as new. So
- * those sessions are ended.
+ * Ends the bridge's sessions on backup servers that it has left. Such a server would keep collecting messages for the
+ * bridge, and deliver them as new at the next failover, perhaps days later.
  */
 export class LeftSessions {
   readonly #file: BridgeFile;
   readonly #parts: BridgeParts;
   readonly #end: EndSession;
   readonly #inTurn: Serializer;
-  /** At first all, because nothing says where an earlier process was connected. */
+  /**
+   * Servers that may still have a session. Initially all, because it is unknown where an earlier process was connected.
+   */
   readonly #open: Set<number>;
+  /** Servers that this process has connected to. The first failure to end a session there is logged as a warning. */
   readonly #used = new Set<number>();
 
   constructor(file: BridgeFile, parts: BridgeParts, end: EndSession, inTurn: Serializer) {
@@ -32,7 +38,10 @@ export class LeftSessions {
     this.#open = new Set(file.servers.keys());
   }
 
-  /** A link is open until `cancel`. Better servers keep their sessions, because the bridge returns to them for what it has missed. */
+  /**
+   * Ends the sessions on all servers that rank below `active`, and retries until its link closes (`cancel`).
+   * Higher-ranked servers keep their sessions, because the bridge returns to them for the messages that it has missed.
+   */
   async use(active: number, cancel: CancelToken): Promise<void> {
     this.#open.add(active);
     this.#used.add(active);

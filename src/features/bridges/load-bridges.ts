@@ -11,13 +11,14 @@ export interface RunningBridges {
   stop(): Promise<void>;
 }
 
-/** See `FeatureRef`. */
 export const bridgesRef: FeatureRef<RunningBridges, Bridges> = { name: 'bridges' };
 
-/** The ends that the program has defined, by their type. It may do that before the node starts. */
+/** The connectors that the program has defined, by type. It may define them before the node starts. */
 export const ownEndsOf = perNode('ends of bridges', () => new Map<string, BridgeEnd>());
 
-/** Rejects with `not-started` or `stopped` if the node does not run and never had bridges. */
+/**
+ * Loads the bridges feature. Rejects with `not-started` or `stopped` if the node is not running and never had bridges.
+ */
 export async function loadBridges(host: FeatureHost): Promise<NodeBridges> {
   if (host.find(bridgesRef) === undefined) checkUsable(host);
   return (await host.use(bridgesRef)).bridges;

@@ -33,7 +33,7 @@ interface NodeBridgesDeps {
   readonly streams: NodeStreams;
   readonly secrets: Secrets;
   readonly functions: RuleFunctions;
-  /** The ends that the program has defined. */
+  /** The connectors that the program has defined, by type. */
   readonly ends: ReadonlyMap<string, BridgeEnd>;
 }
 
@@ -70,7 +70,7 @@ export class NodeBridges {
     await Promise.all([...this.#running.keys(), ...this.#stopping.keys()].map((name) => this.stop(name)));
   }
 
-  /** Checks a bridge, and changes nothing. */
+  /** Parses and validates a bridge file, without applying it. */
   async read(source: BridgeSource, isApplied: boolean): Promise<BridgeFile> {
     const { node, functions } = this.#deps;
     const ends = new Map<string, EndEntry>(Object.entries(bridgeEnds));
@@ -83,13 +83,13 @@ export class NodeBridges {
     return readBridge(source, ends, createFileTools(clock, functions, isApplied, warn));
   }
 
-  /** Tries each server of a file that is not applied. */
+  /** Tests the connection to each server of a file, without applying it. */
   test(file: BridgeFile): Promise<readonly ServerTest[]> {
     const running = this.#running.get(file.name)?.bridge.file;
     return testServers(file, this.#shared, running && { file: running, readInfo: () => this.peers.info(file.name) });
   }
 
-  /** Starts a bridge, or gives it a new version. */
+  /** Starts a bridge, or updates it to a new version. */
   async run(file: BridgeFile): Promise<void> {
     const { node } = this.#deps;
     await this.#stopping.get(file.name);
@@ -103,7 +103,9 @@ export class NodeBridges {
     }
   }
 
-  /** Stops a bridge that will not run here again. Reports do not wait for it any more, unless it has `moved` to other nodes. */
+  /**
+   * Stops a bridge that will not run here again. Reports no longer wait for it, unless it has `moved` to other nodes.
+   */
   async end(name: string, reason: 'ended' | 'moved' | 'deleted'): Promise<void> {
     const intake = this.#running.get(name)?.bridge.intake;
     if (reason === 'moved') intake?.handOver();
@@ -111,7 +113,7 @@ export class NodeBridges {
     await Promise.all([unlisted, this.stop(name)]);
   }
 
-  /** Does nothing for a bridge that does not run here. */
+  /** Stops a bridge. Does nothing if it does not run here. */
   async stop(name: string): Promise<void> {
     const running = this.#running.get(name);
     this.#running.delete(name);
@@ -129,7 +131,7 @@ export class NodeBridges {
     return running === undefined ? this.peers.send(name, message) : sendHere(running.bridge, message);
   }
 
-  /** Why a part of the bridge on this node has not been able to write for some time. */
+  /** Returns the error of a part on this node that has been unable to write for some time. */
   findTrouble(name: string): string | undefined {
     const runners = this.#running.get(name)?.bridge.runners.values() ?? [];
     return Array.from(runners, ({ lastingTrouble }) => lastingTrouble).find((trouble) => trouble !== undefined);
@@ -161,7 +163,7 @@ export class NodeBridges {
   }
 }
 
-/** Listeners begin when all parts of the start are ready, and get this time. */
+/** Time allowed for listeners to start. They begin when all components of the node's startup are ready. */
 const listenersMs = 2000;
 
 function watchStartup(node: HostNode): () => boolean {
@@ -176,7 +178,7 @@ function watchStartup(node: HostNode): () => boolean {
 
 function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: BridgePeers): BridgeDeps {
   const { clock, random, logger, deviceConnections } = node.parts;
-  // Random, because many clusters with the same names may send to one server.
+  // The prefix of message ids is random, because many clusters with the same node names may send to one server.
   const prefix = `${Array.from(secrets.randomBytes(12), (byte) => (byte % 36).toString(36)).join('')}-`;
   let count = 0;
   const isStarted = (): boolean => node.startup.parts().every(({ state }) => state !== 'starting');

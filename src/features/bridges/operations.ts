@@ -19,7 +19,7 @@ const one = {
 };
 const change = { ...one, right: ['manage', 'bridges'], audit: ['name'], recorded: { isBare: true } } as const;
 
-/** What people and tools can ask about bridges. */
+/** The operations on bridges, for the command line and the HTTP API. */
 export const operations = [
   defineGroup('bridge', 'inspect and control bridges to other systems'),
   defineOperation({
@@ -113,5 +113,5 @@ export const operations = [
   }),
 ];
 
-/** The service of every node that uses bridges. Any instance answers for the whole cluster. */
+/** The service of every node that uses bridges. Any instance responds for the whole cluster. */
 export const bridgesContract = contractOf(service, operations);

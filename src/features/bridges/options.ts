@@ -133,7 +133,7 @@ const queue = fields(
   { usual: {} },
 );
 
-/** How the bridge queues, sends and changes its server. */
+/** How the bridge queues messages, sends them and fails over between servers. */
 export const deliveryFields = fields({
   /**
    * When a message is acknowledged to its sender: once this node has it (`received`), once it is in the queue
@@ -183,7 +183,7 @@ export const mqttFilter = converted(anyText, (text) => {
   return parsed.filter;
 });
 
-/** What is done with the value of a message, in both directions. */
+/** How the value of a message is filtered and mapped, in both directions. */
 export const valueFields = fields({
   /** A condition that a message must meet to pass. @defaultValue all messages pass */
   where: condition,
@@ -193,7 +193,7 @@ export const valueFields = fields({
   decode: choice(['auto', 'json', 'text', 'bytes']),
 });
 
-/** What is put around the topic on the other side. */
+/** A prefix and a suffix for the topic on the other side. */
 export const affixFields = fields({
   /** A string to prepend to the topic. */
   prefix: anyText,

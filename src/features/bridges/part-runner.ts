@@ -20,28 +20,52 @@ import { Sender } from './sender.js';
 import { ServerLinks } from './server-links.js';
 import { type Backlog, findWaitingRetained, joinWaiting, oldestOf, readRetained } from './waiting-retained.js';
 
-/** How far a queue is sent. */
+/** How far a queue has been sent. */
 export interface SentState {
-  /** The wall time before which its messages are finished: `Infinity` for all of them, and 0 if a node cannot tell. */
+  /** All messages from before this wall time are finished. `Infinity` if all messages are, and 0 if it is unknown. */
   readonly untilMs: number;
-  /** The time does not hold for these keys. */
+  /** Keys with unfinished messages, to which `untilMs` does not apply. */
   readonly waitingKeys: readonly string[];
 }
 
-/** After a crash, what was delivered in this time is sent again. */
+/** Delay before changed progress is saved. After a crash, messages delivered in this time are sent again. */
 const saveMs = 100;
-/** Keys that wait among others that pass make the progress large. So many open spans add 1 ms to the pause, up to `lookMs`. */
+/**
+ * Number of open spans that add 1 ms to the save delay, up to `lookMs`. The progress grows large when some keys are
+ * blocked while others are delivered.
+ */
 const spansPerMs = 20;
+/** Interval of the periodic check, which also renews the lease. */
 const lookMs = 1000;
-/** With `when_split: one`, a node sends for this time after its follower has confirmed it as the leader. The next leader waits longer. */
+/**
+ * With `when_split: one`, how long a node may send after a follower has confirmed it as the leader. The next leader
+ * waits longer than this.
+ */
 const leaseMs = 4000;
 const drainMs = 2000;
-/** A failover or a restart of the server is no concern. */
+/**
+ * How long a write error must last before it raises a warning. A failover or a restart of the server should not raise
+ * one.
+ */
 const troubleMs = 10_000;
-/** Keeps the answer to another node small. */
+/** Limit for the total length of the topics in a response to another node. */
 const topicCharsMax = 256 * 1024;
 
-/** One part of a bridge, on the leader of its queue. It stores the progress, and decides whether the part may be connected. */
+/**
+ * Runs one part of a bridge on the leader of its queue. `RunningBridge` creates a new runner whenever the leader or the
+ * bridge file changes.
+ *
+ * The runner owns the part's `Sender`, `Receiver` and `ServerLinks`, saves the send progress with the queue, and
+ * decides whether the part may be connected. It is connected only while this node is the leader, holds the lease, and
+ * is neither paused nor stopped.
+ *
+ * Invariants:
+ * - Records are trimmed only after the progress that covers them is saved, unless the disk is full. A crash can
+ *   therefore repeat messages, but does not lose them.
+ * - With a strict queue, each successful save renews a lease, and a new leader waits until its predecessor's lease has
+ *   expired. Two nodes therefore do not start batches at the same time. Other queues need no lease.
+ * - New links are only opened after the previous ones have closed.
+ */
 export class PartRunner {
   readonly file: BridgeFile;
   readonly leader: QueueLeader;
@@ -52,20 +76,30 @@ export class PartRunner {
   readonly #receiver: Receiver;
   readonly #alarm: Alarm;
   readonly #progressListeners = new Listeners<void>();
+  /** Earliest time at which this node may take the lease. 0 if no other node held it last. */
   readonly #leaseFromMs: number;
+  /** Expiry of the lease. Only used for a strict queue. */
   #leaseUntilMs = 0;
+  /**
+   * The loaded progress, with later changes to `paused`, `replay` and `node`. The current send position is in the
+   * sender's window.
+   */
   #progress: Progress;
   #links: ServerLinks | undefined;
+  /** Set while the previous links are closing. */
   #closing: Promise<void> | undefined;
+  /** Time of the last check that found no write error. */
   #workedMs = 0;
   #clearConcern: (() => void) | undefined;
+  /** Number of unfinished spans and connector keys at the last save, as a measure of the size of the progress. */
   #openSpans = 0;
+  /** True if the progress may differ from what was last saved. */
   #isChanged = true;
   #isSaving = false;
   #isReplaying = false;
   #isStopped = false;
 
-  /** Begins at once. */
+  /** Starts the part immediately. */
   constructor(
     file: BridgeFile,
     parts: BridgeParts,
@@ -129,7 +163,7 @@ export class PartRunner {
     return { kind: 'bridge', name: this.file.name, waiting: waiting + inFlight, findOldestMs };
   }
 
-  /** Why it cannot write, if that has lasted longer than a failover. */
+  /** The reason why the part cannot write, if that has lasted for `troubleMs`. */
   get lastingTrouble(): string | undefined {
     return this.#parts.clock.now() - this.#workedMs < troubleMs ? undefined : this.#findTrouble();
   }
@@ -141,12 +175,15 @@ export class PartRunner {
       part: this.#part,
       oldest: oldestOf(this.#sender.window.progress()),
       end: this.leader.log.end,
-      // The bridge that asks may have connected while this one still pauses.
+      // The requesting bridge may have connected while this one is still backing off.
       standstillMs: sendTimeoutMs + failover.backoffMaxMs,
     };
   }
 
-  /** Waits until the messages that the queue has now are finished. With `passesWaiting`, the keys that wait for the end do not count. */
+  /**
+   * Waits until the messages that are now in the queue are finished. With `passesWaiting`, keys that the connector has
+   * put on hold are ignored.
+   */
   async awaitSent(timeoutMs: number, passesWaiting: boolean): Promise<SentState> {
     const { clock } = this.#parts;
     const { end } = this.leader.log;
@@ -167,16 +204,16 @@ export class PartRunner {
     return { untilMs: first !== undefined && 'sequence' in first ? first.timeMs : 0, waitingKeys };
   }
 
-  /** For another bridge that is about to subscribe to these filters. */
+  /** Finds the queued retained messages for another bridge that is about to subscribe to these filters. */
   async readRetained(filters: readonly string[], cancel: CancelToken): Promise<FoundRetained | undefined> {
     const wanted = this.file.connector.selectRetained?.(filters);
     return wanted && readRetained(this.#backlog(), wanted, cancel, topicCharsMax);
   }
 
-  /** Resolves with the number of skipped messages. */
+  /** Moves the oldest failing message to the dead letters. Resolves with the number of skipped messages. */
   async skip(): Promise<number> {
     const { endState } = this.file;
-    // A message that only waits for the unfinished work of its key is not the cause.
+    // Exclude keys with unfinished connector work: a message that only waits for that work is not the cause.
     if (!(await this.#sender.giveUpOldest(new Set(endState?.keys))) && !(await endState?.skip())) return 0;
     await this.#save();
     return 1;
@@ -242,7 +279,7 @@ export class PartRunner {
     return waiting + inFlight > 0;
   }
 
-  /** Why messages cannot be written, in the words of the server. */
+  /** Returns the server's error if messages cannot be written. */
   #findTrouble(): string | undefined {
     const links = this.#links;
     const { trouble } = this.#sender.window;

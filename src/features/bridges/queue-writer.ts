@@ -6,21 +6,28 @@ import type { BridgeParts } from './bridge-parts.js';
 
 type Results = readonly AppendResult[];
 
-/** What waits in memory while the queue is away or slow. More is refused. */
+/** Maximum number of records that wait in memory while the queue is unavailable or slow. Further ones are rejected. */
 const waitingMax = 200_000;
 const waitingBytesMax = 128 * 1024 * 1024;
-/** Like a bad message, these end the attempts: the queue is there, and refuses. */
+/** Errors that are not retried, like those of a bad message: the queue is reachable, and has rejected the write. */
 const refusalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['disk-full', 'disk-failed', 'invalid-options']);
 
-/** Adds the limits and counters of a bridge to an `AppendQueue`. Most events have no publisher that would repeat them, so it retries until it is stopped. */
+/**
+ * Adds the limits and counters of a bridge to an `AppendQueue`. It retries until it is stopped, because most events
+ * have no publisher that would send them again.
+ */
 export class QueueWriter {
   readonly #stream: string;
   readonly #parts: BridgeParts;
   readonly #queue: AppendQueue;
   #count = 0;
   #bytes = 0;
-  /** The number of waiting records up to the last one that the stream may have already. */
+  /**
+   * Number of waiting records up to and including the last one that the stream may already have. While it is above 0,
+   * appends must check for duplicate ids.
+   */
   #doubtful = 0;
+  /** The append of the most recent record. */
   #newest: Promise<unknown> | undefined;
   #clearConcern: (() => void) | undefined;
   #isStopped = false;
@@ -31,7 +38,10 @@ export class QueueWriter {
     this.#queue = parts.queues.createAppendQueue(stream, (records, send) => this.#store(records, send));
   }
 
-  /** Resolves when the record is stored. Throws `overloaded`. With `mayRepeat`, another node may have stored it already. */
+  /**
+   * Resolves when the record is stored. Throws `overloaded`. `mayRepeat` means that another node may have stored the
+   * record already.
+   */
   write(record: NewRecord, mayRepeat = false): Promise<unknown> {
     const { intake } = this.#parts;
     if (intake.arriving >= waitingMax || this.#bytes >= waitingBytesMax) {
@@ -48,7 +58,7 @@ export class QueueWriter {
     return this.#newest;
   }
 
-  /** Resolves when the records that it has now are stored or refused, however many follow. */
+  /** Resolves when all records written so far are stored or rejected. Later records are not awaited. */
   async flushed(): Promise<void> {
     await Promise.allSettled([this.#newest]);
   }
@@ -59,7 +69,7 @@ export class QueueWriter {
     if (this.#newest !== newest) await this.drained();
   }
 
-  /** Gives up what is not stored. */
+  /** Stops retrying, which drops the records that are not stored yet. */
   stop(): void {
     this.#isStopped = true;
     this.#clearConcern?.();

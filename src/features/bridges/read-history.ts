@@ -5,7 +5,7 @@ import { within } from '../../base/time/waiting.js';
 import type { ReadDeviceHistory } from '../devices/api.js';
 import type { BridgeFile } from './file/read-bridge.js';
 
-/** Reads the reports of a device from the first server of a bridge that answers. */
+/** Reads the reports of a device from the first of a bridge's servers that responds. */
 export async function* readHistory(
   file: BridgeFile,
   clock: Clock,

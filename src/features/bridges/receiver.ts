@@ -32,17 +32,33 @@ import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { mayAddOnce, type Route } from './file/read-routes.js';
 
-/** Fits into the queue of a subscription with default options. */
+/**
+ * Maximum number of messages that are published concurrently. This many fit into the queue of a subscription with
+ * default options.
+ */
 const togetherMax = 256;
-/** Ids in each of two generations. */
+/** Number of message ids in each of the two generations of the deduplication cache. */
 const idsMax = 50_000;
 const keepRetryMaxMs = 2000;
-/** What a record of the dead letters can hold, with space for our marks. A letter that does not fit would stop its subscription for ever. */
+/**
+ * Size limits of a dead letter, which leave space for the bridge's own headers. A letter that does not fit would block
+ * its subscription forever.
+ */
 const letterHeadersBytesMax = 32 * 1024;
 const letterBytesMax = valueBytesMax - 1024;
 const topicHeader = 'scalebus-remote-topic';
 
-/** Publishes the messages of subscriptions on the bus. */
+/**
+ * Publishes the messages that a bridge's subscriptions receive on the bus. Each part has one receiver, to which the
+ * open link passes its batches.
+ *
+ * Batches are processed one at a time, and only while the node is ready to publish. Every message is either published,
+ * dropped (filtered, looped back, or a duplicate of a recent id), or stored as a dead letter. `deliver` resolves only
+ * after that, so the connector can then acknowledge the batch to the server.
+ *
+ * With `ack: received`, publishing does not wait for the subscribers. Otherwise it waits until they have handled the
+ * event, through the sinks if replication is on.
+ */
 export class Receiver {
   readonly #file: BridgeFile;
   readonly #parts: BridgeParts;
@@ -59,12 +75,12 @@ export class Receiver {
     this.#origin = origin;
   }
 
-  /** Resolves when the server may forget the messages. */
+  /** Resolves when the messages may be acknowledged to the server. */
   deliver(batch: readonly ReceivedMessage[]): Promise<void> {
     return this.#inTurn(() => this.#deliverAll(batch));
   }
 
-  /** A letter whose subscription is gone stays a dead letter. */
+  /** Publishes dead letters again. A letter whose subscription is gone stays a dead letter. */
   async replay(letters: readonly StreamEvent[]): Promise<void> {
     const after = this.#file.subscriptions.map(({ traits }) => traits);
     const batch: ReceivedMessage[] = [];
@@ -105,7 +121,8 @@ export class Receiver {
   async #take(message: ReceivedMessage): Promise<void> {
     const { received } = this.#parts;
     const { topic, headers = {} } = message;
-    // Ids of servers are not compared: two servers of a list may use the same.
+    // Only the bridge's own id header is deduplicated. Ids that servers assign could collide between two servers of the
+    // list.
     const id = headers[idHeader] === undefined ? undefined : `${message.route} ${topic} ${headers[idHeader]}`;
     const route = this.#file.subscriptions[message.route];
     if (route === undefined) received.filtered += 1;
@@ -152,12 +169,15 @@ export class Receiver {
     return local + nodes + groups > 0 ? 'published' : 'unheard';
   }
 
-  /** The server to which no bridge sends the messages of a subscription back. */
+  /** Returns the server (`place`) to which no bridge may send this subscription's messages back. */
   #findPlace(route: Route): string | undefined {
     return mayAddOnce(route) ? undefined : this.#file.place;
   }
 
-  /** With replication, only a final failure makes a dead letter. Returns the number of receivers. */
+  /**
+   * Publishes with replication, and retries until the event is stored or finally rejected. Only a rejection causes a
+   * dead letter. Returns the number of receivers.
+   */
   async #keep(sinks: DurablePublisher, { topic, value, options }: Draft): Promise<number> {
     const { clock, newId } = this.#parts;
     const { ackTimeoutMs: timeoutMs, sending } = this.#file;
@@ -171,7 +191,10 @@ export class Receiver {
     }
   }
 
-  /** A lost node gets more attempts. A handler that throws does not, because all later messages would wait. */
+  /**
+   * Publishes without replication. A lost node is retried. A handler that throws is not, because all later messages
+   * would have to wait.
+   */
   async #confirm(topic: string, value: unknown, options: PublishOptions): Promise<Receipt> {
     const { bus, clock } = this.#parts;
     const { ack, ackTimeoutMs, sending } = this.#file;
@@ -196,12 +219,12 @@ export class Receiver {
   async #bury(message: ReceivedMessage, error: unknown): Promise<void> {
     const { self, name, received } = this.#parts;
     const { key, route, topic, payload } = message;
-    // The message may be here because of its headers.
+    // The message may have failed because of its headers, so only copy those that fit.
     let bytes = 0;
     const kept = Object.entries(headersOf(message))
       .filter((pair) => pair.every(fits) && (bytes += utf8Length(pair.join(''))) <= letterHeadersBytesMax)
       .slice(0, headersMax - 1);
-    // Without a route, a replay does not publish it.
+    // A truncated or unreadable message gets no route, so a replay does not publish it.
     const isCut = payload.length > letterBytesMax;
     const among = joinTraits(this.#file.subscriptions);
     const mark = routeMarkToText({
@@ -224,7 +247,7 @@ export class Receiver {
     received.dead += 1;
   }
 
-  /** Returns false for a known id. */
+  /** Records an id. Returns false if it was already known. */
   #remember(id: string): boolean {
     if (this.#ids.has(id)) return false;
     if (id.length <= 512) this.#ids.set(id, true);
@@ -238,7 +261,7 @@ export class Receiver {
 
 function headersOf({ id, headers }: ReceivedMessage): Record<string, string> {
   const all: Record<string, string> = id === undefined ? { ...headers } : { [idHeader]: id, ...headers };
-  // It would charge an account of this cluster for the message of another system.
+  // This header would charge an account of this cluster for a message from another system.
   if (all[retainerHeader] !== undefined) delete all[retainerHeader];
   // Only programs of this cluster set `meta`.
   if (all[metaHeader] !== undefined) delete all[metaHeader];

@@ -17,7 +17,10 @@ interface Asker {
 
 const lookMs = 200;
 
-/** Asks the other bridges with the same server for their retained messages, on all nodes. It warns of a bridge that does not answer. */
+/**
+ * Queries the other bridges to the same server, on all nodes, for the retained messages in their queues. Logs a warning
+ * for a bridge that does not respond.
+ */
 export async function findRetainedOfOthers(asker: Asker): Promise<readonly WaitingRetained[]> {
   const { file, parts, place } = asker;
   const { others, untilStarted } = parts;
@@ -33,7 +36,10 @@ async function askBridge(asker: Asker, name: string): Promise<readonly WaitingRe
   return found.filter((waiting) => waiting !== undefined);
 }
 
-/** A queue has no runner while its node starts or its leader moves. */
+/**
+ * Polls until every queue of the bridge has reported its state. A queue has no runner while its node starts or its
+ * leader moves.
+ */
 async function findQueues(asker: Asker, name: string): Promise<readonly QueueState[]> {
   const { file, parts, place, cancel } = asker;
   const { clock, others, queues } = parts;
@@ -45,7 +51,7 @@ async function findQueues(asker: Asker, name: string): Promise<readonly QueueSta
     const failure = isSender ? undefined : errors.find((error) => readField(error, 'code') !== 'not-found');
     if (failure !== undefined) warnUnasked(asker, name, failure);
     if (!isSender || !queues.has(queueName(name, missing)) || cancel.cancelled) return states;
-    // An earlier release does not know the question.
+    // `not-found` comes from an earlier release, which does not have this method.
     if (clock.now() >= untilMs || errors.some((error) => readField(error, 'code') === 'not-found')) {
       warnUnasked(asker, name, errors[0] ?? 'a part of it is offline');
       return states;

@@ -12,7 +12,7 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Intake } from './intake.js';
 import { PartRunner } from './part-runner.js';
 
-/** Time that a node leaves to each node before it to make a new queue. */
+/** Time that a node gives each node ahead of it to create a missing queue. */
 const turnMs = 400;
 const turnsMax = 5;
 
@@ -23,9 +23,10 @@ export class RunningBridge {
   readonly #parts: BridgeParts;
   readonly #alarm: Alarm;
   readonly #unlisten: Unlisten;
-  /** For each part, what ends the wish to be its leader. */
+  /** For each part, the function that withdraws this node as a preferred leader. */
   readonly #preferences: (() => void)[] = [];
   #file: BridgeFile;
+  /** The latest reconciliation of the queues and runners. Reconciliations run one at a time. */
   #following: Promise<unknown> = Promise.resolve();
   #clearConcern: (() => void) | undefined;
   #isStopped = false;
@@ -48,7 +49,7 @@ export class RunningBridge {
     return this.#file;
   }
 
-  /** Runs the first version of the file, or a new one. */
+  /** Starts the first version of the file, or switches to a new one. */
   async use(file: BridgeFile): Promise<void> {
     const { queues, name } = this.#parts;
     if (queues.dataNodes().length === 0 && !queues.has(queueName(name, 0))) {
@@ -93,7 +94,7 @@ export class RunningBridge {
 
   async #followAll(): Promise<void> {
     const { queues, clock, concerns, log, name } = this.#parts;
-    // Queues of a version with more parts are still emptied.
+    // Queues left over from a version with more parts are still drained.
     let length = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
     while (queues.has(queueName(name, length))) length += 1;
     while (!this.#isStopped && this.#preferences.length < length) {
@@ -114,7 +115,10 @@ export class RunningBridge {
     this.#alarm.set(clock.now() + 2000);
   }
 
-  /** Each part prefers another node, so that the parts are spread. */
+  /**
+   * Creates the queue of a part if it is missing. Each part prefers a different node, which spreads the parts over the
+   * cluster.
+   */
   async #makeQueue(part: number): Promise<void> {
     const { queues, clock, self, name } = this.#parts;
     const stream = queueName(name, part);

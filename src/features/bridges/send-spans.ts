@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
 import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.js';
 
-/** Gives each message of a batch that is part of a trace a span, until the server has answered. */
+/** Opens a span for each traced message of a batch, and ends it when the server responds. */
 export async function traceBatch(
   tracing: Tracing,
   bridge: string,

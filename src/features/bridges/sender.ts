@@ -18,7 +18,6 @@ import { findCodecQueue } from '../../io/codec/codec-queue.js';
 import { findKeptBytes, Forwards, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
 
-/** What a sender gets from its part. */
 export interface SenderParts extends BridgeParts {
   readonly leader: QueueLeader;
   readonly dead: DeadLetters;
@@ -29,7 +28,17 @@ export interface SenderParts extends BridgeParts {
 
 const againMs = 2000;
 
-/** Runs the send window: reads the queue, and gives batches to the link. */
+/**
+ * The driver of a part's `SendWindow`. It reads records from the queue while the window has capacity, maps them to
+ * messages, and passes the window's batches to the open link. `PartRunner` owns it, and saves the progress after
+ * `onProgress`.
+ *
+ * The window decides about batching, order and retries. The sender does the I/O: it reports each response to the
+ * window, stores dead letters, and sends receipts to the nodes that wait for delivery.
+ *
+ * At most one read is in progress, and records enter the window in sequence order. A message that has failed for good
+ * stays unfinished in the window until its dead letter is stored.
+ */
 export class Sender {
   readonly window: SendWindow<Outgoing>;
   readonly #file: BridgeFile;
@@ -50,7 +59,7 @@ export class Sender {
     this.#alarm = new Alarm(parts.clock, () => this.run());
   }
 
-  /** Sends what is due. */
+  /** Sends the batches that are due, and reads more records if the window has capacity. */
   run(): void {
     const { window } = this;
     const { clock, findLinks, onProgress } = this.#parts;
@@ -71,7 +80,7 @@ export class Sender {
     if (window.hasCapacity && !this.#isReading) void this.#read();
   }
 
-  /** Counts the records before `next` that the queue no longer has. */
+  /** Skips the records before `next`, which the queue no longer has, and counts them as dropped. */
   skip(next: number, reason: 'queue-limit' | 'damaged'): void {
     const { log, name: bridge, onProgress } = this.#parts;
     const count = this.window.skip(next, reason);
@@ -80,14 +89,17 @@ export class Sender {
     onProgress();
   }
 
-  /** Gives the oldest message that has failed to the dead letters, apart from those of these keys. Resolves with false if there is none. */
+  /**
+   * Moves the oldest failed message to the dead letters, ignoring the keys in `leftOut`. Resolves with false if there
+   * is none.
+   */
   async giveUpOldest(leftOut: ReadonlySet<string>): Promise<boolean> {
     const item = this.window.takeStuck(leftOut);
     if (item !== undefined) await this.#bury({ item, reason: 'attempts', text: 'skipped on request' });
     return item?.stage === 'finished';
   }
 
-  /** See `EndStateOwner.giveUp`. */
+  /** Creates a dead letter for a message that the connector has already confirmed. */
   async giveUpConfirmed(
     message: Pick<StreamEvent, 'topic' | 'value'>,
     reason: BridgeDropReason,
@@ -100,7 +112,7 @@ export class Sender {
     this.countGivenUp(reason, 1);
   }
 
-  /** See `SendWindow.countGivenUp`. */
+  /** Counts messages that were dropped after the connector had confirmed them. */
   countGivenUp(reason: BridgeDropReason, count: number): void {
     this.window.countGivenUp(reason, count);
     this.#parts.onProgress();
@@ -138,7 +150,10 @@ export class Sender {
     this.run();
   }
 
-  /** Returns a promise for a record with a long value. It resolves with false if the sender has stopped meanwhile. */
+  /**
+   * Maps a record and adds it to the window. For a large value, returns a promise, which resolves with false if the
+   * sender has stopped in the meantime.
+   */
   #take(nowMs: number, record: StreamEvent): Promise<boolean> | undefined {
     try {
       const message = this.#forwards.toMessage(record, this.#origin);
@@ -152,7 +167,7 @@ export class Sender {
 
   async #takeLong(record: StreamEvent, mapping: Sliced<BridgeMessage>): Promise<boolean> {
     const { clock } = this.#parts;
-    // The queue may lose the record at its limit meanwhile.
+    // The queue may reach its limit and drop the record in the meantime.
     const isWanted = (): boolean => !this.#isStopped && record.sequence >= this.window.wanted;
     try {
       const message = await findCodecQueue(clock).run(mapping);
@@ -160,7 +175,7 @@ export class Sender {
     } catch (error) {
       if (isWanted()) this.#refuse(clock.now(), record, error);
     }
-    // Sending copies the payload, so it gets a turn of its own.
+    // Sending copies the payload, so it gets its own time slice.
     await findCodecQueue(clock).awaitTurn();
     return !this.#isStopped;
   }
@@ -194,7 +209,9 @@ export class Sender {
     void this.#bury({ item, reason: 'mapping', text: this.#file.secrets.describe(error) });
   }
 
-  /** Throws if the server is at fault, which ends the link. */
+  /**
+   * Applies the server's response to a batch. Throws if the server is to blame for the failures, which closes the link.
+   */
   #settle(batch: readonly Outgoing[], failures: readonly BridgeFailure[]): void {
     const { clock, log, name: bridge, onProgress } = this.#parts;
     const retry = failures.find(({ kind }) => kind === 'retry');
@@ -204,7 +221,7 @@ export class Sender {
         reason: this.#file.secrets.describe(retry.reason),
       });
     }
-    // A skipped message has its receipt already.
+    // A skipped message already has its receipt.
     const awaited = this.#file.ack === 'delivered' ? batch.filter(({ stage }) => stage === 'sent') : [];
     for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#bury(givenUp);
     if (awaited.length > 0) this.#report(awaited.filter(({ stage }) => stage === 'finished'));
@@ -240,7 +257,7 @@ export class Sender {
       receipts.push(failure === undefined ? [record.id] : [record.id, failure]);
     }
     for (const [node, receipts] of byNode) {
-      // The node that waits has a deadline.
+      // A lost receipt is not retried, because the waiting node has a deadline.
       sendReceipts(node, bridge, receipts).catch((error: unknown) =>
         logger.debug('a node did not get the receipts of a bridge', { bridge, node, error }),
       );

@@ -25,20 +25,23 @@ import type { BridgeFile } from './file/read-bridge.js';
 export interface LinkUser {
   readonly part: number;
   readonly origin: string;
-  /** Missing if the part has no subscriptions. */
+  /** Undefined if the part has no subscriptions. */
   readonly deliver: ((batch: readonly ReceivedMessage[]) => Promise<void>) | undefined;
   findRetained(wanted: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined>;
   readonly onRepeated: (count: number) => void;
   onOpen(): void;
-  /** Nothing that is in flight will be answered. */
+  /** Called when the link has closed. Batches in flight will get no response. */
   onClosed(): void;
 }
 
-/** What an end has last said that it waits for. */
+/** The connector's latest description of what it is waiting for. It is added to a timeout error. */
 interface Wait {
   words?: string;
 }
 
+/**
+ * One link to a server, from the start of connecting until it closes. `working` has its sends and deliveries in flight.
+ */
 interface Attempt extends Wait {
   readonly server: number;
   readonly cancel: CancelSource;
@@ -51,13 +54,23 @@ interface Attempt extends Wait {
 const closeMs = 1000;
 const retryAfterMaxMs = 3_600_000;
 
-/** The pause that a server has asked for. */
+/** Returns the delay that a server has requested, or 0. */
 function findRetryAfterMs(cause: unknown): number {
   const pauseMs = readField(readField(cause, 'details'), 'retryAfterMs');
   return typeof pauseMs === 'number' && pauseMs > 0 ? Math.min(pauseMs, retryAfterMaxMs) : 0;
 }
 
-/** Runs the failover: keeps one link open, and probes better servers. */
+/**
+ * The driver of a part's `Failover` state machine. It keeps one link to a server open, and probes higher-priority
+ * servers in order to fail back. `PartRunner` creates an instance whenever the part may connect, and stops it when it
+ * may not.
+ *
+ * `#attempt` is the current link. It is connecting (no `link` yet), open, or leaving (`isLeaving`), in which case no
+ * new batch is sent and work in flight may finish. Any error of a send, a delivery or the connection fails the whole
+ * attempt, and `Failover` chooses the next server and the delay.
+ *
+ * Each attempt that ends calls `onClosed` once. Later errors of an attempt that is no longer current are ignored.
+ */
 export class ServerLinks {
   readonly failover: Failover;
   readonly #file: BridgeFile;
@@ -74,11 +87,11 @@ export class ServerLinks {
     leave: () => void this.#leave(this.#file.sendTimeoutMs),
   };
   #attempt: Attempt | undefined;
-  /** Links that have sent and failed since the last answer. */
+  /** Number of links that have sent and then failed since the last response. */
   #failedSenders = 0;
   #lastError: string | undefined;
 
-  /** Begins to connect. */
+  /** Starts connecting immediately. */
   constructor(file: BridgeFile, parts: BridgeParts, user: LinkUser) {
     this.#file = file;
     this.#parts = parts;
@@ -91,18 +104,21 @@ export class ServerLinks {
     this.#tick();
   }
 
-  /** Batches that may be in flight now. */
+  /** Number of batches that may now be in flight. 0 if no link is open. */
   get batchesMax(): number {
     const { link, isLeaving } = this.#attempt ?? {};
     return link === undefined || isLeaving === true ? 0 : (link.batchesMax ?? 1);
   }
 
-  /** Why the last link has failed, until the next one is open and, if that link had sent, has an answer. */
+  /**
+   * The error of the last link. It is cleared when the next link opens or, if the failed link had sent, when the next
+   * one gets a response.
+   */
   get lastError(): string | undefined {
     return this.#lastError;
   }
 
-  /** Either `onAnswer` or `onClosed` follows. If `onAnswer` throws, the server has failed. */
+  /** Sends a batch. Either `onAnswer` or `onClosed` follows. If `onAnswer` throws, the server counts as failed. */
   send(batch: readonly BridgeMessage[], onAnswer: (failures: readonly BridgeFailure[]) => void): void {
     const attempt = must(this.#attempt, 'the attempt of an open link');
     const link = must(attempt.link, 'an open link');
@@ -122,7 +138,7 @@ export class ServerLinks {
     this.#watch(attempt, send());
   }
 
-  /** What is in flight gets `drainMs` to finish. */
+  /** Closes the link. Work in flight gets `drainMs` to finish. */
   async stop(drainMs: number): Promise<void> {
     this.#stopped.cancel();
     this.#alarm.stop();
@@ -192,7 +208,7 @@ export class ServerLinks {
     });
     this.#lastError = error;
     if (attempt.hasSent === true) this.#failedSenders += 1;
-    // A server that is slow to fail each batch looks like one that has worked for a while.
+    // A server that is slow to fail each batch would otherwise seem to have worked for a while.
     const isSilent = this.#failedSenders > 1 || readField(cause, 'code') === 'deadline-exceeded';
     this.failover.failed(this.#parts.clock.now(), error, isSilent, findRetryAfterMs(cause));
     attempt.cancel.cancel();
@@ -205,7 +221,7 @@ export class ServerLinks {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
     attempt.isLeaving = true;
-    // What does not finish is sent again.
+    // Batches that do not finish in time are sent again.
     if (drainMs > 0) await Promise.allSettled([within(this.#parts.clock, drainMs, Promise.all(attempt.working))]);
     if (this.#attempt !== attempt) return;
     this.#attempt = undefined;

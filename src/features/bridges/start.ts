@@ -4,7 +4,7 @@ import type { RuleFunctions } from '../../expression/api.js';
 import { ownEndsOf, type RunningBridges } from './load-bridges.js';
 import { NodeBridges } from './node-bridges.js';
 
-/** Lets a node run bridges and answer for those of the cluster. */
+/** Lets a node run bridges, and serve queries about all bridges of the cluster. */
 export async function start(
   host: FeatureHost<{ readonly resources: { readonly functions?: RuleFunctions } }>,
 ): Promise<RunningBridges> {

@@ -12,7 +12,7 @@ import {
   type NodeStreams,
 } from '../../state/streams/api/engine.js';
 
-/** The queues of bridges, on the streams of a node. */
+/** Implements the queues of bridges on the streams of a node. */
 export function createQueues(streams: NodeStreams): Queues {
   const { self, directory, local, codec } = streams.parts;
   const leaders = new WeakMap<HostedStream, QueueLeader>();
@@ -45,7 +45,10 @@ export function createQueues(streams: NodeStreams): Queues {
   };
 }
 
-/** Needs no index of ids. Nobody reads the receipts, so all records share that of the last one. */
+/**
+ * Appends on the local leader, without the index of ids. Nobody reads the receipts, so all records share that of the
+ * last one.
+ */
 async function writeHere({ leader }: HostedStream, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
   const receipt = { sequence: 0, repeated: false };
   const results = records.map((record) => {

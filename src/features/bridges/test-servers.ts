@@ -17,12 +17,12 @@ export interface RunningVersion {
   readonly readInfo: () => Promise<BridgeInfo>;
 }
 
-/** A person waits for the answer. */
+/** Maximum timeout of a test. It is short, because a person is waiting for the result. */
 const testMaxMs = 10_000;
 
-/** Connects to all servers at once, logs in, and leaves. It sends no message and starts no subscription. */
+/** Connects to all servers concurrently, logs in, and disconnects. It sends no message and starts no subscription. */
 export function testServers(file: BridgeFile, deps: Deps, running?: RunningVersion): Promise<ServerTest[]> {
-  // The history of resources has no trace of a test.
+  // Log the test, because it leaves no entry in the history of resources.
   const servers = file.servers.map(({ label }) => label);
   deps.logger.info('the servers of a bridge are tested', { bridge: file.name, servers });
   return Promise.all(file.servers.map((entry) => testServer(file, entry, deps, running)));
@@ -64,7 +64,10 @@ function open({ tlsSchemes }: BridgeFile, entry: ServerEntry): Promise<BridgeSer
   return entry.open(tlsSchemes.includes(entry.scheme));
 }
 
-/** Some MQTT servers allow one connection for each login, and would end that of the running bridge. */
+/**
+ * True if the running bridge is connected to this server with the same login. Some MQTT servers allow one connection
+ * per login, so a test would disconnect the bridge.
+ */
 async function isConnectedTo({ file, readInfo }: RunningVersion, server: BridgeServer): Promise<boolean> {
   const entry = file.servers.find(({ url }) => url === server.url);
   if (entry === undefined) return false;
@@ -79,12 +82,12 @@ function createContext({ clock, logger, random, dial }: Deps, timeoutMs: number,
     logger,
     part: 0,
     parts: 1,
-    // Ends make the names of their clients from it, so they differ from those of the running bridge.
+    // Connectors derive their client names from `origin`, so those differ from the names of the running bridge.
     origin: `test${random.below(2 ** 30).toString(36)}`,
     connectTimeoutMs: timeoutMs,
     sendTimeoutMs: timeoutMs,
     cancel,
-    // A link that breaks during the test also rejects what the test waits for.
+    // A link that breaks during the test also rejects the promise that the test awaits.
     onLost: () => undefined,
     dial: async (server, port) => {
       const connection = await dial(server, port, timeoutMs);

@@ -9,7 +9,7 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
 
-/** The queue of a part, and how far it is sent. */
+/** The queue of a part, with its send progress. */
 export interface Backlog {
   readonly file: BridgeFile;
   readonly parts: BridgeParts;
@@ -29,7 +29,10 @@ interface Wait {
 const topicsMax = 100_000;
 const lookMs = 20;
 
-/** Reads the queue for the messages that `wanted` selects. Resolves with `undefined` if none waits. */
+/**
+ * Finds the retained messages in the queue that `wanted` selects, with a promise that resolves once they are sent.
+ * Resolves with `undefined` if there are none.
+ */
 export async function findWaitingRetained(
   backlog: Backlog,
   wanted: WantedRetained,
@@ -43,7 +46,7 @@ export async function findWaitingRetained(
   return { topics: new Set(found.topics), isPartial: found.isPartial, sent };
 }
 
-/** The same without the wait. `charsMax` limits the length of all topics together. */
+/** Like `findWaitingRetained`, without the promise. `charsMax` limits the total length of the topics. */
 export async function readRetained(
   backlog: Backlog,
   wanted: WantedRetained,
@@ -68,7 +71,7 @@ export async function readRetained(
   return last === 0 ? undefined : { topics: [...topics], isPartial, last };
 }
 
-/** The messages of several queues as one. */
+/** Merges the results of several queues. */
 export function joinWaiting(all: readonly WaitingRetained[]): WaitingRetained | undefined {
   if (all.length <= 1) return all[0];
   return {
@@ -110,12 +113,15 @@ async function findMessage(clock: Clock, forwards: Forwards, record: StreamEvent
     const message = forwards.toMessage(record, '');
     return 'payload' in message ? message : await findCodecQueue(clock).run(message);
   } catch {
-    // The sender meets the same error, and makes a dead letter.
+    // The sender will hit the same error, and create a dead letter.
     return undefined;
   }
 }
 
-/** A backlog may take hours, so the deadline is for a standstill. */
+/**
+ * Waits until all records up to `last` are finished. A backlog may take hours, so it only times out after
+ * `standstillMs` without progress.
+ */
 export async function untilSent(wait: Wait, cancel: CancelToken): Promise<void> {
   const { parts, last, findOldest, standstillMs } = wait;
   const { clock, log, name: bridge } = parts;

@@ -6,7 +6,10 @@ import type { BridgeFile } from './file/read-bridge.js';
 
 const periodMs = 60_000;
 
-/** Lets the node check the expiry of a bridge's certificates. It reads them itself, because one connection can outlast their renewal. */
+/**
+ * Registers a bridge's certificates for the node's expiry check. They are reread periodically, because a single
+ * connection can outlast their renewal.
+ */
 export function watchBridgeCertificates(clock: Clock, bridge: { readonly file: BridgeFile }): Unlisten {
   let validities: readonly Validity[] = [];
   let failures: readonly unknown[] = [];

@@ -1,25 +1,32 @@
-/** A message of a batch that the server did not take. */
+/** A message of a batch that the server did not accept. */
 export interface BridgeFailure {
-  /** Its place in the batch. */
+  /** The position of the message in the batch. */
   readonly index: number;
   /**
-   * `retry`: it comes again after a pause, and its key waits; later messages of this key in the batch SHOULD fail too. `refused` and `too-large`:
-   * it goes to the dead letters. `unclear`: the server has answered with an error that the message or the server may have caused. Set it for all
-   * messages of the failed request: the bridge sends them in halves, and dead-letters one only if others pass. `wait`: the part of the server
-   * that has its key is down. Like `retry`, but it uses no attempt, whatever passes elsewhere. Name that part in `reason`: of the keys with
-   * one reason, only one is tried at a time, and the others follow when it passes.
+   * How the bridge handles the failure.
+   * - `retry`: the message is sent again after a delay, and its key waits. Later messages of this key in the batch
+   *   SHOULD fail too.
+   * - `refused` and `too-large`: the message goes to the dead letters.
+   * - `unclear`: either the message or the server may have caused the error. Set it for all messages of the failed
+   *   request. The bridge sends them again in halves, and dead-letters one only if others succeed.
+   * - `wait`: the part of the server that holds the key is down. Like `retry`, but it uses no attempt, even if other
+   *   messages succeed. Name that part in `reason`: of the keys with the same reason, only one is tried at a time, and
+   *   the others follow when it succeeds.
    */
   readonly kind: 'retry' | 'refused' | 'too-large' | 'unclear' | 'wait';
   readonly reason: string;
   /**
-   * The server may say the same of every message, as for a missing topic or right. So the message is given up only if another one of its forward
-   * has passed since its last failure; until then its key waits. Unlike `unclear`, it needs an answer for each message, and keeps the link.
+   * Set this if the server may return the same error for every message, as for a missing topic or permission. The
+   * message is then only dead-lettered if another message of its forward has succeeded since its last failure. Until
+   * then its key waits. Unlike `unclear`, this needs a result for each message, and keeps the link open.
    * @defaultValue false
    */
   readonly needsWitness?: boolean;
 }
 
-/** At every moment, `taken = delivered + waiting + inFlight + dropped`. They are stored with the queue. */
+/**
+ * Message counts, which are stored with the queue. At every moment, `taken = delivered + waiting + inFlight + dropped`.
+ */
 export interface BridgeCounters {
   readonly taken: number;
   readonly delivered: number;
@@ -37,7 +44,7 @@ export type BridgeDropReason = 'refused' | 'too-large' | 'attempts' | 'mapping' 
 export interface BridgeServerInfo {
   readonly url: string;
   readonly state: 'active' | 'connecting' | 'recovering' | 'failed' | 'standby';
-  /** Failures in a row, and the last one. */
+  /** The number of consecutive failures. `error` describes the last one. */
   readonly failures: number;
   readonly error?: string;
 }
