@@ -1,4 +1,4 @@
-/** What a feature needs to write to an outside system through a bridge with an end of its own. */
+/** The API with which another feature writes to an external system, through a bridge with its own connector. */
 import type { FeatureHost } from '../../../host/feature.js';
 import { must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
@@ -19,41 +19,44 @@ export { groupBy, type Item, Outcome, type Refusal } from '../ends/outcome.js';
 export { timescaleSql, toHypertableSql } from '../ends/sql/postgresql-tables.js';
 export { serverToLogin } from '../ends/sql/server-login.js';
 
-/** A bridge of a feature, with one part. Its fields come from a resource, so it reads only the secrets that such a bridge may read. */
+/**
+ * The definition of a feature's bridge, which has one part. Its fields come from a resource, so it can only read the
+ * secrets that a bridge resource may read.
+ */
 export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
-  /** It has a dot, so no bridge of a user has it. */
+  /** The name of the bridge. It contains a dot, so it cannot collide with a user's bridge. */
   readonly name: string;
-  /** By their types. */
+  /** The available connectors, by type. */
   readonly ends: Readonly<Record<string, EndEntry>>;
-  /** Gives the key of a message when it is sent, in place of the field `key`. */
+  /** Computes the key of a message when it is sent. It replaces the field `key`. */
   readonly keyOf: (event: BusEvent) => string;
   readonly endState?: EndState;
 }
 
-/** Such a bridge on this node. */
+/** A feature's bridge that runs on this node. */
 export interface FeatureBridge {
   /** Resolves when the queue has the message. */
   send(topic: string, value: unknown): Promise<void>;
-  /** See `BridgePeers.awaitSent`. */
+  /** Waits until the messages accepted so far are finished. See `BridgePeers.awaitSent`. */
   awaitSent(waitMs: number): Promise<SentState>;
   info(): Promise<BridgeInfo>;
   /** The first server, with its current secrets. */
   openServer(): Promise<BridgeServer>;
-  /** A short text for an error, without secrets. */
+  /** Returns a short message for an error, with secrets redacted. */
   describe(error: unknown): string;
   findTrouble(): string | undefined;
-  /** See `BridgePeers.hasEarlierRelease`. */
+  /** True if any node runs bridges of a release that does not support `EndState`. */
   hasEarlierRelease(): boolean;
-  /** The queue stays. Reports go on waiting for the bridge, unless it `isDeleted`. */
+  /** Stops the bridge. Its queue is retained, and reports keep waiting for the bridge unless `isDeleted` is set. */
   stop(isDeleted: boolean): Promise<void>;
 }
 
-/** Rejects with `invalid-options`, which names the field. It opens nothing. */
+/** Validates a plan without opening anything. Rejects with `invalid-options`, which names the field. */
 export async function checkFeatureBridge(plan: FeatureBridgePlan, clock: Clock): Promise<void> {
   await read(plan, clock);
 }
 
-/** Starts the bridge. */
+/** Starts a feature's bridge on this node. */
 export async function runFeatureBridge(host: FeatureHost, plan: FeatureBridgePlan): Promise<FeatureBridge> {
   const { name } = plan;
   const file = await read(plan, host.parts.clock);
@@ -78,7 +81,7 @@ async function read({ name, ends, keyOf, endState, ...source }: FeatureBridgePla
   const tools = createFileTools(clock, {}, true);
   const file = await readBridge({ ...source, name: 'feature' }, new Map(Object.entries(ends)), tools);
   const forwards = file.forwards.map((forward) => ({ ...forward, key: keyOf, isFixedByTopic: false }));
-  // The feature knows why its connector lets a key wait, and reports that itself.
+  // The feature knows why its connector puts a key on hold, and reports that itself.
   return {
     ...file,
     name,

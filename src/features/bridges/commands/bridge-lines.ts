@@ -3,7 +3,7 @@ import pc from 'picocolors';
 import type { BridgeInfo, BridgeServerInfo } from '../api.js';
 import { escapeControls } from '../../../base/log-text.js';
 
-/** A bridge in a list. */
+/** Formats a bridge as one line of a list. */
 export function bridgeToLine({ name, type, state, trouble, counters, intake }: BridgeInfo): string {
   const { taken, delivered, waiting, inFlight, repeated } = counters;
   const dropped = Object.values(counters.dropped).reduce((sum, count) => sum + count, 0);
@@ -13,7 +13,7 @@ export function bridgeToLine({ name, type, state, trouble, counters, intake }: B
   return `${pc.cyan(name)} (${type}) ${state === 'connected' ? state : pc.yellow(state)}: ${sum}; ${repeated} repeated${missed}${words}`;
 }
 
-/** A bridge with its parts and servers. */
+/** Formats a bridge with its parts and servers. */
 export function bridgeToLines(info: BridgeInfo): readonly string[] {
   const lines = [bridgeToLine(info)];
   for (const [title, counts] of Object.entries({
@@ -36,12 +36,12 @@ export function bridgeToLines(info: BridgeInfo): readonly string[] {
   return lines;
 }
 
-/** The error may be the text of a server. */
+/** The error is escaped, because it may come from the remote server. */
 function serverToLine({ url, state, error }: BridgeServerInfo): string {
   return `  ${url} ${state}${error === undefined ? '' : `: ${escapeControls(error)}`}`;
 }
 
-/** The test of one server. */
+/** Formats the result of testing one server. */
 export function testToLine({ id, node, server, isReached, note, tookMs }: ConnectionTest): string {
   const result = isReached ? `reached from ${node} in ${tookMs} ms` : `failed from ${node}`;
   return `${id}  ${server}  ${result}${note === undefined ? '' : `: ${escapeControls(note)}`}`;

@@ -1,13 +1,12 @@
-/** Helpers for the client libraries of outside systems. */
+/** Helpers for connectors that use the client libraries of external systems. */
 import { ClusterError } from '../../../base/errors.js';
 import type { BridgeContext, BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../api/bridge.js';
 
-/** The same memory as a Buffer. */
+/** Returns a Buffer view of the bytes, without copying. */
 export function toBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** The first host of a server. */
 export function firstHost({ hosts: [first] }: BridgeServer, defaultPort: number): { host: string; port: number } {
   if (first === undefined) throw new ClusterError('internal', 'a server has no host');
   return { host: first.host, port: first.port ?? defaultPort };
@@ -18,21 +17,21 @@ export function hostToText({ host, port }: { host: string; port: number }): stri
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Refuses addresses with several hosts, for clients that use one. */
+/** Rejects addresses with several hosts, for clients that support only one. */
 export function requireOneHost({ urls, settings }: BridgePlan): void {
   if (urls.some((url) => /:\/\/[^/?]*,/.test(url.split('?', 1).join()))) {
     throw settings.fault('server', 'give one host, and the others in backupServer');
   }
 }
 
-/** Refuses subscriptions, for ends that only send. */
+/** Rejects subscriptions, for connectors that only send. */
 export function requireNoSubscriptions({ subscriptions, settings, type }: BridgePlan): void {
   if (subscriptions.length > 0) {
     throw settings.fault('subscription', `remove it: a bridge of the type ${type} only sends`);
   }
 }
 
-/** A text field that must be there. */
+/** Reads a required, non-empty string field. */
 export function requireText(settings: BridgeSettings, name: string, todo: string): string {
   const text = settings.text(name);
   if (text === undefined || text === '') throw settings.fault(name, todo);
@@ -52,7 +51,7 @@ export const idHeader = 'scalebus-id';
 /** The header with the queue of a message and its position there. */
 export const positionHeader = 'scalebus-position';
 
-/** What stands before the number in a position. */
+/** Returns the part of `positionHeader` that precedes the sequence number. */
 export function positionPrefixOf({ origin = '', part }: BridgeContext): string {
   return `${origin}/${part}:`;
 }

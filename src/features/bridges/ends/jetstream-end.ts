@@ -26,7 +26,7 @@ interface Session {
   readonly jetstream: typeof JetStream;
   readonly connection: Nats.NatsConnection;
   readonly context: BridgeContext;
-  /** Options of each use of JetStream's API. */
+  /** Options for every call of the JetStream API. */
   readonly api: { readonly domain?: string };
   readonly close: () => Promise<void>;
 }
@@ -46,12 +46,20 @@ interface Source {
 
 const unconfirmedMax = 1000;
 const ackWaitMs = 10_000;
-/** The server closes the connection at a line of 4096 bytes. */
+/** Maximum length of a subject. The server closes the connection when a protocol line reaches 4096 bytes. */
 const subjectBytesMax = 3900;
-/** The codes of JetStream for a message and for headers above the limit. */
+/** JetStream's error codes for a message and for headers that are too large. */
 const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
 
-/** Publishes to NATS JetStream with message ids, and reads with durable consumers. */
+/**
+ * The connector for NATS JetStream. It publishes with message ids, so that the server can drop duplicates, and reads
+ * with durable consumers.
+ *
+ * Each link is one NATS connection. The client's own reconnect is disabled, because the bridge handles failover. The
+ * messages of a batch are published concurrently, and each gets its own acknowledgement. A received message is
+ * acknowledged only after `deliver` has resolved. Until then the server is regularly notified that it is still in
+ * progress.
+ */
 export const jetstreamEnd: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
@@ -84,7 +92,8 @@ export const jetstreamEnd: BridgeEnd = {
           close: session.close,
         };
       },
-      // It asks only what the bridge asks too. A login that only publishes may have no right to look for its streams.
+      // Make only the requests that the bridge makes too. A login that only publishes may not have permission to look
+      // up its streams.
       async test(server, context) {
         const session = await open(server, context);
         for (const source of sources) await findConsumer(session, source).catch(explainDomain(domain));
@@ -137,7 +146,7 @@ async function openSession(
   };
 }
 
-/** The client says only that nobody has answered. */
+/** Adds the domain to the client's error, which only says that nobody responded. */
 function explainDomain(domain: string | undefined): (cause: unknown) => never {
   return (cause) => {
     if (domain === undefined || readField(cause, 'name') !== 'JetStreamNotEnabled') throw cause;
@@ -151,7 +160,10 @@ function toLogin({ username, password }: BridgeServer): { user?: string; pass?: 
   return token === undefined ? {} : { token };
 }
 
-/** The client cannot close a socket whose server has not greeted. Each attempt at a server that hangs would leave one open. */
+/**
+ * Checks with a separate socket that the server sends its greeting. The client cannot close a socket before the
+ * greeting, so every attempt at a hung server would leak one.
+ */
 function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promise<unknown> {
   const address = firstHost(server, 4222);
   const named = isIP(address.host) === 0 ? { servername: address.host } : {};
@@ -169,10 +181,10 @@ async function publish(session: Session, batch: readonly BridgeMessage[]): Promi
   const outcome = new Outcome(batch, context);
   const items = outcome.encode((message) => {
     const headers = nats.headers();
-    // Headers of NATS are commands: one of them deletes the stream's messages.
+    // Skip `Nats-` headers, which are commands. One of them deletes the messages of the stream.
     for (const [name, value] of headersOf(message, context)) {
       if (name === '' || /^nats-/i.test(name)) continue;
-      // MQTT 5 allows any text in both.
+      // MQTT 5 allows any characters in header names and values, so they must be escaped.
       headers.set(name.replaceAll(/[^!-9;-~]+/g, encodeURIComponent), value.replaceAll(/[\r\n]+/g, encodeURIComponent));
     }
     return { subject: toSubject(message.topic), headers };
@@ -202,7 +214,7 @@ function toSubject(topic: string): string {
   return subject;
 }
 
-/** Throws the error again if it concerns the link. */
+/** Classifies a publish error. Throws if it is an error of the link and not of the message. */
 async function toRefusal(session: Session, error: unknown, subject: string): Promise<Refusal> {
   const reason = errorText(error);
   if (tooLargeCodes.has(readField(error, 'code')) || reason.includes('max_payload')) {
@@ -220,7 +232,10 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
     : error;
 }
 
-/** While a plain subscriber listens to a subject without a stream, a message gets no answer at all. */
+/**
+ * True if no stream has the subject. If a plain subscriber listens to such a subject, a publish times out instead of
+ * failing.
+ */
 async function hasNoStream({ jetstream, connection, context, api }: Session, subject: string): Promise<boolean> {
   const manager = await jetstream.jetstreamManager(connection, {
     ...api,
@@ -233,7 +248,10 @@ async function hasNoStream({ jetstream, connection, context, api }: Session, sub
   );
 }
 
-/** The server is told that the messages in this set are still being handled. Otherwise it would repeat all that wait for a slow handler. */
+/**
+ * Returns a set whose messages are regularly reported to the server as in progress. Otherwise it would redeliver all
+ * messages that wait for a slow handler.
+ */
 function trackWaiting(
   { connection, context: { clock, cancel } }: Session,
   ackWaitNs = ackWaitMs * 1e6,
@@ -249,7 +267,7 @@ function trackWaiting(
   return waiting;
 }
 
-/** Rejects if the stream does not exist. It makes no consumer. */
+/** Looks up the stream and the consumer, without creating them. Rejects if the stream does not exist. */
 async function findConsumer(
   { jetstream, connection, api }: Session,
   source: Source,
@@ -292,7 +310,7 @@ async function consume(
         .then(() => message.ack())
         .catch(context.onLost)
         .finally(() => waiting.delete(message));
-      // A consumer that the user has made may have no limit.
+      // A consumer that the user has created may have no limit on unacknowledged messages.
       if (waiting.size > unconfirmedMax) await delivered;
     }
   };
@@ -305,7 +323,7 @@ function toMessage(route: number, { subject, data, headers, info }: JetStream.Js
     route,
     topic: subject.replaceAll('.', '/'),
     payload: data,
-    // With the time, because a stream of the same name at another server has the same numbers.
+    // Include the time, because a stream of the same name on another server has the same sequence numbers.
     id: `${info.stream}-${info.streamSequence}-${info.timestampNanos}`,
     headers: Object.fromEntries(Array.from(headers ?? [], ([name, values]) => [name, values.join(', ')])),
   };

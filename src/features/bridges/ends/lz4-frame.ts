@@ -7,13 +7,16 @@ const hasDictionary = 0x01;
 const isStored = 0x8000_0000;
 const matchBytesMin = 4;
 
-/** Unpacks one frame of LZ4. Throws `RangeError` if it is malformed or gives more than `bytesMax`. Checksums are skipped. */
+/**
+ * Decompresses one LZ4 frame. Throws `RangeError` if it is malformed or expands to more than `bytesMax`. Checksums are
+ * not verified.
+ */
 export function readLz4Frame(bytes: Uint8Array, bytesMax: number): Uint8Array {
   const reader = new ByteReader(bytes);
   const isFrame = reader.u32() === magic;
   const flags = reader.u8();
   if (!isFrame || flags >> 6 !== 1 || (flags & hasDictionary) !== 0) throw new RangeError('this is not an LZ4 frame');
-  // The largest block, the size, and the checksum of the head.
+  // Skip the maximum block size, the optional content size, and the header checksum.
   reader.skip((flags & hasContentSize) === 0 ? 2 : 10);
   const output = new ByteWriter(Math.min(bytesMax, 4 * bytes.length));
   for (let size = readSize(reader); size !== 0; size = readSize(reader)) {
@@ -30,7 +33,7 @@ function readSize(reader: ByteReader): number {
   return reader.u8() + reader.u8() * 0x100 + reader.u8() * 0x1_0000 + reader.u8() * 0x100_0000;
 }
 
-/** A block is a row of literal bytes and of copies from what came before. It ends with literal bytes. */
+/** Decompresses a block, which alternates literals with matches that copy earlier output, and ends with literals. */
 function unpackBlock(block: ByteReader, output: ByteWriter, bytesMax: number): void {
   while (block.ok && block.remaining > 0) {
     const token = block.u8();
@@ -42,7 +45,7 @@ function unpackBlock(block: ByteReader, output: ByteWriter, bytesMax: number): v
     checkCapacity(output, length, bytesMax);
     const start = output.open(length);
     const { buffer } = output;
-    // A copy may overlap itself, so each round can take twice as much.
+    // A match may overlap its own output, so each round can copy twice as much as the one before.
     for (let done = 0; done < length;) {
       const count = Math.min(length - done, distance + done);
       buffer.copyWithin(start + done, start - distance, start - distance + count);

@@ -1,4 +1,4 @@
-/** The fields of the built-in ends. This file loads no client. */
+/** The fields of the built-in connectors. This file loads no client library. */
 import type { Group } from '../../../config/field.js';
 import { utf8Length } from '../../../base/text.js';
 import {
@@ -79,7 +79,7 @@ export const mqttFields = fields({
   will,
 });
 
-/** What an item of `forwards` has in an MQTT bridge. */
+/** The fields of an item of `forwards` in an MQTT bridge. */
 export const mqttRouteFields = fields({
   /** MQTT: the QoS level. 2 is treated as 1. */
   qos,
@@ -87,7 +87,7 @@ export const mqttRouteFields = fields({
   retain: either([boolean(), choice([2])], { expected: 'true, false or 2' }),
 });
 
-/** What an item of `subscription` has in an MQTT bridge. */
+/** The fields of an item of `subscription` in an MQTT bridge. */
 export const mqttSubscriptionFields = fields({
   ...mqttRouteFields.shape,
   /** MQTT 5: the server does not send the bridge's own messages back. */
@@ -133,7 +133,7 @@ export const kafkaFields = fields({
   ...reading,
 });
 
-/** What an item of `forwards` has in a Kafka bridge. */
+/** The fields of an item of `forwards` in a Kafka bridge. */
 export const kafkaForwardFields = fields({
   /** Kafka: an expression for the partition. @defaultValue chosen by `partitioner` */
   partition: expression,
@@ -155,13 +155,13 @@ export const httpFields = fields({
   healthPath: anyText,
 });
 
-/** What an item of `forwards` has with `format: ndjson`. */
+/** The fields of an item of `forwards` with `format: ndjson`. */
 export const ndjsonFields = fields({
   /** HTTP with `ndjson`: the field that gets the id of the message. */
   idField: anyText,
 });
 
-/** What an item of `forwards` has with `format: elasticsearch`. */
+/** The fields of an item of `forwards` with `format: elasticsearch`. */
 export const elasticsearchFields = fields({
   /**
    * HTTP with `elasticsearch`: a template for the document id. If it is set, an existing document with that id is
@@ -171,7 +171,7 @@ export const elasticsearchFields = fields({
   documentId: template,
 });
 
-/** What an item of `forwards` has with `format: influx`. */
+/** The fields of an item of `forwards` with `format: influx`. */
 export const influxFields = fields({
   /** HTTP with `influx`: an expression for each tag. */
   tags: map(expression),
@@ -206,7 +206,7 @@ const history = fields({
 const scalarTypes = ['text', 'number', 'integer', 'boolean', 'time', 'json', 'bytes'] as const;
 const columnType = choice([...scalarTypes, 'text-list', 'number-list', 'integer-list', 'boolean-list']);
 
-/** What an item of `forwards` has in a bridge to PostgreSQL or MySQL. */
+/** The fields of an item of `forwards` in a PostgreSQL or MySQL bridge. */
 export const rowFields = fields({
   /** SQL: the name of the table, without quotes. */
   table: anyText,
@@ -237,13 +237,13 @@ export const rowFields = fields({
 /** The fields of a Redis bridge. */
 export const redisFields = fields(reading);
 
-/** What an item of `subscription` has in a Redis bridge. */
+/** The fields of an item of `subscription` in a Redis bridge. */
 export const redisRouteFields = fields({
   /** Redis: whether the remote topic is a stream or a channel. */
   mode: choice(['stream', 'channel'], { usual: 'stream' }),
 });
 
-/** What an item of `forwards` has in a Redis bridge. */
+/** The fields of an item of `forwards` in a Redis bridge. */
 export const redisForwardFields = fields({
   ...redisRouteFields.shape,
   /** Redis: trims the stream to about this number of entries. @defaultValue no limit */
@@ -266,7 +266,7 @@ export const jetstreamFields = fields({
   start: reading.start,
 });
 
-/** What an item of `subscription` has in a JetStream bridge. */
+/** The fields of an item of `subscription` in a JetStream bridge. */
 export const jetstreamSubscriptionFields = fields({
   /** JetStream: the stream. @defaultValue the one that has the subject */
   stream: anyText,
@@ -280,7 +280,7 @@ export const rocketmqFields = fields({
   namespace: anyText,
 });
 
-/** What an item of `forwards` has in a RocketMQ bridge. */
+/** The fields of an item of `forwards` in a RocketMQ bridge. */
 export const rocketmqForwardFields = fields({
   /** RocketMQ: a template for the tag. */
   tag: template,
@@ -289,7 +289,7 @@ export const rocketmqForwardFields = fields({
 /** The fields of a bridge to the name servers of RocketMQ. */
 export const rocketmqClassicFields = fields({ ...rocketmqFields.shape, ...reading });
 
-/** What an item of `forwards` has in such a bridge. */
+/** The fields of an item of `forwards` in a bridge to the name servers of RocketMQ. */
 export const rocketmqClassicForwardFields = fields({
   ...rocketmqForwardFields.shape,
   /**
@@ -304,13 +304,13 @@ export const rocketmqClassicForwardFields = fields({
   ordered: boolean({ usual: true }),
 });
 
-/** What an item of `subscription` has in such a bridge. */
+/** The fields of an item of `subscription` in a bridge to the name servers of RocketMQ. */
 export const rocketmqSubscriptionFields = fields({
   /** RocketMQ: the tags to read. @defaultValue all */
   tags: texts,
 });
 
-/** The fields of all built-in ends, for editors and the reference. */
+/** The top-level fields of all built-in connectors, for editors and the reference. */
 export const endFields = fields({
   ...mqttFields.shape,
   ...httpFields.shape,
@@ -319,7 +319,7 @@ export const endFields = fields({
   ...rocketmqFields.shape,
 });
 
-/** The same for an item of `forwards`. */
+/** The fields that the built-in connectors add to an item of `forwards`. */
 export const endForwardFields = fields({
   ...mqttRouteFields.shape,
   ...kafkaForwardFields.shape,
@@ -331,7 +331,7 @@ export const endForwardFields = fields({
   ...rocketmqClassicForwardFields.shape,
 });
 
-/** The same for an item of `subscription`. */
+/** The fields that the built-in connectors add to an item of `subscription`. */
 export const endSubscriptionFields = fields({
   ...mqttSubscriptionFields.shape,
   ...redisRouteFields.shape,
@@ -339,14 +339,17 @@ export const endSubscriptionFields = fields({
   ...rocketmqSubscriptionFields.shape,
 });
 
-/** The fields that an end adds to a bridge, and to the items of its two lists. An end without `subscription` only sends. */
+/**
+ * The fields that a connector adds to a bridge, and to the items of `forwards` and `subscription`. A connector without
+ * `subscription` only sends.
+ */
 export interface EndGroups {
   readonly top: readonly Group[];
   readonly forward: readonly Group[];
   readonly subscription?: readonly Group[];
 }
 
-/** The same fields by the type of the bridge, for forms. */
+/** The fields of each built-in connector by bridge type, for forms. */
 export const groupsOfEnds: Readonly<Record<string, EndGroups>> = {
   mqtt: { top: [mqttFields], forward: [mqttRouteFields], subscription: [mqttSubscriptionFields] },
   kafka: { top: [kafkaFields], forward: [kafkaForwardFields], subscription: [] },

@@ -4,26 +4,32 @@ import type { Sliced } from '../../../base/time/slices.js';
 import { finishSoon } from '../../../io/codec/codec-queue.js';
 import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.js';
 
-/** Why a server did not take something. */
+/** The reason why a server did not accept a message or a request. */
 export type Refusal = Omit<BridgeFailure, 'index'>;
 
-/** A message in the form that its client needs, with its place in the batch. */
+/** A message in the form that the client library needs, with its index in the batch. */
 export interface Item<Data> {
   readonly index: number;
   readonly message: BridgeMessage;
   readonly data: Data;
 }
 
-/** Sends items as one request. Resolves with the reason if the server refuses the request because of its content. */
+/** Sends items as one request. Resolves with the reason if the server rejects the request because of its content. */
 export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | undefined>;
 
-/** Collects the messages of one batch that the server did not take. */
+/**
+ * Collects the messages of one batch that the server did not accept. If a server rejects a whole request, `send`
+ * bisects it to find the bad messages.
+ *
+ * A *lane* consists of the messages with the same forward, topic and key. Their order must be preserved.
+ */
 export class Outcome {
   readonly #batch: readonly BridgeMessage[];
   readonly #refusals = new Map<number, Refusal>();
-  /** The lanes of messages that have failed without a clear reason, or wait for their server. */
+  /** Lanes in which a message has failed with `unclear` or `wait`. Their later messages are not sent. */
   readonly #unclear = new Map<string, Refusal>();
   readonly #clock: Clock;
+  /** Deadline for bisecting, which is half of the send timeout. */
   readonly #searchEnd: MonotonicMs;
   readonly #onRepeated: BridgeContext['onRepeated'];
   #hasStored = false;
@@ -38,7 +44,7 @@ export class Outcome {
     this.#searchEnd = after(clock.now(), sendTimeoutMs / 2);
   }
 
-  /** Converts each message. If that throws, only this message is refused. */
+  /** Converts each message. If a conversion throws, only that message is rejected. */
   encode<Data>(convert: (message: BridgeMessage) => Data): Item<Data>[] {
     const items: Item<Data>[] = [];
     for (const [index, message] of this.#batch.entries()) {
@@ -51,7 +57,7 @@ export class Outcome {
     return items;
   }
 
-  /** The same for a conversion that pauses in a long message. */
+  /** Like `encode`, for a conversion that pauses within a large message. */
   async encodeInSlices<Data>(convert: (message: BridgeMessage) => Sliced<Data>): Promise<Item<Data>[]> {
     const items: Item<Data>[] = [];
     for (const [index, message] of this.#batch.entries()) {
@@ -72,16 +78,19 @@ export class Outcome {
     }
   }
 
-  /** An earlier message of its key and topic comes again, so this one must not be sent now. It counts as failed too. */
+  /**
+   * True if an earlier message of the item's lane will be retried, so this one must not be sent now. `failures` reports
+   * it as failed too.
+   */
   waits({ message }: Item<unknown>): boolean {
     return this.#unclear.size > 0 && this.#unclear.has(laneOf(message));
   }
 
-  /** Sends items. If the server refuses them together, it sends halves, in order, until the bad ones are found. */
+  /** Sends items. If the server rejects them together, sends the halves in order, until the bad ones are found. */
   async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>, isRepeated = false): Promise<void> {
     const items = this.#unclear.size === 0 ? all : all.filter((item) => !this.waits(item));
     if (items.length === 0) return;
-    // A batch that needs many requests would miss its deadline again and again.
+    // A batch that needs many requests would miss its deadline on every retry.
     if ((this.#hasStored || this.#refusals.size > 0) && this.#clock.now() > this.#searchEnd) {
       this.fail(items, { kind: 'retry', reason: 'the batch needs too many requests: lower batch.messages' });
       return;
@@ -92,7 +101,7 @@ export class Outcome {
     else await this.split(items, refusal, attempt);
   }
 
-  /** Continues like `send` with items that were refused together. */
+  /** Bisects items that the server has already rejected together. */
   async split<Data>(items: readonly Item<Data>[], refusal: Refusal, attempt: Attempt<Data>): Promise<void> {
     if (items.length === 1 || comesAgain(refusal)) {
       this.fail(items, refusal);
@@ -103,7 +112,10 @@ export class Outcome {
     await this.send(items.slice(half), attempt, true);
   }
 
-  /** The result of the batch. After a message that comes again, the later ones of its key and topic come again too, so the last one arrives last. */
+  /**
+   * Returns the failures of the batch. After a message that will be retried, all later messages of its lane fail too,
+   * so that the newest one arrives last.
+   */
   failures(): BridgeFailure[] {
     if (this.#refusals.size === 0) return [];
     const waiting = new Map<string, Refusal>();
@@ -116,7 +128,7 @@ export class Outcome {
   }
 }
 
-/** The refusal of a message whose conversion has thrown. */
+/** Converts the error of a message's conversion to a refusal. */
 export function errorToRefusal(error: unknown): Refusal {
   return { kind: 'refused', reason: withoutCode(errorText(error)) };
 }

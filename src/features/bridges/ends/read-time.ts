@@ -3,23 +3,28 @@ import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.js';
 import { findShortJson } from '../../../io/codec/json-writer.js';
 import { isTimeValue } from './values.js';
 
-/** A time with all digits that its value has. */
+/** A time with nanosecond precision. */
 export interface ExactTime {
   /** Whole milliseconds since 1970. */
   readonly ms: number;
   /** The nanoseconds in that millisecond. */
   readonly ns: number;
-  /** How far the zone of a text is ahead of UTC. */
+  /** The UTC offset that the parsed string had. */
   readonly offsetMs?: number;
 }
 
 /** ISO 8601 with or without separators, and the form of PostgreSQL. */
 const timeText =
   /^(\d{4})-?(\d\d)-?(\d\d)[T ](\d\d):?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)? ?(?:Z|UTC|([+-])([01]\d|2[0-3])(?::?([0-5]\d))?)?$/i;
-/** `yyyyMMddHHmmss`, also with milliseconds. As a count since 1970, it would lie after the year 2500. */
+/**
+ * Matches `yyyyMMddHHmmss`, optionally with milliseconds. As an epoch timestamp, such a number would be after the year 2500.
+ */
 const timeDigits = /^((?:19|20|21)\d{6})(\d{6})(?:(\d{3})|\.(\d+))?$/;
 
-/** Reads a date, a time by ISO 8601, or seconds to nanoseconds since 1970. A time without a zone is UTC. Throws `invalid-value`. */
+/**
+ * Reads a date, an ISO 8601 string, or an epoch timestamp in any unit from seconds to nanoseconds. A time without a
+ * zone is UTC. Throws `invalid-value`.
+ */
 export function readTime(value: unknown): ExactTime {
   const time = findTime(value);
   if (time !== undefined && Math.abs(time.ms) <= 8.64e15) return time;
@@ -33,17 +38,18 @@ function findTime(value: unknown): ExactTime | undefined {
   if (typeof value === 'string') return /^\d{1,20}(?:\.\d{1,20})?$/.test(value) ? findCount(value) : findText(value);
   if (!isTimeValue(value)) return undefined;
   const count = Number(value);
-  // Milliseconds before 1970 and from 1973 on can be a date of birth. Those between are seconds, or the count of a clock that was never set.
+  // Read times before 1970 and from 1973 on as milliseconds, because they can be a date of birth. Numbers in between
+  // are seconds, or come from a clock that was never set.
   const isEarly = count < 0 || (count >= 1e11 && count < 1e12);
   if (typeof value === 'object' || isEarly) return { ms: Math.floor(count), ns: 0 };
   return typeof value === 'bigint' ? findCount(String(value)) : findNumber(count);
 }
 
 function findNumber(count: number): ExactTime | undefined {
-  // Most times are whole milliseconds of our days.
+  // Fast path: most times are recent whole milliseconds.
   if (Number.isInteger(count) && count >= 1e12 && count < 1e13) return { ms: count, ns: 0 };
   if (findEpochMs(count) === undefined) return undefined;
-  // A number does not have all digits of nanoseconds, so it can be a little below its microsecond.
+  // A double cannot hold all digits of nanoseconds and can be slightly below its microsecond, so round to that.
   if (count >= 1e18) return findCount(String(((BigInt(count) + 500n) / 1000n) * 1000n));
   return findCount(count.toFixed(count < 1e11 ? 6 : count < 1e14 ? 3 : 0));
 }
@@ -53,7 +59,7 @@ function findCount(text: string): ExactTime | undefined {
   if (day !== undefined) return findText(`${day}T${clock}.${ms ?? part}`);
   if (findEpochMs(Number(text)) === undefined) return undefined;
   const [whole = '', fraction = ''] = text.split('.');
-  // Each unit has three digits more than the one before, and nanoseconds have 19 or 20.
+  // Pad to nanoseconds, which have 19 or 20 digits. Each unit has three digits more than the previous one.
   const missing = 20 - whole.length - ((20 - whole.length) % 3);
   const digits = whole + fraction.padEnd(missing, '0').slice(0, missing);
   return { ms: Number(digits.slice(0, -6)), ns: Number(digits.slice(-6)) };

@@ -31,18 +31,18 @@ interface Client {
   subscribe(pattern: string, listener: (payload: Buffer, channel: Buffer) => void): Promise<void>;
 }
 
-/** An entry that was deleted has no fields. */
+/** An entry of a stream. `fields` is `null` if the entry was deleted. */
 type Entry = [id: Buffer, fields: Buffer[] | null];
 type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
 
-/** States of the whole server, at which the next server is tried. Any other error may come from one key or entry. */
+/** Matches errors of the whole server, which cause a failover. Any other error may be due to one key or entry. */
 const serverError =
   /^(?:OOM|READONLY|LOADING|MISCONF|NOAUTH|BUSY|MASTERDOWN|NOREPLICAS|CLUSTERDOWN|MOVED|NOPERM(?!.*(?:key|channel)))\b/;
 const readCount = '500';
 const pingPeriodMs = 5000;
-/** Entries that another consumer has not confirmed for this time are taken over. */
+/** Entries that another consumer has not acknowledged for this long are claimed. */
 const abandonedMs = 60_000;
-/** Redis cannot be told to send the messages of a channel more slowly. */
+/** Maximum size of the channel messages that wait for delivery. Redis channels have no backpressure. */
 const waitingBytesMax = 32 * 1024 * 1024;
 
 /** Writes to streams and channels of Redis or Valkey, and reads from them. */
@@ -74,6 +74,16 @@ function readSettings(plan: BridgePlan): RedisSettings {
   };
 }
 
+/**
+ * One link to a Redis server. It has one connection for sending, and one for each stream or channel pattern that it
+ * reads, because those commands block their connection.
+ *
+ * The client's own reconnect is disabled. An error on any connection is reported through `onLost`, and `#closed` then
+ * closes all of them.
+ *
+ * Streams are read through a consumer group, and entries are acknowledged only after `deliver` has resolved. Channels
+ * have no acknowledgements, so the link fails if too many of their messages are waiting.
+ */
 class RedisLink {
   readonly #redis: typeof Redis;
   readonly #settings: RedisSettings;
@@ -148,7 +158,7 @@ class RedisLink {
         } catch (error) {
           const reason = errorText(error);
           if (!(error instanceof this.#redis.ErrorReply) || serverError.test(reason)) throw error;
-          // Each command has its own answer, so no batch needs to be halved.
+          // Each command has its own response, so the batch need not be bisected.
           outcome.fail([item], { kind: reason.startsWith('NOPERM') ? 'retry' : 'refused', needsWitness: true, reason });
         }
       });
@@ -204,7 +214,7 @@ class RedisLink {
     );
   }
 
-  /** Without pings, a server that hangs looks like a server without messages. */
+  /** Pings the server periodically. Otherwise a hung server is indistinguishable from one without messages. */
   #watch(client: Client): void {
     const { clock, sendTimeoutMs } = this.#context;
     clock.setTimer(after(clock.now(), pingPeriodMs), () => {
@@ -228,7 +238,7 @@ class RedisLink {
     const { group } = this.#settings;
     const consumer = `part-${this.#context.part}`;
     const routes = this.#routesOf(stream);
-    // First come the entries that this consumer has got and not confirmed.
+    // Start with the entries that this consumer has received but not acknowledged.
     let position = '0';
     while (!this.#closed.signal.aborted) {
       const reply = await client.run<[[Buffer, Entry[]]] | null>(
@@ -272,7 +282,7 @@ class RedisLink {
   }
 }
 
-/** An entry without the field `payload` becomes an object of its fields. */
+/** Converts a stream entry. Without a field `payload`, the payload is a JSON object of all its fields. */
 function toMessage(route: number, topic: string, [entryId, list]: Entry): ReceivedMessage {
   const fields = new Map(list?.flatMap((value, at) => (at % 2 === 0 ? [] : [[String(list[at - 1]), value] as const])));
   const payload = fields.get('payload');

@@ -1,4 +1,4 @@
-/** Converts results of expressions for systems that have types. */
+/** Converts the results of expressions for external systems that have typed values. */
 import { isDate, isMap, isPlainObject } from '../../../base/data.js';
 import { ClusterError } from '../../../base/errors.js';
 import { toJson } from '../../../base/plain-json.js';
@@ -14,38 +14,40 @@ export function fieldsOf(value: unknown, what: string): [string, unknown][] {
   throw new ClusterError('invalid-value', `${what} must be an object with fields`);
 }
 
-/** True for a number and for a date. */
+/** True for a number or a date. */
 export function isTimeValue(value: unknown): boolean {
   if (typeof value !== 'object') return typeof value === 'number' || typeof value === 'bigint';
-  // `isDate` is slow when it says no.
+  // Rule out other objects first, because `isDate` is slow when the result is false.
   if (value === null || Array.isArray(value) || isPlainObject(value) || ArrayBuffer.isView(value)) return false;
   return !(value instanceof Map || value instanceof Set) && isDate(value);
 }
 
-/** A time by ISO 8601, in UTC. */
+/** Formats a time as ISO 8601, in UTC. */
 export function timeToText(timeMs: number): string {
   return new Date(timeMs).toISOString();
 }
 
-/** A text stays. Other values are written as in JSON, without quotes around them. */
+/**
+ * Converts a value to a string. A string is unchanged, a date becomes ISO 8601, and other values are written as JSON.
+ */
 export function valueToText(value: unknown): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return String(value);
   return isTimeValue(value) ? timeToText(Number(value)) : toJson(value);
 }
 
-/** `valueToText` with pauses, for a long value. */
+/** Like `valueToText`, with pauses, for a large value. */
 export function* longValueToText(value: unknown): Sliced<string> {
   return typeof value === 'string' ? value : yield* toJsonInSlices(value);
 }
 
-/** The characters that are converted between two pauses. */
+/** Number of characters that are converted between two pauses. */
 export const charactersPerSlice = 131_072;
 
-/** What each part of a value counts beside its characters. */
+/** Fixed cost of each part of a value, in characters, in addition to its length. */
 export const charactersPerPart = 32;
 
-/** Escapes a long text in pieces. `escape` MUST look at single characters only. */
+/** Escapes a long string in chunks. `escape` MUST treat each character independently. */
 export function* escapeInSlices(text: string, escape: (piece: string) => string): Sliced<string> {
   let escaped = '';
   for (let from = 0; from < text.length; from += charactersPerSlice) {

@@ -3,8 +3,8 @@ import { randomUUID } from 'node:crypto';
 const setting = 'insert_deduplication_token';
 
 /**
- * A replicated table of ClickHouse skips an insert whose data equals that of a recent one. With this setting, it compares the tokens instead. An old
- * server refuses the setting, and gives no row for `findSql`.
+ * ClickHouse's deduplication token. A replicated table skips an insert whose data equals that of a recent one. With
+ * this setting, it compares the tokens instead. An old server rejects the setting, and returns no row for `findSql`.
  */
 export const clickHouseToken = {
   setting,

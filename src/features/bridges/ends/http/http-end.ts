@@ -41,17 +41,24 @@ const formats = {
   elasticsearch: createElasticsearchFormat,
   influx: createInfluxFormat,
 };
-/** A server names one conflict in each answer. */
+/** Maximum number of posts while a format adapts to type conflicts. A server reports one conflict per response. */
 const roundsMax = 16;
 const compress = promisify(gzip);
 
-/** Posts batches to a webhook or to the HTTP interface of a database. */
+/**
+ * The connector that posts batches to a webhook or to the HTTP interface of a database.
+ *
+ * The `HttpFormat` turns a batch into one request body. If the server rejects the request because of its content,
+ * `Outcome` bisects the batch to find the bad messages. Other errors fail the link, so the bridge retries or fails
+ * over. A rejection is only trusted if the server has accepted something in both this batch and the previous one.
+ * Otherwise the failure gets `needsWitness`.
+ */
 export const httpEnd: BridgeEnd = {
   configure(plan) {
     const settings = readSettings(plan);
     return {
       async connect(server, context) {
-        // A webhook may expect nothing but its posts.
+        // A webhook may expect only POST requests, so without `healthPath` only the port is checked.
         if (settings.healthPath === undefined) await checkPort(settings, server, context);
         else await checkHealth(settings, server, context);
         return openLink(settings, server, context);
@@ -98,7 +105,7 @@ async function readHeaders(
   return headers;
 }
 
-/** The bridge cancels a link at its deadlines. */
+/** Creates a client without timeouts of its own, because the bridge cancels a link at its deadlines. */
 function openClient({ cancel }: BridgeContext): HttpClient {
   const client = new HttpClient({ answerBytesMax: 32 * 1024 * 1024, socketsMax: Infinity, resends: true });
   cancel.listen(() => client.close());
@@ -114,7 +121,10 @@ async function readPlace(settings: HttpSettings, server: BridgeServer): Promise<
   return { ...address, tls, proxy: proxy ?? false };
 }
 
-/** Behind a proxy, the name of the server may mean nothing here. */
+/**
+ * Checks that the port accepts connections. Behind a proxy it checks the proxy, because the server's name may not
+ * resolve here.
+ */
 async function checkPort(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
   const { proxy, port } = await readPlace(settings, server);
   const first = proxy === false ? server : { ...server, hosts: [proxy], tls: undefined };
@@ -140,7 +150,10 @@ async function checkHealth(settings: HttpSettings, server: BridgeServer, context
   }
 }
 
-/** True for an insert into a ClickHouse that knows the setting. A server that refuses the question gets the requests as they were typed. */
+/**
+ * True if the request is an insert into a ClickHouse that supports deduplication tokens. If the server rejects this
+ * query, requests are sent as configured.
+ */
 async function takesToken(client: HttpClient, request: Omit<HttpRequest, 'method'>): Promise<boolean> {
   const [root, given] = request.path.split('?');
   const query = new URLSearchParams(given);
@@ -150,7 +163,10 @@ async function takesToken(client: HttpClient, request: Omit<HttpRequest, 'method
   return text.trim() === clickHouseToken.setting;
 }
 
-/** New messages get a new token even if their values are old ones, and a repeated request gets the same. */
+/**
+ * Adds the deduplication token to a path. New messages get a new token even if their values equal earlier ones, and a
+ * retried request gets the same token.
+ */
 function withToken(path: string, ids: readonly string[], body: Uint8Array): string {
   return `${path}&${clickHouseToken.setting}=${createHash('sha256').update(JSON.stringify(ids)).update(body).digest('hex')}`;
 }
@@ -213,7 +229,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
         if (refusal === undefined) passes += 1;
         return refusal;
       });
-      // After a batch of which nothing has passed, the server may have recovered in the middle of this one.
+      // If nothing of the previous batch succeeded, the server may only have recovered in the middle of this one.
       const isTrusted = isServerWell && passes > 0;
       if (items.length > 0) isServerWell = passes > 0;
       return isTrusted ? outcome.failures() : askForWitnesses(outcome.failures(), items);
@@ -222,7 +238,10 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   };
 }
 
-/** A server may answer 400 to everything, as for a wrong port or parameter. */
+/**
+ * Sets `needsWitness` on the server's rejections, because a server may respond with 400 to everything, as for a wrong
+ * port or parameter.
+ */
 function askForWitnesses(failures: readonly BridgeFailure[], sent: readonly Item<string>[]): BridgeFailure[] {
   const indexes = new Set(sent.map(({ index }) => index));
   return failures.map((failure) =>
@@ -230,7 +249,7 @@ function askForWitnesses(failures: readonly BridgeFailure[], sent: readonly Item
   );
 }
 
-/** People write the query of ClickHouse with spaces. */
+/** Escapes a path, because people write ClickHouse queries in the URL with spaces. */
 function escapePath(path: string): string {
   return (path.startsWith('/') ? path : `/${path}`).replaceAll(/[^!-~]+/g, encodeURIComponent);
 }

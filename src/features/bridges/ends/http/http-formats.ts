@@ -9,17 +9,23 @@ import { readBulkItem } from './http-refusals.js';
 import { take } from '../../file/fields.js';
 import { elasticsearchFields, ndjsonFields } from '../options.js';
 
-/** How messages become the body of a request. */
+/** Encodes messages as the body of a request. */
 export interface HttpFormat {
   readonly contentType: string;
-  /** Pauses only in a long message. Throws if the message does not fit the format. `query` is that of the server's address. */
+  /**
+   * Encodes one message, and pauses only within a large one. Throws if the message does not fit the format. `query`
+   * comes from the server's URL.
+   */
   encode(message: BridgeMessage, query: URLSearchParams): Sliced<string>;
   join(parts: readonly string[]): string;
-  /** The path and query of the requests, if they differ from those of the server's address. */
+  /** Returns the path and query for requests, if they differ from those of the server's URL. */
   toPath?(path: string, query: URLSearchParams): string;
-  /** Reads a refusal. Returns what it has learned, if `encode` may now give something that the server takes. */
+  /**
+   * Adapts the format to an error response. Returns a description of the conflict if `encode` may now produce something
+   * that the server accepts.
+   */
   learn?(text: string): string | undefined;
-  /** Reads the result for each of `count` messages from a successful answer. */
+  /** Reads the result for each of `count` messages from a successful response. */
   readResults?(text: string, count: number): (Refusal | undefined)[];
 }
 
@@ -50,7 +56,10 @@ export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
   };
 }
 
-/** The bulk requests of Elasticsearch and OpenSearch. The id of a message is the id of its document, so a repetition adds nothing. */
+/**
+ * The bulk format of Elasticsearch and OpenSearch. By default the message id is the document id, so a retry adds no
+ * duplicate.
+ */
 export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat {
   const routes = forwards.map((forward) => {
     requireText(forward, 'remoteTopic', 'give the name of the index or data stream');

@@ -3,12 +3,17 @@ import { toJson } from '../../../../base/plain-json.js';
 import type { HttpAnswer } from '../../../../io/http-client/http-client.js';
 import type { Refusal } from '../outcome.js';
 
-/** ClickHouse gives some errors in a row the status 500. These are its codes for values that it cannot read. */
+/**
+ * Matches ClickHouse's error codes for values that it cannot parse. It returns some of these row errors with status 500.
+ */
 const clickHouseRowError = /^Code: (?:6|25|26|27|38|41|53|69|70|72|117|130|131|349|376|469|691)\b/;
-/** Elasticsearch gives the status 400 also to states of an index or of the cluster, so only these types surely mean the document. */
+/**
+ * Matches the Elasticsearch error types that are certainly caused by the document. Status 400 is also used for states
+ * of an index or of the cluster.
+ */
 const documentError = /^(?:\w*pars\w+|mapper|strict_dynamic_mapping|invalid_index_name)_exception$/;
 
-/** Throws if the content of the request is surely not the reason. */
+/** Classifies an error response. Throws if the content of the request is certainly not the cause. */
 export function toRefusal(answer: HttpAnswer, wallMs: number): Refusal {
   const { status, text, retryAfter } = answer;
   const reason = describe(answer);
@@ -19,8 +24,8 @@ export function toRefusal(answer: HttpAnswer, wallMs: number): Refusal {
 }
 
 /**
- * A handler that crashes at one message drops the connection. A server that is gone refuses the next connection, which ends the search.
- * Throws other errors again.
+ * Treats a dropped connection as an `unclear` failure, because one message may have crashed the handler. A server that
+ * is down refuses the next connection, which ends the bisection. Rethrows other errors.
  */
 export function dropToRefusal(error: unknown): Refusal {
   const code = readField(error, 'code');
@@ -28,7 +33,7 @@ export function dropToRefusal(error: unknown): Refusal {
   return { kind: 'unclear', reason: `the server has closed the connection: ${errorText(error)}` };
 }
 
-/** The failure of a server, with the pause that it has asked for. */
+/** Converts a response to a server error, with the delay from `Retry-After`. */
 export function toError(answer: HttpAnswer, wallMs: number): ClusterError {
   const { status, retryAfter = '' } = answer;
   const retryAfterMs = /^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - wallMs;
@@ -36,7 +41,7 @@ export function toError(answer: HttpAnswer, wallMs: number): ClusterError {
   return new ClusterError(code, describe(answer), retryAfterMs > 0 ? { details: { retryAfterMs } } : {});
 }
 
-/** Reads the result of one document in a bulk answer. Throws if the server is busy or broken. */
+/** Reads the result of one document in a bulk response. Throws if the server is busy or broken. */
 export function readBulkItem(item: unknown): Refusal | undefined {
   const created = readField(item, 'create');
   const result = created ?? readField(item, 'index');
