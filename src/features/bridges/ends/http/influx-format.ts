@@ -28,7 +28,10 @@ const nanosecondsPerUnit = new Map([
   ['s', 1_000_000_000n],
 ]);
 
-/** The line protocol of InfluxDB, which TDengine reads too. The fields of a point are those of the value. */
+/**
+ * The line protocol of InfluxDB, which TDengine also reads. The fields of a point are the fields of the message's
+ * value.
+ */
 export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): HttpFormat {
   const unitOf = (query: URLSearchParams): bigint => {
     const unit = nanosecondsPerUnit.get(query.get('precision') ?? 'ns');
@@ -41,11 +44,12 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
     const { tags = {}, time, integers, paths } = take(forward, influxFields);
     return { tags: Object.entries(tags), time, paths, integers: new Set(integers) };
   });
-  // Versions 1 and 2 have different names for microseconds, and version 1 takes an unknown name for nanoseconds. All read nanoseconds by default.
-  // The default time needs them too, because its last digits keep two points apart.
+  // Precisions below milliseconds are sent as nanoseconds, which every version reads by default. Versions 1 and 2 have
+  // different names for microseconds, and version 1 treats an unknown name as nanoseconds. The default timestamp needs
+  // nanoseconds too, because its last digits keep two points apart.
   const hasOwnTimes = routes.every(({ time }) => time !== undefined);
   const keepsPrecision = (query: URLSearchParams): boolean => hasOwnTimes && unitOf(query) >= 1_000_000n;
-  // By measurement and field: the types that the server has named in refusals.
+  // Field types that the server has reported in type conflicts, by measurement and field.
   const types = new BoundedMap<string, string>(10_000);
   return {
     contentType: 'text/plain; charset=utf-8',
@@ -63,7 +67,8 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
         series += `,${escapeName(name)}=${text.length > charactersPerSlice ? yield* escapeLongName(text) : escapeName(text)}`;
       }
       const fields = yield* writeFields(message, route, types);
-      // Points of one series and time replace each other. The position keeps two of one millisecond apart, and is the same in a repetition.
+      // Points with the same series and time overwrite each other. The sequence number separates two points in one
+      // millisecond, and is the same for a retry.
       const point = `${series} ${fields}`;
       if (time === undefined) {
         return `${point} ${BigInt(Math.floor(message.timeMs)) * 1_000_000n + BigInt(message.sequence % 1e6)}`;
@@ -82,7 +87,7 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   };
 }
 
-/** `types` has those that the server has named, by measurement and field. */
+/** Writes the field set of a point. `types` has the types that the server has reported, by measurement and field. */
 function* writeFields(
   { topic, value: whole }: BridgeMessage,
   { integers, paths }: { readonly integers: ReadonlySet<string>; readonly paths: boolean },
@@ -94,7 +99,7 @@ function* writeFields(
   let written = '';
   for (const [name, value] of paths ? yield* withPaths(given, isFull) : given) {
     if (isFull(charactersPerPart + name.length)) {
-      // Joining all fields at the end would take long.
+      // Join the fields incrementally, because joining all of them at the end would take too long.
       if (fields.length > 1) written += `${fields.splice(0, fields.length - 1).join()},`;
       yield;
     }
@@ -110,11 +115,13 @@ function* writeFields(
   return written + fields.join();
 }
 
-/** The text of a field whose type the server has named, or `undefined` if the field is left out. */
+/**
+ * Adapts an encoded field to the type that the server has reported. Returns `undefined` if the field should be omitted.
+ */
 function adaptField([name, value]: Field, text: string, type: string, given: readonly Field[]): string | undefined {
   if (type === typeOf(text)) return text;
   if (type === 'float' && typeof value === 'string' && isLongInteger(value)) return value;
-  // The value of a path is still in the JSON of its object.
+  // A nested path can be omitted, because its value is still in the JSON of its parent object.
   return given.some(([own]) => own === name) ? text : undefined;
 }
 
@@ -131,14 +138,17 @@ function withoutPrecision(path: string): string {
 
 const typeConflict = /input field "([^"]+)" on measurement "([^"]+)" is type \w+, already exists as type (\w+)/;
 
-/** The type of a result of `toField`, as the server names it. */
+/** Returns the type of a result of `toField`, as the server names it. */
 function typeOf(field: string): string {
   if (field.startsWith('"')) return 'string';
   if (field === 'true' || field === 'false') return 'boolean';
   return field.endsWith('i') ? 'integer' : 'float';
 }
 
-/** The JSON text of an object stays a field, because queries may read it. A path that is a name already, or cannot be one, is only there. */
+/**
+ * Adds a field for the path of each nested value. The JSON of an object remains a field too, because queries may read
+ * it. A path that collides with a field name, or is not a valid name, appears only in that JSON.
+ */
 function* withPaths(fields: readonly Field[], isFull: IsFull): Sliced<Iterable<Field>> {
   if (fields.every(([, value]) => typeof value !== 'object')) return fields;
   const all = new Map(fields);
@@ -155,19 +165,25 @@ function* withPaths(fields: readonly Field[], isFull: IsFull): Sliced<Iterable<F
   return all;
 }
 
-/** Each path repeats the names around it, so the paths of a small value can fill the heap. A value with more has only its JSON. */
+/**
+ * Limit for the total length of the paths. Each path repeats the names of its parents, so the paths of a small value
+ * could fill the heap. A value above the limit is written only as JSON.
+ */
 const pathCharactersMax = 16_777_216;
 
 type Field = readonly [name: string, value: unknown];
 
-/** InfluxDB has no NaN and no infinity. Like `null`, they say that there is no value. */
+/** InfluxDB has no NaN or infinity, so they count as no value, like `null`. */
 function hasValue(value: unknown): boolean {
   return typeof value === 'number' ? Number.isFinite(value) : value !== null && value !== undefined;
 }
 
 const unwritable = /^$|[\0-\x1f]|\\(?:[,= "]|$)/;
 
-/** The protocol has no way to write a line break in a name, and servers read a backslash before a special character in different ways. */
+/**
+ * Rejects names that cannot be written. The protocol has no escape for a line break in a name, and servers differ in
+ * how they read a backslash before a special character.
+ */
 function checkName(name: string): void {
   if (unwritable.test(name)) {
     throw new ClusterError(
@@ -187,7 +203,10 @@ function escapeLongName(name: string): Sliced<string> {
   return escapeInSlices(name, (piece) => piece.replaceAll(/[,= ]/g, '\\$&'));
 }
 
-/** A server that splits the body into lines first would read the text after a line break as another point. */
+/**
+ * Escapes a string field. This includes line breaks, because a server that first splits the body into lines would read
+ * the rest as another point.
+ */
 function escapeText(text: string): string {
   return text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\\\n');
 }

@@ -8,21 +8,27 @@ import { toBuffer } from '../clients.js';
 import { readLz4Frame } from '../lz4-frame.js';
 import type { Kafka } from './kafka-client.js';
 
-/** By their number in the attributes of a batch. */
+/** The codecs, indexed by their number in the attributes of a batch. */
 export const codecNames: readonly CompressionAlgorithmValue[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
 
 const decoders: Partial<Record<'gunzip' | 'zstdDecompress', typeof zlib.gunzip>> = zlib;
 
-/** snappy-java begins with this mark, its version, and the oldest version that can read the blocks. */
+/**
+ * The magic bytes of snappy-java's framing. They are followed by its version, and the oldest version that can read the
+ * blocks.
+ */
 const snappyMark = Buffer.from('\x82SNAPPY\0', 'latin1');
 const snappyHeadBytes = 16;
 
-/** Snappy is one bare block, as librdkafka writes it. Java reads that too, while earlier releases of scalebus cannot read Java's frames. */
+/**
+ * Compresses records. Snappy is written as one raw block, as librdkafka does. Java can read that too, while earlier
+ * releases of scalebus cannot read Java's framing.
+ */
 export function compress(kafka: Kafka, codec: CompressionAlgorithmValue, plain: Buffer): Buffer {
   return kafka.compressionsAlgorithms[codec].compressSync(plain);
 }
 
-/** Rejects with `too-large` before it has taken much more memory than `bytesMax`. */
+/** Decompresses records. Rejects with `too-large` before it has used much more memory than `bytesMax`. */
 export async function decompress(
   kafka: Kafka,
   codec: CompressionAlgorithmValue,
@@ -49,13 +55,13 @@ function decodeLz4(packed: Buffer, bytesMax: number): Buffer {
 
 function decodeSnappy(kafka: Kafka, packed: Buffer, bytesMax: number): Buffer {
   const blocks = hasSnappyMark(packed, 0) ? findSnappyBlocks(packed) : [packed];
-  // A block begins with its decoded size, and the decoder holds it to that.
+  // A block begins with its decoded size, which the decoder enforces.
   const size = blocks.reduce((sum, block) => sum + new ByteReader(block).varint(), 0);
   if (size > bytesMax) throw tooLarge(bytesMax);
   try {
     return Buffer.concat(blocks.map((block) => kafka.compressionsAlgorithms.snappy.decompressSync(block)));
   } catch (cause) {
-    // Its own message is "unreachable", from WebAssembly.
+    // The decoder's own message is only "unreachable", from WebAssembly.
     throw new ClusterError('protocol', 'a block is damaged', { cause });
   }
 }
@@ -64,7 +70,7 @@ function findSnappyBlocks(packed: Buffer): Buffer[] {
   const blocks: Buffer[] = [];
   const reader = new ByteReader(packed);
   while (reader.ok && reader.remaining > 0) {
-    // Streams may follow each other, each with its head.
+    // Several streams may be concatenated, each with its own header.
     if (hasSnappyMark(packed, reader.offset)) reader.skip(snappyHeadBytes);
     else blocks.push(toBuffer(reader.bytes(reader.u32())));
   }

@@ -2,7 +2,7 @@ import type { Connection, Reader, Writer } from '@platformatic/kafka';
 import { ClusterError } from '../../../../base/errors.js';
 import { describeCode, type Kafka } from './kafka-client.js';
 
-/** Where a partition is read. */
+/** The read position in a partition. */
 export interface Position {
   readonly topic: string;
   readonly partition: number;
@@ -10,23 +10,23 @@ export interface Position {
   offset: bigint;
 }
 
-/** The answer for one partition. */
+/** The part of a Fetch response for one partition. */
 export interface FetchedPartition {
   readonly topic: string;
   readonly partition: number;
   readonly errorCode: number;
   readonly aborted: readonly { readonly producerId: bigint; readonly firstOffset: bigint }[];
-  /** Record batches, as the broker has them. */
+  /** The raw record batches. */
   readonly bytes: Buffer;
 }
 
-/** The last version without tagged fields, which the client library cannot skip. */
+/** Fetch version 11 is the last one without tagged fields, which the client library cannot skip. */
 const [fetchKey, fetchVersion] = [1, 11];
 const fetchBytesMax = 1_048_576;
 const readCommitted = 1;
 const none = -1;
 
-/** Sends one Fetch request, and decodes no record. Rejects if a partition has an error. */
+/** Sends one Fetch request, without decoding the records. Rejects if a partition has an error. */
 export async function fetchPartitions(
   kafka: Kafka,
   connection: Connection,
@@ -52,7 +52,7 @@ function writeRequest(writer: Writer, positions: readonly Position[], waitMs: nu
   const [replica, bytesMin, session, sessionEpoch, leaderEpoch] = [none, 1, 0, none, none];
   writer.appendInt32(replica).appendInt32(waitMs).appendInt32(bytesMin).appendInt32(fetchBytesMax);
   writer.appendInt8(readCommitted).appendInt32(session).appendInt32(sessionEpoch).appendInt32(positions.length);
-  // Each position names its topic, because their order decides which ones get a share of a full answer.
+  // Positions are not grouped by topic, because their order decides which ones get a share of a full response.
   for (const { topic, partition, offset } of positions) {
     writer.appendString(topic, false).appendInt32(1).appendInt32(partition).appendInt32(leaderEpoch);
     writer.appendInt64(offset).appendInt64(BigInt(none)).appendInt32(fetchBytesMax);

@@ -5,33 +5,36 @@ import type { BridgeContext } from '../../api/bridge.js';
 /** The loaded client library. */
 export type Kafka = typeof Library;
 
-/** What the producer and the consumer of one link share. */
+/** The library, options and context that the producer and the consumer of one link share. */
 export interface KafkaClient {
   readonly kafka: Kafka;
   readonly options: Library.BaseOptions;
   readonly context: BridgeContext;
 }
 
-/** Says whether Kafka allows this name for a topic. Names with two underscores in front are Kafka's own. */
+/** True if Kafka allows this topic name. Names that begin with two underscores are reserved for Kafka. */
 export function isKafkaTopic(name: string): boolean {
   return /^(?!\.{1,2}$|__)[\w.-]{1,249}$/.test(name);
 }
 
-/** Kafka's name and words for an error code. `isPassing`: Kafka says that it may end by itself. */
+/** Returns Kafka's name and message for an error code. `isPassing` is true if Kafka marks the error as retriable. */
 export function describeCode(kafka: Kafka, code: number): { id: string; reason: string; isPassing: boolean } {
   const id = kafka.protocolErrorsCodesById[code] ?? `error ${code}`;
   const known = kafka.protocolErrors[id];
   return { id, reason: `Kafka: ${known?.message ?? id}`, isPassing: known?.canRetry === true };
 }
 
-/** An error and all that it contains, the outermost first. */
+/** Lists an error and all its nested errors, outermost first. */
 export function nestedErrors(error: unknown): unknown[] {
   if (error === undefined || error === null) return [];
   const errors = readField(error, 'errors');
   return [error, ...(Array.isArray(errors) ? errors : [readField(error, 'cause')]).flatMap(nestedErrors)];
 }
 
-/** The message of the client says only that something failed. The reason is in its innermost error. */
+/**
+ * Converts an error of the client library. Its outer message only says that something failed, so the reason is taken
+ * from the innermost error.
+ */
 export function explain(cause: unknown): ClusterError {
   if (cause instanceof ClusterError) return cause;
   const errors = nestedErrors(cause);
@@ -41,9 +44,9 @@ export function explain(cause: unknown): ClusterError {
   return new ClusterError(isLogin ? 'unauthorized' : 'unavailable', `Kafka: ${text}`, { cause });
 }
 
-/** Destroys the sockets of a pool when the link is given up. The client's own `close` waits for a server that hangs. */
+/** Destroys the sockets of a pool when the link is cancelled. The client's own `close` would wait for a hung server. */
 export function destroyOnCancel(pool: Library.ConnectionPool, { cancel }: BridgeContext): void {
-  // After a refused login, the client forgets the connection but leaves it open.
+  // After a rejected login, the client forgets the connection but leaves it open.
   pool.on('failed', ({ connection }) => connection.socket.destroy());
   cancel.listen(() => {
     const connections = [...pool];
@@ -53,7 +56,7 @@ export function destroyOnCancel(pool: Library.ConnectionPool, { cancel }: Bridge
 }
 
 function destroy(connection: Library.Connection): void {
-  // The calls that use the connection report its errors.
+  // Errors of the connection are reported by the calls that use it.
   connection.on('error', () => undefined);
   connection.emit('error', new ClusterError('cancelled', 'the connection was closed'));
   connection.socket.destroy();

@@ -14,7 +14,7 @@ const topicTodo = 'give the name of a Kafka topic: letters, digits, ".", "_" and
 
 type Given = Resolved<typeof kafkaFields>;
 
-/** Writes records to Kafka, and reads them as a consumer group. */
+/** The connector for Kafka. It writes records, and reads them as a consumer group. */
 export const kafkaEnd: BridgeEnd = {
   async configure(plan) {
     const kafka = await loadPeer('kafka', 'this bridge');
@@ -27,11 +27,11 @@ export const kafkaEnd: BridgeEnd = {
         const options: BaseOptions = {
           clientId,
           bootstrapBrokers: server.hosts.map(({ host, port = 9092 }) => ({ host, port })),
-          // One host that does not answer must leave time for the others.
+          // An unresponsive host must leave time for the others.
           connectTimeout: Math.ceil(context.connectTimeoutMs / server.hosts.length),
           timeout: context.sendTimeoutMs,
           requestTimeout: context.sendTimeoutMs,
-          // After these retries, the bridge chooses the server.
+          // After these retries, the bridge's failover chooses the server.
           retries: 3,
           retryDelay: 100,
           ...security(server, mechanism),

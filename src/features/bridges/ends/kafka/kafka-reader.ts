@@ -10,7 +10,6 @@ import { destroyOnCancel, explain, type KafkaClient } from './kafka-client.js';
 import { PartitionReading } from './partition-reading.js';
 import type { FetchedRecord } from './read-batches.js';
 
-/** How records are read. */
 export interface ReaderSettings {
   readonly group: string;
   readonly start: 'earliest' | 'latest';
@@ -25,18 +24,25 @@ type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
 const idleWaitMs = 200;
 
 /**
- * A member of a consumer group. It fetches, delivers, and then commits. The client keeps the membership. Its own stream of messages is not used,
- * because that knows only one aborted transaction of each producer in a fetch, and fails for ever at an offset that was deleted.
+ * A member of a consumer group, for one link. It loops over fetch, deliver and commit, so an offset is only committed
+ * after its records were delivered. After each group join, it reloads the positions of its assigned partitions. Any
+ * error ends the loop, and is reported through `onLost`.
+ *
+ * The client library maintains the group membership. Its own message stream is not used, because that tracks only one
+ * aborted transaction per producer in a fetch, and fails forever at an offset that was deleted.
  */
 export class KafkaReader {
   readonly #client: KafkaClient;
   readonly #settings: ReaderSettings;
   readonly #consumer: Consumer;
-  /** A fetch that waits blocks its connection, so heartbeats have other ones. */
+  /** Separate connections for fetching, because a waiting fetch would block the heartbeats on its connection. */
   readonly #fetchPool: ConnectionPool;
+  /** Read positions of the assigned partitions, in the order of the next fetch. */
   #positions: Position[] = [];
+  /** True after a group join, until `#positions` is reloaded. */
   #isReassigned = false;
   #isClosed = false;
+  /** The partition counts of all topics at the last check, to detect new partitions. */
   #partitionCounts: string | undefined;
   #running: Promise<void> | undefined;
 
@@ -51,7 +57,7 @@ export class KafkaReader {
       sessionTimeout: sessionTimeoutMs,
       rebalanceTimeout: sessionTimeoutMs,
       heartbeatInterval: Math.min(1000, Math.floor(sessionTimeoutMs / 3)),
-      // To join takes until a dead member has timed out.
+      // Joining can take as long as the session timeout of a dead member.
       requestTimeout: sessionTimeoutMs + context.sendTimeoutMs,
       retries: 10,
       retryDelay: 300,
@@ -67,12 +73,12 @@ export class KafkaReader {
     destroyOnCancel(this.#fetchPool, context);
     context.cancel.listen(() => {
       this.#isClosed = true;
-      // This only ends the heartbeats: without sockets it cannot leave the group.
+      // This only stops the heartbeats. Without its sockets, the consumer cannot leave the group.
       this.#consumer.close(true, () => undefined);
     });
   }
 
-  /** Resolves when the topics are found. */
+  /** Starts reading. Resolves when the topics are found. */
   async start(deliver: Deliver): Promise<void> {
     this.#consumer.topics.trackAll(...this.#settings.topics);
     await this.#consumer.metadata({ topics: this.#consumer.topics.current });
@@ -94,7 +100,7 @@ export class KafkaReader {
     let waitMs = 0;
     while (!this.#isClosed) {
       const { id, topics, brokers } = await this.#consumer.metadata({ topics: this.#consumer.topics.current });
-      // New partitions get a reader only when a member joins again.
+      // New partitions are only assigned when a member rejoins.
       const counts = this.#settings.topics.map((topic) => topics.get(topic)?.partitionsCount).join();
       if (counts !== this.#partitionCounts) await this.#consumer.joinGroup({});
       this.#partitionCounts = counts;
@@ -152,7 +158,7 @@ export class KafkaReader {
         return { topic, partition, offset: first };
       }),
     );
-    // Otherwise `latest` would skip what arrives between this link and the next one.
+    // Commit the start positions. Otherwise `latest` would skip records that arrive between this link and the next one.
     await this.#commit(this.#positions);
   }
 
@@ -172,8 +178,8 @@ export class KafkaReader {
   }
 
   /**
-   * Resolves with the error of a batch that cannot be read, after it has delivered those before it. `topicId` differs between clusters, and after
-   * a topic was deleted and created again.
+   * Delivers the records of one partition. If a batch cannot be read, delivers those before it and resolves with the
+   * error. `topicId` differs between clusters, and after a topic was deleted and recreated.
    */
   async #deliver(
     position: Position,

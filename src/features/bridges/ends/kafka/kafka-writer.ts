@@ -19,7 +19,6 @@ import { murmur2 } from './murmur2.js';
 import { type PartitionBatch, produce } from './produce.js';
 import { recordsToBatch } from './record-batch.js';
 
-/** How records are written. */
 export interface WriterSettings {
   readonly compression: CompressionAlgorithmValue;
   readonly idempotent: boolean;
@@ -42,7 +41,9 @@ interface Request extends Group, PartitionBatch {
   result?: 'stored' | Refusal;
 }
 
-/** Errors that Kafka gives before it stores anything, for records or for the settings of one topic. */
+/**
+ * Errors that Kafka returns before it stores anything, and that are caused by records or by the settings of one topic.
+ */
 const refusalKinds = new Map<unknown, Omit<Refusal, 'reason'>>([
   ['MESSAGE_TOO_LARGE', { kind: 'too-large' }],
   ['RECORD_LIST_TOO_LARGE', { kind: 'too-large' }],
@@ -52,21 +53,42 @@ const refusalKinds = new Map<unknown, Omit<Refusal, 'reason'>>([
   ['INVALID_TOPIC_EXCEPTION', { kind: 'refused', needsWitness: true }],
   ['TOPIC_AUTHORIZATION_FAILED', { kind: 'retry', needsWitness: true }],
 ]);
-/** Errors of the producer or of its login. Kafka itself marks those that end after a while. Any other one may come from a record. */
+/**
+ * Matches errors of the producer or its login. Kafka itself marks transient errors as retriable. Any other error may be
+ * caused by a record.
+ */
 const producerError = /PRODUCER|SEQUENCE|CLUSTER_AUTHORIZATION|UNSUPPORTED_VERSION/;
 
 const attemptsMax = 4;
 const retryMs = 100;
 
-/** The producer of one link. Calls of `send` must not overlap, and after a rejection it must not be used again. */
+/**
+ * The Kafka producer of one link. `send` groups a batch by partition, encodes one record batch for each, and sends one
+ * Produce request to each leader. If a partition rejects its records, `Outcome` bisects them.
+ *
+ * With idempotence, the writer tracks the sequence number of each partition itself:
+ * - A sequence number only advances when Kafka has confirmed the batch.
+ * - A retry sends the same bytes, so Kafka can recognise it as a duplicate.
+ * - If it is unknown whether a batch was stored, its sequence numbers are never reused for other records. Either a new
+ *   producer id is requested, or `send` rejects.
+ *
+ * Calls of `send` must not overlap, and after a rejection the writer must not be used again.
+ */
 export class KafkaWriter {
   readonly #client: KafkaClient;
   readonly #settings: WriterSettings;
-  /** For connections, metadata and the producer id. Its own `send` loses count of the sequence numbers when one partition refuses a request. */
+  /**
+   * Used only for connections, metadata and the producer id. Its own `send` loses track of the sequence numbers when
+   * one partition rejects a request.
+   */
   readonly #producer: Producer;
+  /** The next sequence number for each `topic:partition`, under the current `#identity`. */
   readonly #sequences = new Map<string, number>();
   #identity: ProducerInfo | undefined;
-  /** A failed request may be stored. Kafka would take other records with its sequence numbers for a repetition, and drop them. */
+  /**
+   * True if a failed request may have been stored, so that a new producer id is needed. Kafka would drop other records
+   * with the same sequence numbers as duplicates.
+   */
   #isUnsure = false;
 
   constructor(client: KafkaClient, settings: WriterSettings) {
@@ -118,7 +140,10 @@ export class KafkaWriter {
     return this.#producer.close();
   }
 
-  /** Asks for each topic alone, so that a missing one does not stop the others. The client keeps the answers for some seconds. */
+  /**
+   * Fetches the partition count of each topic separately, so that a missing topic does not block the others. The client
+   * caches the responses for a few seconds.
+   */
   async #lookUp(
     batch: readonly BridgeMessage[],
   ): Promise<{ counts: Map<string, number>; missing: Map<string, Refusal> }> {
@@ -165,7 +190,10 @@ export class KafkaWriter {
     this.#isUnsure = false;
   }
 
-  /** Resolves with the refusal of each group that is not stored. A repetition has the same bytes, so Kafka recognises it. */
+  /**
+   * Produces the groups, and resolves with the refusal of each one that was not stored. A retry has the same bytes, so
+   * Kafka recognises it.
+   */
   async #store(groups: readonly Group[]): Promise<(Refusal | undefined)[]> {
     const { kafka, context } = this.#client;
     if (groups.length === 0) return [];
@@ -203,7 +231,7 @@ export class KafkaWriter {
     }
   }
 
-  /** Rejects unless each request has a result afterwards. */
+  /** Sends requests to one leader. Rejects unless every request has a result afterwards. */
   async #sendTo(leader: Broker | undefined, requests: readonly Request[], isFirst: boolean): Promise<void> {
     if (leader === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
     const codes = await produce(this.#client, await this.#producer.connections.get(leader), requests);
@@ -220,7 +248,7 @@ export class KafkaWriter {
       const { id, reason, isPassing } = describeCode(this.#client.kafka, codes[at] ?? -1);
       const known = refusalKinds.get(id);
       const isOfLink = known === undefined && (isPassing || producerError.test(id));
-      // An earlier attempt may be stored. Then its sequence numbers must not be used for other records.
+      // An earlier attempt may have been stored, so its sequence numbers must not be reused for other records.
       if (isOfLink || !isFirst) failure = reason;
       else request.result = { kind: 'unclear', ...known, reason };
       if (known === undefined && request.result !== undefined) this.#isUnsure = true;

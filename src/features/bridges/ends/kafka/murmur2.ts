@@ -1,6 +1,9 @@
 const factor = 0x5bd1_e995;
 
-/** The hash by which Kafka's client for Java chooses a partition, without its sign. That of our client library is slow, because it uses BigInt. */
+/**
+ * The hash with which Kafka's Java client chooses a partition, with the sign bit cleared. The implementation in the
+ * client library is slow, because it uses BigInt.
+ */
 export function murmur2(key: Buffer): number {
   const whole = key.length & ~3;
   let hash = 0x9747_b28c ^ key.length;

@@ -4,14 +4,17 @@ import type { Kafka } from './kafka-client.js';
 import { type FetchedBatch, type FetchedRecord, readRecords, splitBatches } from './read-batches.js';
 
 const chunkRecordsMax = 1000;
-/** A record keeps its whole decoded batch in memory. */
+/** Size limit of a chunk. Each record keeps its whole decoded batch in memory. */
 const chunkBytesMax = 4 * 1024 * 1024;
 
-/** The committed records in the answer for one partition. It decodes a batch only when the earlier ones are taken. */
+/**
+ * Iterates over the committed records in the Fetch response for one partition. A batch is only decoded when the earlier
+ * ones have been consumed.
+ */
 export class PartitionReading {
-  /** Where the next fetch begins, once all chunks are taken. */
+  /** The offset for the next fetch, once all chunks have been consumed. */
   offset: bigint;
-  /** Why the chunks have ended early. */
+  /** The error that ended the iteration early, if any. */
   fault: ClusterError | undefined;
   readonly #kafka: Kafka;
   readonly #answer: FetchedPartition;
@@ -59,7 +62,10 @@ export class PartitionReading {
   }
 }
 
-/** Leaves out the markers of transactions, and aborted transactions. It must see all batches, in order. */
+/**
+ * Creates a filter that drops transaction markers and aborted transactions. It must be called for all batches, in
+ * order.
+ */
 function createCommitFilter({ aborted }: FetchedPartition): (batch: FetchedBatch) => boolean {
   const ahead = aborted.toSorted((one, other) => Number(other.firstOffset - one.firstOffset));
   const aborting = new Set<bigint>();

@@ -35,7 +35,7 @@ export async function produce(
   const { api, parseResponse } = kafka.produceV7;
   const response = await new Promise<unknown>((resolve, reject) => {
     connection.send(api.key, api.version, write, parseResponse, false, false, (error, answer) => {
-      // If one partition has failed, the whole answer is inside the error.
+      // If one partition has failed, the whole response is inside the error.
       const found = error === null ? answer : readField(error, 'response');
       if (found === undefined) reject(error);
       else resolve(found);

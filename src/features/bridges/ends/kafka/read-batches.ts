@@ -1,4 +1,7 @@
-/** Reads Kafka's record batches, version 2. The client library cannot read Java's snappy, checks no CRC, and has no limit for decoded bytes. */
+/**
+ * Reads Kafka's record batches, version 2. The client library is not used for this, because it cannot read Java's
+ * snappy framing, checks no CRC, and does not limit the decoded size.
+ */
 import { ByteReader } from '../../../../base/bytes.js';
 import { ClusterError } from '../../../../base/errors.js';
 import { codecNames, decompress } from './codecs.js';
@@ -8,34 +11,36 @@ import { batchHeadBytes } from './record-batch.js';
 /** A batch whose records are not decoded yet. */
 export interface FetchedBatch {
   readonly firstOffset: bigint;
-  /** The offset after it. Compaction may have removed its last records. */
+  /** The offset after the batch. It can be beyond its last record, because compaction may have removed records. */
   readonly nextOffset: bigint;
   readonly producerId: bigint;
   readonly isTransactional: boolean;
-  /** It marks the end of a transaction. */
+  /** True for a control batch, which marks the end of a transaction. */
   readonly isControl: boolean;
-  /** `undefined` for a number that Kafka 4 does not have. */
+  /** The compression codec, or `undefined` for a number that Kafka 4 does not define. */
   readonly codec: (typeof codecNames)[number] | undefined;
   readonly bytes: Buffer;
 }
 
-/** One record. */
 export interface FetchedRecord {
   readonly offset: bigint;
-  /** Its bytes in the decoded batch. */
+  /** Size of the record in the decoded batch, in bytes. */
   readonly size: number;
   readonly key: Uint8Array | undefined;
   readonly value: Uint8Array | undefined;
   readonly headers: readonly (readonly [name: Uint8Array | undefined, value: Uint8Array | undefined])[];
 }
 
-/** The offset and the length. */
+/** Size of the offset and the length at the start of a batch. */
 const prefixBytes = 12;
 const versionAt = 16;
-/** An empty header has two bytes, and needs a hundred in memory. */
+/**
+ * Maximum number of headers of a record. An empty header has two bytes on the wire, but needs about a hundred in
+ * memory.
+ */
 const headersMax = 100_000;
 
-/** The whole batches in the answer for one partition, which may end with a part of the next one. */
+/** Yields the complete batches in the response for one partition, which may end with a partial batch. */
 export function* splitBatches(kafka: Kafka, all: Buffer): Generator<FetchedBatch> {
   for (let at = 0; at + prefixBytes <= all.length;) {
     const end = at + prefixBytes + all.readUInt32BE(at + 8);
@@ -67,7 +72,7 @@ function readHead(kafka: Kafka, bytes: Buffer): FetchedBatch {
   };
 }
 
-/** Decodes a batch. Its records are read one by one, and a damaged one throws when its turn comes. */
+/** Decompresses a batch. Its records are parsed lazily, and a corrupt one throws when the iteration reaches it. */
 export async function readRecords(
   kafka: Kafka,
   { bytes, codec, firstOffset }: FetchedBatch,
@@ -85,7 +90,7 @@ function* eachRecord(plain: Buffer, count: number, firstOffset: bigint): Generat
     const size = readCount(reader);
     const end = reader.offset + size;
     reader.skip(1);
-    // The distance in time may have 64 bits, and is not needed.
+    // Skip the timestamp delta, which may have 64 bits and is not needed.
     for (let byte = 0x80; byte >= 0x80;) byte = reader.u8();
     const offset = firstOffset + BigInt(readCount(reader));
     const key = readBytes(reader);
@@ -98,7 +103,7 @@ function* eachRecord(plain: Buffer, count: number, firstOffset: bigint): Generat
   }
 }
 
-/** Kafka writes a positive number as the varint of its double. */
+/** Reads a non-negative zigzag varint, which is encoded as twice its value. */
 function readCount(reader: ByteReader): number {
   const double = reader.varint();
   if (double % 2 === 0) return double / 2;
@@ -106,7 +111,7 @@ function readCount(reader: ByteReader): number {
   return 0;
 }
 
-/** The length -1, which is written as 1, means none. */
+/** Reads length-prefixed bytes. A length of -1, encoded as 1, means null. */
 function readBytes(reader: ByteReader): Uint8Array | undefined {
   const double = reader.varint();
   if (double % 2 === 0) return reader.bytes(double / 2);

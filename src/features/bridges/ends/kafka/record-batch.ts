@@ -1,4 +1,7 @@
-/** Writes Kafka's record batches, version 2. The client library needs several times as long, because it allocates a buffer for each field. */
+/**
+ * Writes Kafka's record batches, version 2. The client library takes several times as long, because it allocates a
+ * buffer for each field.
+ */
 import type { CompressionAlgorithmValue, ProducerInfo } from '@platformatic/kafka';
 import { ByteWriter } from '../../../../base/bytes.js';
 import type { BridgeMessage } from '../../api/bridge.js';
@@ -12,21 +15,21 @@ export interface KafkaRecord {
   readonly data: { readonly key: Uint8Array };
 }
 
-/** What a batch says besides its records. */
+/** The values that apply to a whole record batch. */
 export interface BatchHead {
   readonly compression: CompressionAlgorithmValue;
-  /** Missing without idempotence. */
+  /** Undefined without idempotence. */
   readonly producer: ProducerInfo | undefined;
   readonly firstSequence: number;
   readonly positionPrefix: string;
 }
 
-/** What a batch has before its records. */
+/** Size of the header of a record batch. */
 export const batchHeadBytes = 61;
 const idName = Buffer.from(idHeader);
 const positionName = Buffer.from(positionHeader);
 
-/** Encodes at least one record. */
+/** Encodes records as one batch. `records` must not be empty. */
 export function recordsToBatch(kafka: Kafka, records: readonly KafkaRecord[], head: BatchHead): Buffer {
   const firstMs = records.reduce((least, { message }) => Math.min(least, Math.floor(message.timeMs)), Infinity);
   const lastMs = records.reduce((most, { message }) => Math.max(most, Math.floor(message.timeMs)), 0);
@@ -34,7 +37,7 @@ export function recordsToBatch(kafka: Kafka, records: readonly KafkaRecord[], he
   const one = new ByteWriter();
   let index = 0;
   for (const { message, data } of records) {
-    // Kafka writes a positive number as the varint of its double.
+    // Kafka uses zigzag varints, in which a non-negative number is encoded as twice its value.
     one.reset();
     one.u8(0);
     one.varint(2 * (Math.floor(message.timeMs) - firstMs));
@@ -88,7 +91,7 @@ function writeBytes(writer: ByteWriter, bytes: Uint8Array): void {
   writer.bytes(bytes);
 }
 
-/** Short ASCII texts, which most headers are, need no call of an encoder. */
+/** Writes a string. Most headers are short ASCII strings, which are copied without calling an encoder. */
 function writeText(writer: ByteWriter, text: string): void {
   if (text.length < 64) {
     const start = writer.open(text.length + 1);

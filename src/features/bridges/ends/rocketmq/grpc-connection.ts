@@ -6,11 +6,14 @@ import { ClusterError, errorText, readField } from '../../../../base/errors.js';
 import type { BridgeTls } from '../../api/bridge.js';
 import { hostToText } from '../clients.js';
 
-/** A flag for compression, and the length. */
+/** Size of the prefix of a gRPC message: a compression flag and the length. */
 const prefixBytes = 5;
 const answerBytesMax = 4 * 1024 * 1024;
 
-/** Single gRPC calls over one socket. `@grpc/grpc-js` is not used, because it leaves the socket to a silent server open. */
+/**
+ * Makes unary gRPC calls over one socket. `@grpc/grpc-js` is not used, because it leaves the socket to an unresponsive
+ * server open.
+ */
 export class GrpcConnection {
   readonly #clock: Clock;
   readonly #open: () => ClientHttp2Session;
@@ -28,14 +31,14 @@ export class GrpcConnection {
       return socket.once('close', () => this.#sockets.delete(socket));
     };
     const url = `${tls === undefined ? 'http' : 'https'}://${hostToText(address)}`;
-    // Each call gets the error of its session too.
+    // Session errors are ignored here, because each call receives them too.
     this.#open = () => connect(url, { createConnection, maxSessionMemory: 256 }).on('error', () => undefined);
   }
 
   call(path: string, metadata: Readonly<Record<string, string>>, request: Uint8Array): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
-      // Servers close connections that are idle.
+      // Reconnect if necessary, because servers close idle connections.
       if (this.#session === undefined || this.#session.closed || this.#session.destroyed) this.#session = this.#open();
       const stream = this.#session.request({
         ':method': 'POST',
@@ -71,7 +74,8 @@ export class GrpcConnection {
 
   close(): void {
     this.#isClosed = true;
-    // A failed call leads here while Node still walks through the streams of a GOAWAY. Destroying them now crashes the process.
+    // Destroy in a later tick. A failed call can get here while Node is still iterating over the streams of a GOAWAY,
+    // and destroying them then crashes the process.
     this.#clock.setTimer(this.#clock.now(), () => {
       this.#session?.destroy();
       for (const socket of this.#sockets) socket.destroy();

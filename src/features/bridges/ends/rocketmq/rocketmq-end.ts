@@ -9,25 +9,32 @@ import { rocketmqFields, rocketmqForwardFields } from '../options.js';
 
 const ok = 20_000;
 const unauthorized = 40_100;
-/** Codes that concern one message or topic. A broker also gives the code of an internal error to a message above its own limit. */
+/**
+ * Status codes that apply to one message or topic. A broker also returns its internal error code for a message above
+ * its own size limit.
+ */
 const refusalKinds = new Map<number, Refusal['kind']>([
-  // A wrong topic, tag, key, group, property or type, and an empty body.
+  // An invalid topic, tag, key, group, property or type, or an empty body.
   ...[40_002, 40_004, 40_005, 40_006, 40_007, 40_014, 40_016, 41_302].map((code) => [code, 'refused'] as const),
   ...[41_300, 41_301, 43_101].map((code) => [code, 'too-large'] as const),
   [50_001, 'unclear'],
 ]);
-/** A wrong topic, and a type of topic that takes no such messages. They can concern all messages of a forward. */
+/**
+ * Status codes for an invalid topic, and for a topic type that does not accept such messages. They can apply to all
+ * messages of a forward.
+ */
 const topicCodes: ReadonlySet<number> = new Set([40_002, 40_014]);
 const topicNotFound = 40_402;
 const callsMax = 64;
 
-/** Sends to RocketMQ 5 through its gRPC proxy. */
+/** The connector that sends to RocketMQ 5 through its gRPC proxy. */
 export const rocketmqEnd: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
     const { namespace = '' } = take(plan.settings, rocketmqFields);
     const routes = plan.forwards.map((forward) => {
-      // While a broker is down, its topics are "not found". Only with fixed names does that surely mean that the bridge should wait.
+      // While a broker is down, its topics are "not found". Only with fixed topic names is it certain that the bridge
+      // should then wait.
       const todo = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
       const topic = requireText(forward, 'remoteTopic', todo);
       if (!/^[\w%|-]{1,127}$/.test(topic)) throw forward.fault('remoteTopic', todo);
@@ -56,7 +63,7 @@ export const rocketmqEnd: BridgeEnd = {
           }
         };
         return {
-          // A batch of one key takes a round trip for each message.
+          // Each call has its own deadline, because a batch with a single key takes one round trip per message.
           hasDeadlines: true,
           async send(batch) {
             const outcome = new Outcome(batch, context);

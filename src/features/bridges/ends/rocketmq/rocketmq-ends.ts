@@ -1,6 +1,6 @@
 import type { BridgeEnd } from '../../api/bridge.js';
 
-/** RocketMQ has two protocols. The scheme says whether the address is that of name servers or of a gRPC proxy. */
+/** The connector for RocketMQ, which has two protocols. The URL scheme selects either name servers or a gRPC proxy. */
 export const rocketmqEnds: BridgeEnd = {
   async configure(plan) {
     const classic = plan.urls.filter((url) => url.startsWith('rocketmq-namesrv:'));

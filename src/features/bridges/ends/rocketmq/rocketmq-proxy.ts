@@ -12,7 +12,7 @@ import { digest, toMessageId } from './message-id.js';
 /** The message classes of Apache's client. */
 export type RocketmqLibraries = Peers['rocketmq'];
 
-/** The result of a call, with a code of RocketMQ. */
+/** The result of a call, with a RocketMQ status code. */
 export interface RocketmqStatus {
   readonly code: number;
   readonly message: string;
@@ -21,8 +21,8 @@ export interface RocketmqStatus {
 const defaultPort = 8081;
 
 /**
- * The two calls of a producer to the proxy of RocketMQ 5. The `Producer` of Apache's client is not used: it cannot be closed while its server is
- * down, takes no certificate, and gives each repetition a new id.
+ * The two calls that a producer makes to the RocketMQ 5 proxy. The `Producer` of Apache's client is not used, because
+ * it cannot be closed while its server is down, accepts no certificate, and gives each retry a new id.
  */
 export class RocketmqProxy {
   readonly #libraries: RocketmqLibraries;
@@ -41,7 +41,7 @@ export class RocketmqProxy {
     context.cancel.listen(() => this.close());
   }
 
-  /** Asks whether a topic exists and whether it keeps the order. */
+  /** Queries whether a topic exists, and whether it is a FIFO topic. */
   async queryRoute(topic: string): Promise<RocketmqStatus & { readonly isFifo: boolean }> {
     const { Endpoints, Address, AddressScheme, MessageType } = this.#libraries.definitions;
     const { QueryRouteRequest, QueryRouteResponse } = this.#libraries.services;
@@ -56,7 +56,7 @@ export class RocketmqProxy {
     return { ...toStatus(answer.getStatus()), isFifo };
   }
 
-  /** One message in a call, because the proxy ignores the group of several. */
+  /** Sends one message per call, because the proxy ignores the message group in a call with several. */
   async send(
     message: BridgeMessage,
     extra: { readonly tag: string; readonly isFifo: boolean },
@@ -103,7 +103,7 @@ export class RocketmqProxy {
       ['grpc-timeout', `${Math.ceil(this.#context.sendTimeoutMs)}m`],
     ]);
     metadata.set('x-mq-protocol', 'v2');
-    // Apache's client for Node.js says this too: older proxies do not know its language.
+    // Apache's Node.js client sends this too, because older proxies do not know its language.
     metadata.set('x-mq-language', 'HTTP');
     metadata.set('x-mq-client-version', '5.0.0');
     metadata.set('x-mq-client-id', this.#clientId);
@@ -121,7 +121,7 @@ export class RocketmqProxy {
   }
 }
 
-/** The proxy refuses a group of 64 bytes or more, and many topics of devices are longer. */
+/** Hashes a long key. The proxy rejects a message group of 64 bytes or more, and many device topics are longer. */
 function toGroup(key: string): string {
   return Buffer.byteLength(key) < 64 ? key : digest(key);
 }

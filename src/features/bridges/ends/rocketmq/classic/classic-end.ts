@@ -26,11 +26,14 @@ interface Settings extends GroupSettings {
   readonly forwards: readonly Forward[];
 }
 
-/** Sends to RocketMQ 4 and 5, and reads from it as a consumer group, by the protocol of its name servers and brokers. */
+/**
+ * The connector for the remoting protocol of RocketMQ 4 and 5, which talks to name servers and brokers directly. It
+ * sends, and reads as a consumer group.
+ */
 export const classicEnd: BridgeEnd = {
   configure(plan) {
     const settings = readSettings(plan);
-    // By server and topic.
+    // Names of the brokers seen so far, by server and topic. They outlive a link.
     const seenBrokers = new Map<string, Set<string>>();
     return {
       connect: (server, context) =>
@@ -74,7 +77,7 @@ async function connect(
     throw error;
   }
   return {
-    // A broker that hangs must not end the link to the others.
+    // Each call has its own deadline, because one hung broker must not close the link to the others.
     hasDeadlines: true,
     send: (batch) => writer.send(batch),
     receive(deliver) {
@@ -85,14 +88,14 @@ async function connect(
   };
 }
 
-/** Tries the login without joining the group, because a probe must not move queues. */
+/** Tests the login without joining the group, because a probe must not trigger a rebalance. */
 async function greetAny(parts: TargetParts, subscriptions: readonly Subscription[]): Promise<void> {
   const routes = await Promise.all(subscriptions.map(({ topic }) => parts.nameServers.findRoute(topic)));
   const greetings = routes
     .flatMap((route) => route?.brokers ?? [])
     .flatMap(({ master }) => (master === undefined ? [] : [greet(parts, master)]));
   if (greetings.length === 0) throw noTopicError(subscriptions[0]?.topic ?? '');
-  // If all have failed, the first error says why.
+  // If all have failed, throw the first error.
   await Promise.any(greetings).catch(() => Promise.all(greetings));
 }
 
@@ -100,7 +103,7 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
   const { namespace = '', group = `scalebus-${name}`, start } = take(settings, rocketmqClassicFields);
   const inNamespace = (text: string): string => (namespace === '' ? text : `${namespace}%${text}`);
   if (!/^[\w|-]*$/.test(namespace)) throw settings.fault('namespace', 'give letters, digits, "_" and "-"');
-  // Its retry topic is 7 characters longer.
+  // The group's retry topic is 7 characters longer, and must fit the limit of 127.
   if (group === '' || !isName(inNamespace(group), 120)) {
     throw settings.fault('group', 'give 1 to 120 letters, digits, "_" and "-"');
   }

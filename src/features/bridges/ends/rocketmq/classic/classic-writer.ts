@@ -28,15 +28,26 @@ interface Place {
   readonly queueId: number;
 }
 
-/** Well below the 4 MiB that a broker takes by default. */
+/** Size limit of a request, well below the 4 MiB that a broker accepts by default. */
 const requestBytesMax = 1024 * 1024;
 const checkMs = 30_000;
 const checkAfterFaultMs = 1000;
 const whenBusy = { attempts: 5, backoffMs: 100, backoffMaxMs: 1000 };
-/** Codes that say something about a broker or topic, and nothing about a message. With 10 to 12 it is stored, but not as safely as promised. */
+/**
+ * Response codes that are about a broker or topic, and not about a message. With 10 to 12 the message is stored, but
+ * less durably than promised.
+ */
 const brokerCodes = new Set([answers.busy, answers.notSupported, 10, 11, 12, 14, 15, answers.noTopic, 29, 215, 501]);
 
-/** The producer of one link. Each queue has one request at a time, so a key keeps its order. Calls of `send` must not overlap. */
+/**
+ * The RocketMQ producer of one link. `send` groups a batch by topic, broker and queue. Each queue has one request at a
+ * time, so a key keeps its order.
+ *
+ * A broker that fails is marked as down, and its messages get the result `wait`, while other brokers continue. A
+ * background loop refreshes the routes and retries such brokers. The link only fails when no broker is usable.
+ *
+ * Calls of `send` must not overlap.
+ */
 export class ClassicWriter {
   readonly #parts: TargetParts;
   readonly #routes: readonly WriteRoute[];
@@ -52,7 +63,7 @@ export class ClassicWriter {
     parts.context.cancel.listen(() => this.close());
   }
 
-  /** Rejects if no broker takes messages. */
+  /** Starts the writer. Rejects if no broker accepts messages. */
   async open(): Promise<void> {
     if (this.#topics.length === 0) return;
     await this.#check();
@@ -133,7 +144,8 @@ export class ClassicWriter {
   async #sendToQueue(place: Place, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
     for (const some of cutRequests(items)) {
       const { state } = place.target;
-      // After a request that hung, `send` would find the batch late, and that uses an attempt.
+      // After a request has hung, `outcome.send` would find the batch late and use up an attempt, so fail with `wait`
+      // here.
       if (state instanceof ClusterError) outcome.fail(some, toWait(place, state.message));
       else await outcome.send(some, (tried) => this.#attempt(place, tried));
     }
@@ -150,7 +162,10 @@ export class ClassicWriter {
     }
   }
 
-  /** A broker sheds requests that have waited 200 ms for its disk. That is usual under load, and no reason to leave it. */
+  /**
+   * Calls a broker, and retries while it is busy. A broker sheds requests that have waited 200 ms for its disk. That is
+   * normal under load, and no reason to mark it as down.
+   */
   async #call(master: Host, request: Request): Promise<Frame> {
     const { pool, context } = this.#parts;
     for (let attempt = 1; ; attempt += 1) {
@@ -163,7 +178,8 @@ export class ClassicWriter {
   #toRequest({ targets, queueId }: Place, items: readonly Item<Outgoing>[]): Request {
     const { topic } = targets.settings;
     const [first] = items;
-    // Group, topic, the template of a missing topic and its queues, queue, system flag, time, and flag. With itself as template, no topic is created.
+    // The fields are: group, topic, template for a missing topic, its queue count, queue, system flag, time, and flag.
+    // With the topic as its own template, no topic is created.
     const fields = {
       a: this.#group,
       b: topic,
@@ -174,7 +190,7 @@ export class ClassicWriter {
       g: Math.floor(first?.message.timeMs ?? 0),
       h: 0,
     };
-    // A broker checks a single message with more care, and says better what is wrong with it.
+    // A broker validates a single message more thoroughly than a batch, and reports a more precise error.
     if (first !== undefined && items.length === 1) {
       const { body, properties } = first.data;
       return { code: requests.send, fields: { ...fields, i: bytesToText(properties), m: false }, body };
@@ -184,7 +200,7 @@ export class ClassicWriter {
   }
 }
 
-/** Throws if the broker is at fault. */
+/** Classifies the response to a send. Throws if the broker is to blame. */
 function judge({ targets, target }: Place, count: number, answer: Frame): Refusal | undefined {
   const { code, remark } = answer;
   if (code === answers.ok) {
@@ -193,16 +209,19 @@ function judge({ targets, target }: Place, count: number, answer: Frame): Refusa
   }
   if (brokerCodes.has(code) || isForbidden(answer)) throw answerToError(answer);
   const reason = answerToText(answer);
-  // For a batch above its limit, a broker gives the code of an internal error.
+  // For a batch above its size limit, a broker returns its internal error code.
   if (/size exceeded|length limit/.test(remark)) return { kind: 'too-large', reason };
   if (count > 1 || targets.count === 1) return { kind: 'unclear', reason };
-  // What passes at other brokers says nothing about this one.
+  // Success at other brokers does not show that this one works.
   if (!target.hasStored) return toWait({ targets, target }, reason);
   target.hasStored = false;
   return { kind: 'unclear', reason };
 }
 
-/** Keys with one reason wait together, and two brokers may say the same. */
+/**
+ * Creates a `wait` refusal. The reason names the topic and broker, because keys with the same reason wait together and
+ * two brokers may report the same error.
+ */
 function toWait({ targets, target }: Pick<Place, 'targets' | 'target'>, words: string): Refusal {
   return { kind: 'wait', reason: `${targets.settings.topic} at ${target.name}: ${withoutCode(words)}` };
 }

@@ -14,13 +14,16 @@ export interface Host {
 interface Link {
   readonly name: string;
   readonly waiting: Map<number, { resolve(answer: Frame): void; reject(error: unknown): void }>;
-  /** Requests from before the connection was open. */
+  /** Requests that were made before the connection was open. */
   readonly unsent: Uint8Array[];
   connection?: Connection;
   hasAnswered?: boolean;
 }
 
-/** One connection to each host, opened when it is needed. A call that fails or is late closes it, and fails the other calls there. */
+/**
+ * One connection per host, opened on demand. A call that fails or times out closes the connection, which fails all
+ * other calls on it.
+ */
 export class ConnectionPool {
   readonly #server: BridgeServer;
   readonly #context: BridgeContext;
@@ -29,7 +32,7 @@ export class ConnectionPool {
   #lastId = 0;
   #isClosed = false;
 
-  /** `onNotice` gets the requests of servers that need no answer. */
+  /** `onNotice` receives one-way requests from the servers. */
   constructor(server: BridgeServer, context: BridgeContext, onNotice?: (notice: Frame) => void) {
     this.#server = server;
     this.#context = context;
@@ -37,7 +40,7 @@ export class ConnectionPool {
     context.cancel.listen(() => this.close());
   }
 
-  /** Resolves with the answer, whatever its code is. */
+  /** Sends a request, and resolves with the response regardless of its code. */
   async call(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
     if (this.#isClosed) throw closedError();
     const link = this.#links.get(hostToText(to)) ?? this.#open(to);
@@ -55,7 +58,10 @@ export class ConnectionPool {
     }
   }
 
-  /** Like `call`, for a small request. A host that has not answered yet must leave a part of `connectTimeout` for the others. */
+  /**
+   * Like `call`, for a small request. A host that has not responded yet only gets half of `connectTimeoutMs`, which
+   * leaves time for the others.
+   */
   ask(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
     const isKnown = this.#links.get(hostToText(to))?.hasAnswered === true;
     return this.call(to, request, isKnown ? timeoutMs : Math.ceil(this.#context.connectTimeoutMs / 2));
@@ -106,7 +112,8 @@ export class ConnectionPool {
       link.waiting.get(frame.id)?.resolve(frame);
       link.waiting.delete(frame.id);
     } else if ((frame.flag & flags.oneWay) !== 0) this.#onNotice?.(frame);
-    // A tool of the operator waits for this answer. A server that reads nothing must not fill the memory with them.
+    // Respond with "not supported", because an admin tool is waiting. Skip this if the socket is backed up, so that a
+    // server that does not read cannot fill the memory.
     else if (connection.bufferedBytes === 0) {
       connection.write(requestToBytes({ code: answers.notSupported }, frame.id, flags.answer));
     }

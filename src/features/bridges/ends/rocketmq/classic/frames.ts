@@ -1,10 +1,13 @@
-/** The frames of RocketMQ's remoting protocol: a length, the form and length of the header, the header, and a body. */
+/**
+ * The frames of RocketMQ's remoting protocol. A frame has a length, the format and length of its header, the header,
+ * and a body.
+ */
 import { createHmac } from 'node:crypto';
 import { ByteReader, ByteWriter, emptyBytes } from '../../../../../base/bytes.js';
 import { ClusterError, readField } from '../../../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../../../base/text.js';
 
-/** The codes of requests. */
+/** Request codes. */
 export const requests = {
   pull: 11,
   readOffset: 14,
@@ -22,7 +25,7 @@ export const requests = {
   sendBatch: 320,
 } as const;
 
-/** The codes of answers. */
+/** Response codes. */
 export const answers = {
   ok: 0,
   error: 1,
@@ -39,17 +42,17 @@ export const answers = {
 /** Bits of `flag`. */
 export const flags = { answer: 1, oneWay: 2 } as const;
 
-/** What a client asks. */
+/** An outgoing request. */
 export interface Request {
   readonly code: number;
   readonly fields?: Readonly<Record<string, string | number | boolean>>;
   readonly body?: Uint8Array;
 }
 
-/** A request or an answer that has arrived. */
+/** An incoming request or response. */
 export interface Frame {
   readonly code: number;
-  /** An answer has that of its request. */
+  /** The correlation id. A response has the id of its request. */
   readonly id: number;
   readonly flag: number;
   readonly remark: string;
@@ -63,14 +66,14 @@ export interface Login {
   readonly password: string | undefined;
 }
 
-/** A server closes the connection at a larger frame, and sends none. */
+/** Maximum size of a frame. A server never sends a larger one, and closes the connection if it receives one. */
 export const frameBytesMax: number = 16 * 1024 * 1024;
 const headerBytesMax = 256 * 1024;
 const remarkLengthMax = 500;
-/** The number of release 4.9.8. A broker uses nothing of version 5 with such a client. */
+/** The version number of RocketMQ 4.9.8. A broker uses no features of version 5 with such a client. */
 const version = 409;
 
-/** With a user name, the frame is signed as both versions of RocketMQ's ACL demand. */
+/** Encodes a frame. With a user name, the frame is signed as both versions of RocketMQ's ACL require. */
 export function requestToBytes(request: Request, id: number, flag: number, login?: Login): Uint8Array {
   const { code, fields = {}, body = emptyBytes } = request;
   const extFields = Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]));
@@ -89,13 +92,13 @@ export function requestToBytes(request: Request, id: number, flag: number, login
   return writer.view();
 }
 
-/** Cuts a stream of bytes into frames. It keeps at most one frame, and only as much of it as has come. */
+/** Splits a byte stream into frames. It buffers at most one frame, and only the bytes that have arrived. */
 export class FrameSplitter {
   #start = new ByteWriter();
-  /** The length of the frame, once its first four bytes are there. */
+  /** The length of the current frame, once its first four bytes have arrived. */
   #frameBytes: number | undefined;
 
-  /** Throws `protocol`, and must not be used after that. */
+  /** Returns the frames that these bytes complete. Throws `protocol`, after which the splitter must not be used. */
   add(bytes: Uint8Array): Frame[] {
     const frames: Frame[] = [];
     for (let at = 0; at < bytes.length;) {
@@ -112,7 +115,7 @@ export class FrameSplitter {
         this.#start.reset();
       } else {
         frames.push(readFrame(reader));
-        // The frame keeps the memory.
+        // The frame still refers to the old buffer, so that cannot be reused.
         this.#start = new ByteWriter();
         this.#frameBytes = undefined;
       }
@@ -121,7 +124,10 @@ export class FrameSplitter {
   }
 }
 
-/** A server answers in the form of header that it was started with, whatever the request had. */
+/**
+ * Parses a frame with a JSON or binary header. A server responds in the format that it was started with, regardless of
+ * the request's format.
+ */
 function readFrame(reader: ByteReader): Frame {
   const form = reader.u8();
   const header = reader.bytes(reader.u24());
@@ -148,7 +154,7 @@ function readJsonHeader(bytes: Uint8Array): Omit<Frame, 'body'> {
 
 function readBinaryHeader(reader: ByteReader): Omit<Frame, 'body'> {
   const code = reader.u16();
-  // The language and the version.
+  // Skip the language and the version.
   reader.skip(3);
   const id = reader.u32();
   const flag = reader.u32();
@@ -162,13 +168,13 @@ function readBinaryHeader(reader: ByteReader): Omit<Frame, 'body'> {
   return { code, id, flag, remark, fields };
 }
 
-/** The most JSON that is read from a server. The route of a topic on 1000 brokers fits. */
+/** Maximum size of JSON from a server. The route of a topic on 1000 brokers fits. */
 export const jsonBytesMax: number = 1024 * 1024;
 
-/** Reads JSON of a server. Before 4.9.4, keys that are numbers have no quotes. Throws `protocol`. */
+/** Parses JSON from a server. Before RocketMQ 4.9.4, numeric keys have no quotes. Throws `protocol`. */
 export function readJson(bytes: Uint8Array, what: string): unknown {
   if (bytes.length > jsonBytesMax) throw malformed(what);
-  // The first branch passes over texts, also one without an end, so that no byte is searched twice.
+  // The first alternative skips strings, including an unterminated one, so that no byte is scanned twice.
   const text = bytesToText(bytes).replaceAll(/"(?:[^"\\]+|\\.?)*"?|([{,])(-?\d{1,20}):/gs, (all, before, key) =>
     key === undefined ? all : `${before}"${key}":`,
   );
@@ -179,25 +185,25 @@ export function readJson(bytes: Uint8Array, what: string): unknown {
   }
 }
 
-/** A request with a body of JSON. */
+/** Creates a request with a JSON body. */
 export function jsonRequest(code: number, value: unknown): Request {
   return { code, body: textToBytes(JSON.stringify(value)) };
 }
 
-/** The items of a field of JSON; none if it is no list. */
+/** Returns the array in a JSON field, or an empty one if the field is not an array. */
 export function readList(value: unknown, name: string): readonly unknown[] {
   const list = readField(value, name);
   return Array.isArray(list) ? list : [];
 }
 
-/** A field of an answer that is a position in a queue. Throws `protocol`. */
+/** Reads a queue offset from a field of a response. Throws `protocol`. */
 export function readOffset({ fields }: Frame, name: string): number {
   const text = fields.get(name) ?? '';
   if (!/^\d{1,15}$/.test(text)) throw malformed(name);
   return Number(text);
 }
 
-/** The error for something that cannot be read. */
+/** Creates the error for data that cannot be parsed. */
 export function malformed(what: string, cause?: unknown): ClusterError {
   return new ClusterError('protocol', `RocketMQ has sent a malformed ${what}`, { cause });
 }
@@ -208,22 +214,22 @@ const remarks = new Map([
   [12, 'the slave of the broker did not confirm in time'],
 ]);
 
-/** The words of the server. */
+/** Formats the error message of a response. */
 export function answerToText({ code, remark }: Frame): string {
   return `RocketMQ: ${remark === '' ? (remarks.get(code) ?? 'an error without a message') : remark} (code ${code})`;
 }
 
-/** The first version of the ACL has no code of its own. */
+/** True for a permission error. The first version of the ACL has no code of its own for it. */
 export function isForbidden({ code, remark }: Frame): boolean {
   return code === answers.forbidden || (code === answers.error && remark.includes('AclException'));
 }
 
-/** The error for an answer that was not expected. */
+/** Converts an unexpected response to an error. */
 export function answerToError(answer: Frame): ClusterError {
   return new ClusterError(isForbidden(answer) ? 'unauthorized' : 'rejected', answerToText(answer));
 }
 
-/** Throws unless the answer says that the request has worked. */
+/** Throws unless the response reports success. */
 export function requireOk(answer: Frame): Frame {
   if (answer.code !== answers.ok) throw answerToError(answer);
   return answer;
