@@ -10,31 +10,37 @@ import { readTime } from '../read-time.js';
 import { charactersPerPart, charactersPerSlice, escapeInSlices, longValueToText, valueToText } from '../values.js';
 import type { Cell, ColumnKind, ColumnType, Dialect } from './database.js';
 
-/** Throws `invalid-value` if the value does not fit. A text for an array stays, so it can have the form `{1,2}`. */
+/**
+ * Converts a value for a column. Throws `invalid-value` if it does not fit. A string for an array column is unchanged,
+ * so it can have the form `{1,2}`.
+ */
 export function toCell(value: unknown, type: ColumnType | undefined, dialect: Dialect): Cell {
   if (type?.isArray !== true) return toScalar(value, type, dialect);
   if (!Array.isArray(value)) return toScalar(value, undefined, dialect);
-  // A list in a list is a further dimension, except in an array of JSON.
+  // A nested list is another dimension, except in an array of JSON.
   return value.map((item: unknown) =>
     Array.isArray(item) && type.kind !== 'json' ? toCell(item, type, dialect) : toScalar(item, type, dialect),
   );
 }
 
-/** `toCell` with pauses, for a long value. A list for an array becomes the text of that array, because the driver would write it in one step. */
+/**
+ * Like `toCell`, with pauses, for a large value. A list for an array column becomes an array literal, because the
+ * driver would serialise it without pausing.
+ */
 export function* toLongCell(value: unknown, type: ColumnType | undefined, parts: CellParts): Sliced<Cell> {
   if (type?.isArray !== true) return yield* toLongScalar(value, type, parts.dialect);
   if (!Array.isArray(value)) return yield* toLongScalar(value, undefined, parts.dialect);
   return yield* writeArray(value, type, parts);
 }
 
-/** What the long cells of one message share. */
+/** The state that the conversions of one message's large cells share. */
 export interface CellParts {
   readonly dialect: Dialect;
-  /** Counts characters. */
+  /** Counts characters, and returns true when it is time to pause. */
   readonly isFull: IsFull;
 }
 
-/** The characters that a cell counts towards a pause. */
+/** Returns the number of characters that a cell counts towards a pause. */
 export function weighCell(cell: Cell): number {
   if (typeof cell === 'string' || isBytes(cell)) return charactersPerPart + cell.length;
   if (typeof cell !== 'object' || cell === null) return charactersPerPart;
@@ -47,7 +53,7 @@ function* toLongScalar(value: unknown, type: ColumnType | undefined, dialect: Di
   return toScalar(kind === 'time' || isBytes(value) ? value : yield* longValueToText(value), type, dialect);
 }
 
-/** An array as PostgreSQL reads it, such as `{"1",NULL}`. MySQL has no arrays. */
+/** Writes a PostgreSQL array literal, such as `{"1",NULL}`. MySQL has no arrays. */
 function* writeArray(items: readonly unknown[], type: ColumnType, parts: CellParts): Sliced<string> {
   const { dialect, isFull } = parts;
   const texts: string[] = [];
@@ -73,13 +79,13 @@ function escapeItem(text: string): string {
   return text.replaceAll(/["\\]/g, '\\$&');
 }
 
-/** The drivers give long integers and decimals as texts. */
+/** Converts a cell that was read. The drivers return long integers and decimals as strings. */
 export function cellToValue(cell: unknown, type: ColumnType | undefined): unknown {
   if (type?.kind !== 'number' || cell === null) return cell;
   return Array.isArray(cell) ? cell.map((item: unknown) => cellToValue(item, type)) : Number(cell);
 }
 
-/** The most bytes that a cell needs in a statement. */
+/** Returns an upper bound for the size of a cell in a statement. */
 export function escapedBytesMax(cell: Cell): number {
   if (typeof cell === 'string' || isBytes(cell)) return 32 + 2 * Buffer.byteLength(cell);
   return typeof cell === 'object' && cell !== null
@@ -101,7 +107,10 @@ function toPlainCell(value: unknown, kind: ColumnKind | undefined, dialect: Dial
   return kind === 'binary' ? dialect.binary(valueToText(value)) : valueToText(value);
 }
 
-/** All cells of a column have the same length, so an upsert can compare them as texts. Digits that the column lacks are cut, since a server may round up. */
+/**
+ * Formats a time. All cells of a column have the same length, so an upsert can compare them as strings. Digits beyond
+ * the column's precision are truncated, because a server may round up.
+ */
 function toTimeCell(value: unknown, { digits = 3, isDay }: ColumnType, dialect: Dialect): string {
   const { ms, ns, offsetMs = 0 } = readTime(value);
   if (isDay === true) return dialect.time(ms + offsetMs);
@@ -113,7 +122,7 @@ function toTimeCell(value: unknown, { digits = 3, isDay }: ColumnType, dialect: 
   );
 }
 
-/** PostgreSQL would read the bytes of the text `21.5` as a binary number. */
+/** Bytes for a non-binary column are sent as a string. PostgreSQL would read the bytes of `21.5` as a binary number. */
 function bytesToCell(bytes: Buffer, kind: ColumnKind | undefined): Cell {
   if (kind === 'binary') return bytes;
   if (isUtf8(bytes)) return bytes.toString();

@@ -3,7 +3,10 @@ import { charactersPerSlice, escapeInSlices } from '../values.js';
 import { weighCell } from './cells.js';
 import type { Cell } from './database.js';
 
-/** Writes a cell in place of each `?` of a statement for MySQL, which MUST have no other `?`. `escape` is that of the driver, and puts a text in quotes. */
+/**
+ * Replaces each `?` of a MySQL statement with a cell. The statement MUST have no other `?`. `escape` is the driver's
+ * function, which also puts quotes around a string.
+ */
 export function* fillStatement(sql: string, cells: readonly Cell[], escape: (cell: Cell) => string): Sliced<string> {
   const isFull = countSteps(charactersPerSlice);
   const parts: string[] = [];
@@ -16,7 +19,7 @@ export function* fillStatement(sql: string, cells: readonly Cell[], escape: (cel
     if (typeof cell !== 'string' || cell.length <= charactersPerSlice) parts.push(escape(cell));
     else parts.push("'", yield* escapeInSlices(cell, (piece) => escape(piece).slice(1, -1)), "'");
     if (!isFull(weighCell(cell))) continue;
-    // The result of the driver has an object for each escaped character, until it is joined.
+    // Join now, because the driver's result holds an object for each escaped character until it is flattened.
     filled += parts.splice(0).join('');
     yield;
   }

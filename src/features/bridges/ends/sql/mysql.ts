@@ -12,11 +12,17 @@ const timeTypes = new Set([7, dateType, 12]);
 const numberTypes = new Set([0, 1, 2, 3, 4, 5, 8, 9, 246]);
 const jsonType = 245;
 const binaryCharacterSet = 63;
-/** Errors of values with a general SQL state: a cut value, a wrong value, a CHECK. A missing partition is not here, because it may refuse every row. */
+/**
+ * Error numbers for bad values that have only a generic SQL state: a truncated value, an invalid value, and a CHECK
+ * violation. A missing partition is not included, because it may reject every row.
+ */
 const valueErrors = new Set<unknown>([1265, 1366, 3819]);
-/** The connection, a read-only transaction, the login, a deadlock, a cancel; a missing table or column. */
+/**
+ * SQL states that are not caused by a value: connection, read-only transaction, login, deadlock, cancellation, and
+ * missing table or column.
+ */
 const serverStates = /^(?:(?:08|25|28|40|70)...|42S02|42S22)$/;
-/** A full disk or table, a lock that lasts too long, a read-only server. */
+/** Error numbers that are not caused by a value: full disk or table, lock timeout, and read-only server. */
 const serverErrors = new Set<unknown>([1021, 1114, 1205, 1290, 1836]);
 
 /** Loads `mysql2`, for MySQL and MariaDB. */
@@ -33,7 +39,8 @@ export async function loadMysql(): Promise<Dialect> {
         if (!Array.isArray(result)) return { rows: [], types: [] };
         return { rows: result, types: fields.map((field) => typeOf(field)) };
       };
-      // The client escapes with backslashes, which other modes and character sets misread. The strict mode refuses a value instead of cutting it.
+      // The client escapes with backslashes, which other modes and character sets misread. Strict mode rejects a value
+      // instead of truncating it.
       await query("SET NAMES utf8mb4, SESSION sql_mode = 'STRICT_ALL_TABLES', time_zone = '+00:00', autocommit = 1");
       const [bytesMax, readOnly] = (await query('SELECT @@max_allowed_packet, @@read_only')).rows[0] ?? [];
       if (readOnly !== 0 && readOnly !== 'OFF') throw new ClusterError('unavailable', 'this server is read-only');
@@ -45,10 +52,10 @@ export async function loadMysql(): Promise<Dialect> {
         close: () => client.end(),
       };
     },
-    // INSERT IGNORE would also hide wrong values.
+    // INSERT IGNORE would also hide invalid values.
     onConflict({ columns, keys, time }) {
       if (keys.length === 0) return `ON DUPLICATE KEY UPDATE ${columns[0]} = ${columns[0]}`;
-      // Later assignments see the new time. The condition has the same result with it.
+      // Later assignments see the updated time column. The condition has the same result with that value.
       const replaces = time?.order.toSql(`VALUES(${time.column})`, time.column);
       const changes = columns.map((column) =>
         replaces === undefined
@@ -65,7 +72,7 @@ export async function loadMysql(): Promise<Dialect> {
       if (state === '22001') return 'too-large';
       const errno = readField(error, 'errno');
       if (/^(?:2[23]...|45000)$/.test(state) || valueErrors.has(errno)) return 'refused';
-      // Only an answer of the server has a state.
+      // Only an error from the server has an SQL state.
       return !/^\w{5}$/.test(state) || serverStates.test(state) || serverErrors.has(errno) ? undefined : 'unclear';
     },
     isMissingTable: (error) => readField(error, 'sqlState') === '42S02',
@@ -84,9 +91,11 @@ const typeNames: Partial<Record<PlannedType, string>> = {
   time: 'datetime(3)',
   bytes: 'longblob',
 };
-/** The usual collations take `B1`, `b1` and `b1 ` for one key. These of MySQL and of MariaDB do not. */
+/**
+ * Collations of MySQL and MariaDB that compare keys exactly. The default ones treat `B1`, `b1` and `b1 ` as one key.
+ */
 const exactCollations = ['utf8mb4_0900_bin', 'utf8mb4_nopad_bin'];
-/** An index of InnoDB has at most 3072 bytes, and a character needs four. */
+/** An InnoDB index key has at most 3072 bytes, and a character needs four. */
 const indexCharactersMax = 750;
 
 async function create(query: Database['query'], { table, types, key, index }: TablePlan): Promise<void> {

@@ -15,7 +15,7 @@ const typeNames: Readonly<Record<PlannedType, string>> = {
   'boolean-list': 'boolean[]',
 };
 
-/** Makes an identifier of a name that `readRowMapping` has checked. */
+/** Quotes a name as an identifier. `readRowMapping` has checked that it needs no escaping. */
 export function quote(name: string): string {
   return name.replaceAll(/[^.]+/g, '"$&"');
 }
@@ -33,7 +33,10 @@ export async function createPostgresqlTable(query: Database['query'], plan: Tabl
   await query(statements.join(';'));
 }
 
-/** Each unique key of a hypertable must have its time, so a table of latest values stays a plain one. */
+/**
+ * Returns the statement that makes the table a hypertable, if possible. Every unique key of a hypertable must include
+ * its time column, so a table of latest values stays a plain table.
+ */
 async function findHypertableSql(
   query: Database['query'],
   { table, types, key, time }: TablePlan,
@@ -43,17 +46,20 @@ async function findHypertableSql(
   return version === undefined ? undefined : toHypertableSql({ schema, version }, table, time);
 }
 
-/** Finds `schema` and `version` of TimescaleDB. The server quotes the schema, which may be outside the search path. */
+/**
+ * Query for the `schema` and `version` of TimescaleDB. The server quotes the schema, which may be outside the search
+ * path.
+ */
 export const timescaleSql = `SELECT extnamespace::regnamespace::text AS schema, extversion AS version FROM pg_catalog.pg_extension WHERE extname = 'timescaledb'`;
 
-/** Makes a hypertable of an empty table. */
+/** Returns the statement that converts an empty table to a hypertable. */
 export function toHypertableSql(
   { schema, version }: { schema: string; version: string },
   table: string,
   time: string,
 ): string {
   const [major = 0, minor = 0] = version.split('.').map(Number);
-  // Version 2.13 has brought `by_range` and deprecated the plain name. No name has an apostrophe or a backslash.
+  // Version 2.13 added `by_range` and deprecated the plain column name. No name contains an apostrophe or a backslash.
   const dimension = major > 2 || (major === 2 && minor >= 13) ? `${schema}.by_range('${time}')` : `'${time}'::name`;
   return `SELECT 1 FROM ${schema}.create_hypertable('${quote(table)}', ${dimension})`;
 }

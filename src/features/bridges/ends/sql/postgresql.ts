@@ -7,7 +7,7 @@ import { databasePorts, loadPostgresqlDriver } from '../../../../io/sql/sql-driv
 
 const dateType = 1082;
 
-/** By the fixed numbers of the built-in types. */
+/** Column kinds by the fixed OIDs of the built-in types. */
 const kinds = new Map<number, ColumnKind>([
   // DATE, TIMESTAMP and TIMESTAMPTZ
   ...[dateType, 1114, 1184].map((type) => [type, 'time'] as const),
@@ -21,7 +21,10 @@ const kinds = new Map<number, ColumnKind>([
   ...[16, 25, 1042, 1043, 2950].map((type) => [type, 'other'] as const),
 ]);
 
-/** The connection, a read-only server, the login, a deadlock, resources, locks, a cancel, the system; a missing table or column. */
+/**
+ * SQL states that are not caused by a value: connection, read-only server, login, deadlock, resources, locks,
+ * cancellation, system error, and missing table or column.
+ */
 const serverStates = /^(?:(?:08|25|28|40|53|55|57|58)...|42P01|42703)$/;
 
 /** Loads `pg`, for PostgreSQL and TimescaleDB. */
@@ -31,7 +34,8 @@ export async function loadPostgresql(): Promise<Dialect> {
     defaultPort: databasePorts.postgresql,
     quote,
     async connect(login, socket, onError) {
-      // A function, because for an empty password the client would send that of this machine's environment.
+      // Pass a function, because for an empty string the client would send the password from this machine's
+      // environment.
       const client = await connect(login, socket, onError, { password: () => login.password });
       const state = await client.query(
         "SELECT set_config('TimeZone', 'UTC', false), current_setting('transaction_read_only') AS copy",
@@ -64,30 +68,34 @@ export async function loadPostgresql(): Promise<Dialect> {
       return `ON CONFLICT (${keys.join()}) DO UPDATE SET ${changes.join()}${where}`;
     },
     time: (timeMs, moreDigits = '') => `${timeToText(timeMs).slice(0, -1)}${moreDigits}Z`,
-    // The server would read each backslash of a text as an escape. Only its form for hexadecimal digits keeps that meaning.
+    // Send bytes, because the server would read each backslash of a string as an escape. Only the hexadecimal form
+    // `\x…` is passed on for the server to decode.
     binary: (text) => (/^\\x[\da-fA-F]*$/.test(text) && text.length % 2 === 0 ? text : Buffer.from(text)),
     epochMs: (column) => `FLOOR(EXTRACT(EPOCH FROM ${column}) * 1000)`,
     findRefusal(error, columns) {
       const state = String(readField(error, 'code'));
       if (state === '22001' || state === '54000') return 'too-large';
-      // A new column that needs a value, or a missing partition, may refuse every row.
+      // A new NOT NULL column or a missing partition may reject every row.
       const column = readField(error, 'column');
       const isUnfilled = state === '23502' && typeof column === 'string' && !columns.includes(column);
       if (isUnfilled || readField(error, 'routine') === 'ExecFindPartition') return 'unclear';
-      // A key twice in one statement, a wrong value, a constraint, a trigger.
+      // A duplicate key in one statement, an invalid value, a constraint violation, or an exception from a trigger.
       if (/^(?:2[123]...|P0001)$/.test(state)) return 'refused';
-      // Only an answer of the server has a severity.
+      // Only an error from the server has a severity.
       return readField(error, 'severity') === undefined || serverStates.test(state) ? undefined : 'unclear';
     },
     isMissingTable: (error) => readField(error, 'code') === '42P01',
   };
 }
 
-/** The items of an array may be a domain, which counts as its base type. */
+/** Query for the item type of an array. If that is a domain, its base type is used. */
 const itemTypeSql = `SELECT COALESCE(NULLIF(item.typbasetype, 0), item.oid) AS item
   FROM pg_catalog.pg_type list JOIN pg_catalog.pg_type item ON item.oid = list.typelem WHERE list.typcategory = 'A' AND list.oid =`;
 
-/** Arrays of enums and of extensions have no fixed numbers, so the catalog is asked, once for each type. */
+/**
+ * Creates a function that resolves column types. Arrays of enums and of extension types have no fixed OIDs, so the
+ * catalog is queried, once per type.
+ */
 function createTypeReader(client: PostgresqlClient): (type: number, modifier: number) => Promise<ColumnType> {
   const items = new Map<number, unknown>(Array.from(kinds.keys(), (type) => [type, undefined]));
   return async (type, modifier) => {
@@ -95,7 +103,7 @@ function createTypeReader(client: PostgresqlClient): (type: number, modifier: nu
     const item = items.get(type);
     const base = Number(item ?? type);
     const found = { kind: kinds.get(base) ?? 'other', isArray: item !== undefined };
-    // A time without a modifier keeps microseconds.
+    // A time without a modifier has microsecond precision.
     return found.kind === 'time' ? { ...found, digits: modifier < 0 ? 6 : modifier, isDay: base === dateType } : found;
   };
 }

@@ -1,23 +1,28 @@
 import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
 
-/** So many keys, or so many messages, that fail without a success between them point at the table. */
+/** If this many keys, or `messagesMax` messages, fail without a success in between, the table is the likely cause. */
 const keysMax = 3;
 const messagesMax = 10;
 
-/** What a forward has had refused since its last success. */
+/** The rejections of a forward since its last success. */
 interface Run {
   readonly keys: Set<string>;
   messages: number;
 }
 
 /**
- * A database says the same of one wrong value and of a new constraint that no row meets. One device with a wrong value must not wait for a witness,
- * which may never come. But if several messages fail and none passes, they are kept until one does.
+ * Decides whether rejected messages become dead letters immediately. A database reports the same error for one bad
+ * value as for a new constraint that no row meets.
+ *
+ * A single device with a bad value must not wait for another message to succeed, which may never happen. But if several
+ * messages fail and none succeeds, they stay in the queue until one does (`needsWitness`).
  */
 export class RefusedKeys {
   readonly #runs = new Map<number, Run>();
 
-  /** Takes the result of a batch, and returns it with `needsWitness` where the table may be at fault. */
+  /**
+   * Records the result of a batch, and returns its failures with `needsWitness` set where the table may be the cause.
+   */
   judge(batch: readonly BridgeMessage[], failures: readonly BridgeFailure[]): readonly BridgeFailure[] {
     if (failures.length === 0 && this.#runs.size === 0) return failures;
     const kinds = new Map(failures.map(({ index, kind }) => [index, kind]));

@@ -12,18 +12,18 @@ export interface RowMapping {
   readonly columns: readonly string[];
   /** The columns that identify a row to replace. Empty if rows are only added. */
   readonly upsert: readonly string[];
-  /** A row is not replaced by a row that is earlier in this column. */
+  /** The time column of an upsert. A row is not replaced by one with an earlier value in it. */
   readonly upsertTime: string | undefined;
-  /** False if `upsertTime` is only the default. */
+  /** True if the file sets `upsertTime`, and false if it is the default. */
   readonly namesUpsertTime: boolean;
-  /** Present if a missing table is created. */
+  /** The table to create if it is missing. Undefined without `createTable`. */
   readonly plan: TablePlan | undefined;
   readonly history: HistoryColumns | undefined;
-  /** Values in the order of `columns`. */
+  /** Returns the rows of a message, with their values in the order of `columns`. */
   toRows(message: BridgeMessage): unknown[][];
 }
 
-/** Where the reports of devices are in a table. */
+/** The columns of a table that hold the reports of devices. */
 export interface HistoryColumns {
   readonly device: string;
   readonly product: string | undefined;
@@ -33,7 +33,10 @@ export interface HistoryColumns {
   readonly values: readonly string[];
 }
 
-/** Names are quoted in statements. These characters need no escape there, and none is the mark of a parameter. */
+/**
+ * Matches the allowed names. Names are quoted in statements, where none of these characters needs escaping or marks a
+ * parameter.
+ */
 const plainName = /^[\p{L}\p{N}_ $-]{1,64}$/u;
 
 /** Reads the items of `forwards`. */
@@ -44,7 +47,7 @@ export function readRowMappings(forwards: readonly BridgeSettings[]): RowMapping
     if (odd !== undefined) throw forward.fault('createTable', `name the column ${odd} with letters, digits and _`);
     const plan = all.find((other) => other.mapping.plan?.table === mapping.table)?.mapping.plan;
     if (plan === undefined) continue;
-    // The bridge changes no table, so a column that the first creation lacks would stop it for ever.
+    // The bridge never alters a table, so a column that the first `createTable` omits would block it forever.
     const lacking = mapping.columns.find((name) => !plan.types.has(name));
     if (lacking !== undefined) throw forward.fault('table', `add ${lacking} to the first createTable of this table`);
     const empty = plan.key.find((name) => !mapping.columns.includes(name));
@@ -107,7 +110,7 @@ function findTimeColumn(
   return upsertTime;
 }
 
-/** Rows that have the time in their key never differ in it. */
+/** True if an upsert must compare times. If the time is part of the key, conflicting rows never differ in it. */
 function comparesTime({ upsert = [], upsertTime }: Resolved<typeof rowFields>, time: string | undefined): boolean {
   return upsert.length > 0 && upsertTime !== false && !upsert.some((name) => name === time);
 }

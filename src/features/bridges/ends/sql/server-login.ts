@@ -8,7 +8,7 @@ import { withoutUndefined } from '../../../../base/option-checks.js';
 import type { BridgeServer } from '../../api/bridge.js';
 import { firstHost } from '../clients.js';
 
-/** The login at a database, from the server of a bridge and the parameters of its address. */
+/** Builds a database login from a bridge's server and the parameters of its URL. */
 export async function serverToLogin(
   server: BridgeServer,
   defaultPort: number,
@@ -23,12 +23,15 @@ export async function serverToLogin(
     database: decodeURIComponent(path.slice(1)),
     user: server.username ?? read.user ?? '',
     password: server.password ?? read.password ?? '',
-    // With `false`, the environment of this machine does not count.
+    // `false` stops the driver from using this machine's environment.
     tls: read.tls ? await joinTls(read.tls, server.tls) : false,
   };
 }
 
-/** The author of a bridge may use only its secrets, so the address may name no file with a key. Authorities never leave the node. */
+/**
+ * Merges the TLS options of the URL with those of the bridge. A bridge's author may only use its own secrets, so the
+ * URL may not name a key file. CA files are allowed, because they never leave the node.
+ */
 async function joinTls(ofAddress: ClientTls, own: BridgeServer['tls']): Promise<ConnectTls> {
   if ((ofAddress.cert ?? ofAddress.key) !== undefined && own?.cert === undefined) {
     throw new ClusterError('invalid-options', 'a bridge does not read sslcert and sslkey: give cert and key in tls');

@@ -46,7 +46,8 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
             isWriting = true;
             return refused.judge(batch, await write(tables, batch, context).finally(() => (isWriting = false)));
           },
-          // The driver would drop its socket and leave the statement waiting at the server. The `cancel` that follows ends both.
+          // During a write, the driver's `close` would drop its socket and leave the statement waiting at the server.
+          // The `cancel` that follows ends both.
           close: () => (isWriting ? Promise.resolve() : database.close()),
         };
       };
@@ -59,7 +60,7 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
         connect,
         test,
         async history(server, cancel) {
-          // A read creates no table. The query reports a broken connection.
+          // A read creates no table. A broken connection is reported by the query.
           const reading = [{ ...mapping, plan: undefined }];
           const { database, tables } = await open(dialect, reading, server, { cancel, onLost: () => undefined });
           return async function* read(device, range) {
@@ -101,7 +102,7 @@ async function open(
   }
 }
 
-/** Logs in and reads the columns of the tables, but creates none. */
+/** Logs in and reads the columns of the tables, without creating any table. */
 async function testTables(
   dialect: Dialect,
   mappings: readonly RowMapping[],
@@ -137,12 +138,13 @@ async function write(
   context: BridgeContext,
 ): Promise<BridgeFailure[]> {
   const outcome = new Outcome(batch, context);
-  // The server takes many values that were converted for an earlier type, so waiting for an error is not enough.
+  // Reread the types for every batch. The server accepts many values that were converted for an earlier type, so
+  // waiting for an error is not enough.
   await readTypes(new Set(batch.map((message) => routeOf(tables, message))), context);
   const nowMs = context.clock.wallMs();
   const all = await outcome.encodeInSlices((message) => routeOf(tables, message).toRows(message));
   for (const items of groupBy(all, ({ message }) => routeOf(tables, message).mapping.table).values()) {
-    // Two forwards may write the same table, so only neighbours share a statement.
+    // Two forwards may write the same table, so only consecutive messages of one forward share a statement.
     let start = 0;
     for (const [at, { message }] of items.entries()) {
       if (items[at + 1]?.message.route === message.route) continue;

@@ -17,25 +17,31 @@ import type { Cell, ColumnType, Database, Dialect } from './database.js';
 import type { HistoryColumns, RowMapping } from './row-mapping.js';
 import { UpsertOrder } from './upsert-order.js';
 
-/** The limit of PostgreSQL. */
+/** PostgreSQL's limit for the parameters of a statement. */
 const cellCountMax = 65_535;
 const pageRows = 5000;
 
-/** The rows of a message, and the types of the columns that they were converted for. */
+/** The rows of a message, and the column types for which they were converted. */
 export interface Rows {
   readonly cells: readonly Cell[][];
   readonly types: readonly ColumnType[];
 }
 
-/** One table on one connection. */
+/**
+ * Writes the messages of one forward to its table, on one connection, and reads device history from it.
+ *
+ * Values are converted for the column types that were last read from the server. If the types have changed by the time
+ * of the insert, the rows are converted again. Each insert is a single statement, so a caller can bisect a rejected
+ * batch without writing rows twice.
+ */
 export class SqlTable {
   readonly mapping: RowMapping;
   readonly #database: Database;
   readonly #dialect: Dialect;
   readonly #quote: Dialect['quote'];
-  /** The place of `upsertTime` in a row, or -1. */
+  /** The index of `upsertTime` in a row, or -1. */
   readonly #timeAt: number;
-  /** The same list until a type changes. */
+  /** The column types. The array is only replaced when a type changes, so it can be compared by identity. */
   #types: readonly ColumnType[] = [];
 
   constructor(mapping: RowMapping, database: Database, dialect: Dialect) {
@@ -46,7 +52,10 @@ export class SqlTable {
     this.#timeAt = mapping.columns.findIndex((name) => name === mapping.upsertTime);
   }
 
-  /** Resolves with true if it has created the table. A table that exists needs no right to create one. */
+  /**
+   * Resolves with true if it has created the table. It checks first, so an existing table needs no permission to create
+   * tables.
+   */
   async createIfMissing(): Promise<boolean> {
     const { plan } = this.mapping;
     if (plan === undefined || (await this.exists())) return false;
@@ -73,7 +82,7 @@ export class SqlTable {
     return true;
   }
 
-  /** Pauses only in a long message. Throws if a value does not fit its column. */
+  /** Converts a message to rows, and pauses only within a large one. Throws if a value does not fit its column. */
   *toRows(message: BridgeMessage): Sliced<Rows> {
     const [types, dialect, isFull] = [this.#types, this.#dialect, countSteps(charactersPerSlice)];
     const cells: Cell[][] = [];
@@ -92,18 +101,18 @@ export class SqlTable {
       cells.push(row);
       before = values;
     }
-    // PostgreSQL takes NaN for the largest number, so no row would ever replace this one.
+    // PostgreSQL sorts NaN above all numbers, so no row would ever replace this one.
     if (types[this.#timeAt]?.kind === 'number' && !cells.every((row) => Number.isFinite(Number(row[this.#timeAt])))) {
       throw new ClusterError('invalid-value', `the column ${this.mapping.upsertTime} needs a number`);
     }
     return { cells, types };
   }
 
-  /** Writes all rows or none. `nowMs` is the time since 1970. */
+  /** Writes all rows or none. `nowMs` is the wall time. */
   async insert(items: readonly Item<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
     const refusal = await this.#insertConverted(items, nowMs, clock);
     if (refusal === undefined || items.length > 1) return refusal;
-    // The table may have changed during this batch. Then the message is not at fault.
+    // The table may have changed during this batch, in which case the message is not to blame.
     return (await this.readTypes()) ? this.#insertConverted(items, nowMs, clock) : refusal;
   }
 
@@ -191,7 +200,10 @@ export class SqlTable {
     }
   }
 
-  /** The order of texts need not be that of their times, so they are compared only on request. */
+  /**
+   * Returns the column that an upsert compares. Strings need not sort like their times, so other types than time and
+   * number are only compared if `upsertTime` is explicit.
+   */
   #findTime(nowMs: number): { column: string; order: UpsertOrder } | undefined {
     const { upsertTime, namesUpsertTime } = this.mapping;
     const type = this.#types[this.#timeAt];
@@ -200,7 +212,10 @@ export class SqlTable {
     return { column: this.#quote(upsertTime), order: new UpsertOrder(type, this.#dialect, nowMs) };
   }
 
-  /** PostgreSQL does not change a row twice in one statement. Of rows with the same time, the last one counts. */
+  /**
+   * Deduplicates the rows of an upsert, because PostgreSQL cannot change a row twice in one statement. Of rows with the
+   * same time, the last one wins.
+   */
   #newestOfEachKey(rows: readonly Cell[][], order: UpsertOrder | undefined): readonly Cell[][] {
     const places = this.mapping.upsert.map((name) => this.mapping.columns.indexOf(name));
     if (places.length === 0) return rows;

@@ -4,7 +4,7 @@ import type { rowFields } from '../options.js';
 
 type RowFields = Resolved<typeof rowFields>;
 
-/** A type in `createTable`. Each dialect has its own name for it, so no text of a file becomes SQL. */
+/** A type in `createTable`. Each dialect maps it to its own name, so no string from a file becomes SQL. */
 export type PlannedType = Exclude<RowFields['createTable'], boolean | undefined>[string];
 
 /** A table that a bridge creates if it is missing. Names are not quoted. */
@@ -13,13 +13,13 @@ export interface TablePlan {
   readonly types: ReadonlyMap<string, PlannedType>;
   /** The primary key; may be empty. */
   readonly key: readonly string[];
-  /** A further index, for the history; may be empty. */
+  /** An additional index for history queries; may be empty. */
   readonly index: readonly string[];
-  /** The column by which a hypertable is split. */
+  /** The column by which a hypertable is partitioned. */
   readonly time: string | undefined;
 }
 
-/** The table for a forward with `createTable`. `time` is the column with the time of a row. */
+/** Plans the table for a forward with `createTable`. `time` is the column with the time of a row. */
 export function findTablePlan(
   forward: BridgeSettings,
   given: RowFields,
@@ -37,7 +37,7 @@ export function findTablePlan(
     }
     types.set(name, type);
   }
-  // Without the id, a key would take two reports of one millisecond for a repetition.
+  // The key includes the id. Otherwise two reports in one millisecond would count as duplicates.
   const byId = idColumn === undefined ? [] : [history?.device, time, idColumn, each?.name];
   const key = [...new Set(upsert.length > 0 ? upsert : byId)].filter((name) => name !== undefined);
   const index = history === undefined || key[0] === history.device ? [] : [history.device, history.time];

@@ -1,10 +1,13 @@
 import { isLongInteger } from '../../../../base/parse-json.js';
 import type { Cell, ColumnType, Dialect } from './database.js';
 
-/** A clock may be this far ahead, and its times still count. */
+/** Tolerated clock skew. A stored time further ahead than this counts as being in the future. */
 const aheadMsMax = 60_000;
 
-/** For seconds to nanoseconds: the units in a millisecond, and the number at which times in the next unit begin. */
+/**
+ * For each unit from seconds to nanoseconds: the units per millisecond, and the value at which timestamps in the next
+ * unit begin.
+ */
 const units = [
   [0.001, 1e12],
   [1, 1e15],
@@ -13,12 +16,13 @@ const units = [
 ] as const;
 
 /**
- * Says whether a row replaces another one of its key, for rows of one batch and as SQL for the server. An older row does not.
- * A missing time, or a stored time in the future, is not compared: it would keep all later reports out.
+ * Decides whether a row replaces another one with the same key, both within a batch and as SQL for the server. An older
+ * row does not replace a newer one. A missing time, or a stored time in the future, is not compared, because it would
+ * block all later reports.
  */
 export class UpsertOrder {
   readonly #isNumber: boolean;
-  /** The values that lie in the future, as ranges without their ends. */
+  /** The values that lie in the future, as open ranges. */
   readonly #future: readonly (readonly [above: string | number, below?: number])[];
 
   constructor(type: ColumnType, dialect: Dialect, nowMs: number) {
@@ -37,7 +41,7 @@ export class UpsertOrder {
     );
   }
 
-  /** The same rule for two expressions of SQL. The limits come from the clock, so they need no escape. */
+  /** The rule of `replaces` for two SQL expressions. The limits come from the clock, so they need no escaping. */
   toSql(next: string, old: string): string {
     const ahead = this.#future.map(([above, below]) =>
       below === undefined ? `${old} > '${above}'` : `(${old} > ${above} AND ${old} < ${below})`,
@@ -45,7 +49,7 @@ export class UpsertOrder {
     return [`${next} IS NULL`, `${old} IS NULL`, `${next} >= ${old}`, ...ahead].join(' OR ');
   }
 
-  /** A number does not have all digits of nanoseconds. */
+  /** Long integers are compared as BigInt, because a double cannot hold all digits of nanoseconds. */
   #toComparable(cell: Cell): string | number | bigint {
     if (!this.#isNumber) return String(cell);
     return typeof cell === 'string' && isLongInteger(cell) ? BigInt(cell) : Number(cell);

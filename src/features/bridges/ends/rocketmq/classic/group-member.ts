@@ -23,31 +23,46 @@ import { type Queue, queueToText, readQueue, shareOf, type TopicRoute } from './
 import { filterOf, type GroupSettings, retryTopicOf } from './subscriptions.js';
 import type { TargetParts } from './write-targets.js';
 
-/** A broker keeps a lock for 60 s, and a member for 120 s. */
+/**
+ * Interval of the rebalance rounds, which renew locks and membership. A broker expires a lock after 60 s, and a member
+ * after 120 s.
+ */
 const roundMs = 10_000;
 const askMaxMs = 15_000;
-/** While a lock or a broker is missing. */
+/** Interval of the rounds while a lock or a broker is missing. */
 const againMs = 1000;
-/** Notices of many brokers about one change make one round. */
+/** Delay before a round, so that the notices of many brokers about one change cause only one round. */
 const restMs = 100;
-/** Errors of one connection. The other brokers may work. */
+/** Error codes that affect only one connection. The other brokers may still work. */
 const connectionCodes = new Set<unknown>(['link-lost', 'deadline-exceeded', 'unavailable']);
 
 /**
- * A member of a consumer group. In each round it tells the brokers that it lives, computes its share of the queues, and locks them. It gives a
- * queue away only after its offset is stored. It fails the link if no broker works, or if one refuses a pull.
+ * A member of a RocketMQ consumer group, for one link. Brokers do not assign queues, so every member rebalances by
+ * itself.
+ *
+ * Each round fetches the routes, sends heartbeats, computes this member's share of the queues, and takes or renews
+ * their locks. Rounds run periodically, and after a broker reports a change of members.
+ *
+ * - A `QueueReader` is only started for a queue that this member has locked, and is stopped if the lock is lost or its
+ *   broker fails.
+ * - A queue is only unlocked after its offset is stored.
+ * - The link fails if no broker works, or if one rejects a pull.
  */
 export class GroupMember {
   readonly #link: Omit<TargetParts, 'pool'>;
   readonly #parts: ReaderParts;
   readonly #topics: readonly string[];
   readonly #log: LimitedLog;
+  /** The readers of the locked queues, by queue name. */
   readonly #readers = new Map<string, QueueReader>();
+  /** Readers that are handing over their queue, with the promise of that handover. */
   readonly #leaving = new Map<QueueReader, Promise<void>>();
-  /** By address: the brokers that know this member, and since when. */
+  /** The brokers that know this member, by address, with the time of the last heartbeat. */
   readonly #joined = new Map<string, { readonly master: Host; readonly atMs: number }>();
   readonly #wakes = new Listeners<void>();
+  /** The lock requests of the latest round. */
   #locking: Promise<unknown> = Promise.resolve();
+  /** True if the next round should start without waiting for its interval. */
   #isDue = false;
   #isClosed = false;
 
@@ -72,13 +87,13 @@ export class GroupMember {
     this.#run(await this.#round()).catch((error: unknown) => this.#lose(error));
   }
 
-  /** Stores the offsets, and lets the other members take over at once. */
+  /** Stores the offsets and leaves the group, so that the other members can take over immediately. */
   async close(): Promise<void> {
     const { pool, settings } = this.#parts;
     this.#stop();
     try {
       await this.#releaseAll();
-      // A round may be getting locks, which would stop these queues for a minute. It reports its own failure.
+      // A round may be taking locks, which would block those queues for a minute. The round reports its own failure.
       await Promise.allSettled([this.#locking]);
       await this.#releaseAll();
       const fields = { clientID: this.#link.clientId, consumerGroup: settings.group };
@@ -120,7 +135,7 @@ export class GroupMember {
     }
   }
 
-  /** Resolves with true if this member reads its whole share. */
+  /** Runs one rebalance. Resolves with true if this member now reads its whole share. */
   async #round(): Promise<boolean> {
     const routes = await this.#findRoutes();
     const masters = new Map<string, Host>();
@@ -129,7 +144,7 @@ export class GroupMember {
     }
     const views = await this.#atEach(masters, (master) => this.#join(master));
     const share = [...routes].flatMap(([topic, route]) => {
-      // Members that read other topics are known to other brokers, so only a broker of this topic is asked.
+      // Use the member list from a broker of this topic, because other brokers know members that read other topics.
       const members = route.brokers.map(({ name }) => views.get(name)).find((view) => view !== undefined);
       return members === undefined ? [] : shareOf(topic, route, members, this.#link.clientId);
     });
@@ -161,7 +176,7 @@ export class GroupMember {
     return routes;
   }
 
-  /** Resolves with the results of the brokers that work, by name. Rejects if none does. */
+  /** Runs `work` on each broker. Resolves with the successful results by broker name, and rejects if there is none. */
   async #atEach<Result>(
     masters: ReadonlyMap<string, Host>,
     work: (master: Host, name: string) => Promise<Result>,
@@ -188,7 +203,7 @@ export class GroupMember {
     return results;
   }
 
-  /** The locks at this broker are no longer sure, and a new connection is no member. */
+  /** Drops the state of a failed broker. Its locks are no longer certain, and a new connection is not a member. */
   #forget(master: Host): void {
     const address = hostToText(master);
     this.#joined.delete(address);
@@ -201,12 +216,12 @@ export class GroupMember {
     if (this.#readers.get(name) === reader) this.#readers.delete(name);
   }
 
-  /** Resolves with the members that this broker knows. */
+  /** Sends a heartbeat if one is due, and resolves with the members that this broker knows. */
   async #join(master: Host): Promise<string[]> {
     const { context, settings } = this.#parts;
     const { group } = settings;
     const atMs = context.clock.now();
-    // Not in each round: members with different subscriptions would wake each other without end.
+    // Do not send one in every round: members with different subscriptions would trigger each other's rounds forever.
     if (atMs - (this.#joined.get(hostToText(master))?.atMs ?? -Infinity) >= roundMs) {
       await this.#ask(master, this.#heartbeat());
       this.#joined.set(hostToText(master), { master, atMs });
@@ -227,7 +242,7 @@ export class GroupMember {
 
   #heartbeat(): Request {
     const { settings } = this.#parts;
-    // With the version 0, the broker keeps the filter of a member in Java, which does not send it with each pull.
+    // With version 0, the broker keeps the filter of a Java member, which does not send it with each pull.
     const subscriptionDataSet = this.#topics.map((topic) => ({
       topic,
       subString: filterOf(settings, topic),
@@ -248,11 +263,15 @@ export class GroupMember {
     });
   }
 
-  /** Takes and renews the locks at one broker, also those of queues that still deliver before they go. */
+  /**
+   * Takes and renews the locks at one broker, including those of queues that are being handed over but still
+   * delivering.
+   */
   async #lock(master: Host, broker: string, share: readonly Queue[]): Promise<void> {
     const isHere = ({ brokerName }: Queue): boolean => brokerName === broker;
     const held = [...this.#readers.values()].filter(({ queue }) => isHere(queue));
-    // A reader that was dropped while it left still stores its offset and unlocks, so its successor waits for that.
+    // A reader that was dropped during its handover still stores its offset and unlocks, so its successor waits for
+    // that.
     const taken = new Set([...held, ...this.#leaving.keys()].map(({ queue }) => queueToText(queue)));
     const fresh = share.filter((queue) => isHere(queue) && !taken.has(queueToText(queue)));
     const renewed = held.filter((reader) => !this.#leaving.has(reader) || reader.isDelivering);
@@ -316,7 +335,7 @@ export class GroupMember {
   #notice({ code, body }: Frame): void {
     if (code === requests.membersChanged) this.#wake();
     if (code !== requests.resetOffsets) return;
-    // Version 4 leaves a reset to the members. Its table is no JSON, because the keys are objects.
+    // RocketMQ 4 leaves an offset reset to the members. Its table is not valid JSON, because the keys are objects.
     for (const [, key = '', offset] of bytesToText(body.subarray(0, jsonBytesMax)).matchAll(
       /(\{[^{}]*\}):(\d{1,15})/g,
     )) {

@@ -1,12 +1,15 @@
 import type { ReceivedMessage } from '../../../api/bridge.js';
 
-/** Gives messages to the bridge. */
+/** Passes received messages to the bridge. */
 export type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
 
 const deliverCountMax = 1000;
 const deliverBytesMax = 4 * 1024 * 1024;
 
-/** Joins what several queues have pulled into one delivery: a broker gives only 32 messages at a time, and each delivery may wait for a disk. */
+/**
+ * Combines the pulls of several queues into one delivery, because a broker returns only 32 messages at a time and each
+ * delivery may wait for a disk.
+ */
 export class Inbox {
   readonly #deliver: Deliver;
   #last: Promise<unknown> = Promise.resolve();
@@ -16,11 +19,14 @@ export class Inbox {
     this.#deliver = deliver;
   }
 
-  /** Resolves when the messages are delivered. They are read only when it is their turn, so few unpacked bodies exist at a time. */
+  /**
+   * Resolves when the messages are delivered. The iterable is only consumed during its delivery, so few decompressed
+   * bodies exist at a time.
+   */
   add(messages: Iterable<ReceivedMessage>): Promise<void> {
     if (this.#next === undefined) {
       const sources: Iterable<ReceivedMessage>[] = [];
-      // After a failure nothing more is delivered.
+      // After a failure, nothing more is delivered.
       const done = this.#last.then(() => this.#deliverAll(sources));
       this.#next = { sources, done };
       this.#last = done;

@@ -1,4 +1,4 @@
-/** Messages as a producer sends them, and as a broker stores them. */
+/** Encodes messages as a producer sends them, and decodes them as a broker stores them. */
 import zlib from 'node:zlib';
 import { ByteReader, ByteWriter } from '../../../../../base/bytes.js';
 import { ClusterError, errorText, readField } from '../../../../../base/errors.js';
@@ -6,33 +6,36 @@ import { bytesToText, textToBytes } from '../../../../../base/text.js';
 import { frameBytesMax, malformed } from './frames.js';
 import { readLz4Frame } from '../../lz4-frame.js';
 
-/** A message on its way out. */
+/** An encoded outgoing message. */
 export interface Outgoing {
   readonly body: Uint8Array;
   readonly properties: Uint8Array;
 }
 
-/** A message of a queue. */
+/** A message that was pulled from a queue. */
 export interface Stored {
   readonly offset: number;
   readonly systemFlag: number;
   readonly body: Uint8Array;
   readonly properties: ReadonlyMap<string, string>;
-  /** Why `body` is still as the broker has it. */
+  /** The reason why `body` could not be unpacked. It is then still as the broker stores it. */
   readonly unreadable?: string;
 }
 
-/** A broker takes 32,767, and adds some of its own. */
+/** Maximum size of the properties. A broker accepts 32,767 bytes, but adds properties of its own. */
 const propertiesBytesMax = 32_000;
-/** Leaves space in the frame for properties that JSON makes six times as long. */
+/**
+ * Maximum size of a body. It leaves space in the frame for the properties, which JSON escaping can make six times as
+ * long.
+ */
 export const bodyBytesMax: number = frameBytesMax - 256 * 1024;
-/** What a message has in a batch beside its body and properties. */
+/** Size of a message in a batch, without its body and properties. */
 const itemBytes = 22;
 
 const nameEnd = '\u0001';
 const valueEnd = '\u0002';
 
-/** Properties that steer a broker or that it adds. */
+/** Properties that control a broker, or that a broker adds. */
 const systemNames = new Set(
   `KEYS TAGS WAIT DELAY UNIQ_KEY CLUSTER RETRY_TOPIC REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET MAX_OFFSET BUYER_ID ORIGIN_MESSAGE_ID
   TRANSFER_FLAG CORRECTION_FLAG MQ2_FLAG RECONSUME_TIME MAX_RECONSUME_TIMES CONSUME_START_TIME MSG_REGION MSG_TYPE TRACE_ON EXTEND_UNIQ_INFO
@@ -46,7 +49,7 @@ export function isSystemProperty(name: string): boolean {
   return systemNames.has(name) || /^(?:TIMER_|INNER_|__RMQ\.)/.test(name);
 }
 
-/** Leaves out empty values, which a broker drops. Throws `invalid-value`. */
+/** Encodes properties. Omits empty values, which a broker would drop. Throws `invalid-value`. */
 export function propertiesToBytes(properties: Iterable<readonly [string, string]>): Uint8Array {
   let text = '';
   for (const [name, value] of properties) {
@@ -77,12 +80,12 @@ function readProperties(bytes: Uint8Array): Map<string, string> {
   return properties;
 }
 
-/** The body of a request with several messages. */
+/** Encodes the body of a request with several messages. */
 export function batchToBytes(messages: readonly Outgoing[]): Uint8Array {
   const writer = new ByteWriter(messages.reduce((sum, message) => sum + sizeOf(message), 0));
   for (const message of messages) {
     writer.u32(sizeOf(message));
-    // The broker sets the magic number and the checksum. The flag is that of the application.
+    // Write zeros for the magic number and the checksum, which the broker sets, and for the application flag.
     for (let field = 0; field < 3; field += 1) writer.u32(0);
     writer.u32(message.body.length);
     writer.bytes(message.body);
@@ -92,7 +95,7 @@ export function batchToBytes(messages: readonly Outgoing[]): Uint8Array {
   return writer.view();
 }
 
-/** The bytes of a message in a batch. */
+/** Returns the size of a message in a batch. */
 export function sizeOf({ body, properties }: Outgoing): number {
   return itemBytes + body.length + properties.length;
 }
@@ -104,20 +107,20 @@ const hasIpv6Producer = 0x10;
 const hasIpv6Broker = 0x20;
 const isBatch = 0x40;
 
-/** Reads the answer to a pull. Bodies are not copied and not unpacked. Throws `protocol`. */
+/** Parses the response to a pull. Bodies are neither copied nor unpacked. Throws `protocol`. */
 export function readStored(bytes: Uint8Array): Stored[] {
   const all = new ByteReader(bytes);
   const messages: Stored[] = [];
   while (all.remaining > 0) {
     const reader = new ByteReader(all.bytes(Math.max(0, all.u32() - 4)));
     const magic = reader.u32();
-    // The checksum, the queue, and the flag of the application.
+    // Skip the checksum, the queue id and the application flag.
     reader.skip(12);
     const offset = reader.u64();
-    // The place in the commit log.
+    // Skip the position in the commit log.
     reader.skip(8);
     const systemFlag = reader.u32();
-    // Time and address of the producer and of the broker, the number of retries, and the transaction.
+    // Skip the time and address of the producer and of the broker, the number of retries, and the transaction.
     reader.skip(44 + ((systemFlag & hasIpv6Producer) === 0 ? 0 : 12) + ((systemFlag & hasIpv6Broker) === 0 ? 0 : 12));
     const body = reader.bytes(reader.u32());
     reader.skip(magic === longTopicMagic ? reader.u16() : reader.u8());
@@ -130,7 +133,7 @@ export function readStored(bytes: Uint8Array): Stored[] {
 
 type Inflate = (bytes: Uint8Array, limit: { maxOutputLength: number }) => Uint8Array;
 
-/** By the number in the flag. Producers before 4.9.4 write 0. */
+/** The decompressors, indexed by their number in the system flag. Producers before 4.9.4 write 0. */
 const codecs: readonly (Inflate | undefined)[] = [
   zlib.inflateSync,
   (bytes, { maxOutputLength }) => readLz4Frame(bytes, maxOutputLength),
@@ -149,8 +152,8 @@ function isInflate(value: unknown): value is Inflate {
 }
 
 /**
- * Unpacks a compressed body, and a batch that is stored as one message. What is damaged or too large comes back as `unreadable`. Throws if this
- * Node.js lacks the codec, because another one can read the message.
+ * Unpacks a compressed body, and a batch that is stored as one message. A corrupt or oversized message is returned as
+ * `unreadable`. Throws if this Node.js version does not have the codec, because another one could read the message.
  */
 export function unpack(message: Stored): Stored[] {
   const { systemFlag } = message;

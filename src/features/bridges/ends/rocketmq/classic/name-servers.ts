@@ -8,14 +8,17 @@ import { readRoute, type TopicRoute } from './routes.js';
 
 const defaultPort = 9876;
 
-/** Asks the name servers of one address for routes. They do not talk to each other, so one may lack what another one knows. */
+/**
+ * Fetches topic routes from the name servers of one address. Name servers do not synchronise with each other, so one
+ * may miss a topic that another one knows.
+ */
 export class NameServers {
   readonly #pool: ConnectionPool;
   readonly #timeoutMs: number;
   readonly #log: LimitedLog;
   readonly #context: BridgeContext;
   readonly #routes = new Map<string, TopicRoute>();
-  /** Those that have failed are last. */
+  /** The name servers in the order in which they are tried. One that fails moves to the end. */
   #hosts: readonly Host[];
   #hasAnswered = false;
 
@@ -23,14 +26,15 @@ export class NameServers {
     this.#pool = new ConnectionPool(server, context);
     this.#context = context;
     this.#hosts = server.hosts.map(({ host, port = defaultPort }) => ({ host, port }));
-    // Silent ones must leave time for the others, and for the brokers.
+    // Unresponsive name servers must leave time for the others, and for the brokers.
     this.#timeoutMs = Math.ceil(context.connectTimeoutMs / 2 / this.#hosts.length);
     this.#log = new LimitedLog(context.logger, context.clock, 1);
   }
 
   /**
-   * Resolves with `undefined` if no name server knows the topic. Brokers work without name servers, and one that has just started knows nothing,
-   * so the last route of this link stays until there is a new one. Rejects if no name server has ever answered.
+   * Resolves with the route of a topic, or `undefined` if no name server knows it. The last route of this link is
+   * cached until there is a new one, because brokers work without name servers, and a name server that has just started
+   * knows nothing. Rejects if no name server has ever responded.
    */
   async findRoute(topic: string): Promise<TopicRoute | undefined> {
     const errors: unknown[] = [];

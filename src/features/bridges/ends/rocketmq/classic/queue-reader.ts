@@ -7,35 +7,41 @@ import { readStored } from './messages.js';
 import { type Queue, queueToText } from './routes.js';
 import { filterOf, type GroupSettings, retryTopicOf, toReceived } from './subscriptions.js';
 
-/** What the readers of a group share. */
 export interface ReaderParts {
   readonly context: BridgeContext;
   readonly pool: ConnectionPool;
   readonly settings: GroupSettings;
   readonly inbox: Inbox;
-  /** The deadline of a request that the broker answers at once. */
+  /** Timeout of a request to which the broker responds immediately. */
   readonly askMs: number;
 }
 
-/** How long a broker holds a pull while the queue has nothing new. It looks for those whose time is over only every 5 s. */
+/**
+ * Duration of a long poll: how long a broker holds a pull while the queue has nothing new. It checks for expired pulls
+ * only every 5 s.
+ */
 const holdMs = 10_000;
 const holdCheckMs = 5000;
 const pullCountMax = 1000;
 const pauseMs = 200;
-/** The pull stores an offset, may be held, and has its own filter. */
+/** Flags of a pull: it commits an offset, may be held, and has its own filter. */
 const pullFlags = 0b111;
 const pullAnswers = new Set<number>([answers.ok, answers.nothingNew, answers.noMatch, answers.offsetMoved]);
 
-/** Reads one queue whose lock this member has. The broker gets an offset only when all before it is delivered. */
+/**
+ * Reads one queue that this member has locked. An offset is only committed when all messages before it have been
+ * delivered.
+ */
 export class QueueReader {
   readonly queue: Queue;
   readonly master: Host;
   readonly #parts: ReaderParts;
-  /** The first message that is not delivered. */
+  /** Offset of the first undelivered message. Undefined until the start offset is known. */
   #offset: number | undefined;
+  /** Offset from a reset that the next pull must use. */
   #resetOffset: number | undefined;
   #delivering: Promise<void> | undefined;
-  /** The group has no offset here yet, so it has missed nothing. */
+  /** True if the group has no offset for this queue yet, so that a moved offset is not a loss. */
   #isNew = false;
   #isStopped = false;
 
@@ -74,26 +80,26 @@ export class QueueReader {
       this.#delivering = answer.code === answers.busy ? undefined : this.#take(answer, offset);
       await this.#delivering;
       this.#delivering = undefined;
-      // Some brokers hold no pull, and none holds one while it is busy.
+      // Avoid a busy loop: some brokers do not hold pulls, and none does while it is busy.
       if (this.#offset === offset) await sleep(context.clock, pauseMs);
       offset = this.#offset;
     }
   }
 
-  /** An operator has moved the group. It counts from the next pull on. */
+  /** Applies an operator's reset of the group's offset, from the next pull on. */
   reset(offset: number): void {
     this.#resetOffset = offset;
   }
 
-  /** Delivers nothing new. */
+  /** Starts no further delivery. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  /** Stops, waits for what is being delivered, and stores the offset. */
+  /** Stops, waits for the delivery in progress, and stores the offset. */
   async finish(): Promise<void> {
     this.stop();
-    // `run` reports a failure, and the offset is then before these messages.
+    // A failure is reported by `run`, and leaves the offset before these messages.
     await Promise.allSettled([this.#delivering ?? Promise.resolve()]);
     const commitOffset = this.#resetOffset ?? this.#offset;
     if (commitOffset !== undefined) requireOk(await this.#ask(requests.storeOffset, { commitOffset }));
@@ -119,7 +125,7 @@ export class QueueReader {
     if (settings.start === 'latest' && this.queue.topic !== retryTopicOf(settings)) {
       return readOffset(requireOk(await this.#ask(requests.lastOffset)), 'offset');
     }
-    // The first pull finds the oldest message. To ask for it would need more rights than a consumer has.
+    // The first pull will find the oldest message. Querying its offset would need more permissions than a consumer has.
     this.#isNew = true;
     return 0;
   }

@@ -1,40 +1,42 @@
-/** Where the queues of a topic are, which of them gets a key, and which of them a member of a group reads. */
+/** Parses the routes of topics, maps keys to queues, and divides the queues among the members of a group. */
 import { readField } from '../../../../../base/errors.js';
 import { hashText } from '../../../../../base/hash.js';
 import type { Host } from './connection-pool.js';
 import { malformed, readJson, readList } from './frames.js';
 
-/** The queues of a topic on one broker. Without the permission to read or write, it has none for that. */
+/** The queues of a topic on one broker. The number of read or write queues is 0 without the respective permission. */
 export interface BrokerRoute {
   readonly name: string;
-  /** Missing while only slaves run. */
+  /** Undefined while only slaves run. */
   readonly master: Host | undefined;
   readonly readQueues: number;
   readonly writeQueues: number;
 }
 
-/** What a name server knows about a topic. */
+/** A name server's information about a topic. */
 export interface TopicRoute {
   /** Sorted by name. */
   readonly brokers: readonly BrokerRoute[];
-  /** The brokers of an ordered topic, also dead ones. Only a name server with `orderMessageEnable` gives them. */
+  /**
+   * The brokers of an ordered topic, including dead ones. Only a name server with `orderMessageEnable` returns them.
+   */
   readonly orderBrokers: readonly string[] | undefined;
 }
 
-/** A queue, with the names of fields that RocketMQ uses. */
+/** A queue, with the field names that RocketMQ uses. */
 export interface Queue {
   readonly topic: string;
   readonly brokerName: string;
   readonly queueId: number;
 }
 
-/** The most brokers of one topic. */
+/** Maximum number of brokers of one topic. */
 export const brokersMax = 1000;
 const queuesMax = 65_536;
 const mayRead = 4;
 const mayWrite = 2;
 
-/** Throws `protocol`. */
+/** Parses a route. Throws `protocol`. */
 export function readRoute(bytes: Uint8Array): TopicRoute {
   const route = readJson(bytes, 'route');
   const masters = new Map(
@@ -78,7 +80,10 @@ function readHost(address: unknown): Host {
   return { host, port: Number(port) };
 }
 
-/** The broker of a key. It does not depend on the order of the list, and another broker in the list changes it only by taking the key. */
+/**
+ * Chooses the broker of a key by rendezvous hashing. The result does not depend on the order of the list, and adding a
+ * broker only moves keys to that broker.
+ */
 export function chooseBroker<Broker extends { readonly name: string }>(
   key: string,
   brokers: readonly Broker[],
@@ -95,14 +100,15 @@ export function chooseBroker<Broker extends { readonly name: string }>(
   return best;
 }
 
-/** The queue of a key on its broker. */
+/** Chooses the queue of a key on its broker. */
 export function chooseQueue(key: string, queues: number): number {
   return (hashText(key) >>> 0) % queues;
 }
 
 /**
- * The queues that a member reads. No server decides this: each member sorts the queues and the members, and takes its run of queues, as Java's
- * default strategy does. After a move, a broker may list a member twice until it notices the dead connection. Then it has both runs.
+ * Returns the queues that a member reads. No server decides this: each member sorts the queues and the members, and
+ * takes its range of queues, as Java's default strategy does. After a move, a broker may list a member twice until it
+ * notices the dead connection. The member then gets both ranges.
  */
 export function shareOf(topic: string, route: TopicRoute, members: readonly string[], self: string): Queue[] {
   const queues = route.brokers.flatMap(({ name, readQueues }) =>
@@ -115,12 +121,12 @@ export function shareOf(topic: string, route: TopicRoute, members: readonly stri
     .flatMap((member, place) => (member === self ? queues.slice(startOf(place), startOf(place + 1)) : []));
 }
 
-/** A key for maps, and a name for people. */
+/** Formats a queue, as a map key and for log messages. */
 export function queueToText({ topic, brokerName, queueId }: Queue): string {
   return `${topic}/${brokerName}/${queueId}`;
 }
 
-/** Reads a queue of JSON. Throws `protocol`. */
+/** Parses a queue from JSON. Throws `protocol`. */
 export function readQueue(value: unknown): Queue {
   const [topic, brokerName, queueId] = ['topic', 'brokerName', 'queueId'].map((name) => readField(value, name));
   if (typeof topic !== 'string' || typeof brokerName !== 'string' || typeof queueId !== 'number') {

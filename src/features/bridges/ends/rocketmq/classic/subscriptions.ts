@@ -4,14 +4,14 @@ import { type Queue, queueToText } from './routes.js';
 
 /** An item of `subscription`. */
 export interface Subscription {
-  /** As the file has it. */
+  /** The topic name as written in the file. */
   readonly name: string;
-  /** With the namespace. */
+  /** The topic name with its namespace. */
   readonly topic: string;
   readonly tags: readonly string[] | undefined;
 }
 
-/** What a consumer group reads. */
+/** The settings of a consumer group. */
 export interface GroupSettings {
   readonly group: string;
   readonly start: 'earliest' | 'latest';
@@ -20,18 +20,21 @@ export interface GroupSettings {
 
 const tagHeader = 'rocketmq-tag';
 
-/** The topic to which Java's members of a group give back the messages that they could not handle. */
+/** Returns the topic to which Java members of the group send messages that they could not handle. */
 export function retryTopicOf({ group }: GroupSettings): string {
   return `%RETRY%${group}`;
 }
 
-/** The tags that the broker selects in a topic. */
+/** Returns the tag filter that the broker applies to a topic. */
 export function filterOf({ subscriptions }: GroupSettings, topic: string): string {
   const tags = subscriptions.filter((one) => one.topic === topic).flatMap((one) => one.tags ?? ['*']);
   return tags.length === 0 || tags.includes('*') ? '*' : [...new Set(tags)].join(' || ');
 }
 
-/** Unpacks messages one by one, for each subscription that wants them. The broker has compared only the hashes of the tags. */
+/**
+ * Unpacks messages lazily, and yields each one for every subscription that matches. Tags are compared again, because
+ * the broker compares only their hashes.
+ */
 export function* toReceived(
   settings: GroupSettings,
   queue: Queue,
@@ -56,7 +59,7 @@ export function* toReceived(
         ([, one]) => one.topic === topic && (one.tags?.includes(tag ?? '') ?? true),
       );
       for (const [route, { name }] of wanting) yield { ...message, route, topic: name };
-      // The bridge counts it as filtered.
+      // The bridge counts a message without a route as filtered.
       if (wanting.length === 0) yield { ...message, route: -1, topic };
     }
   }

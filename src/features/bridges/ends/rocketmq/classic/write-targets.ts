@@ -8,7 +8,7 @@ import { type BrokerRoute, brokersMax, chooseBroker, type TopicRoute } from './r
 /** The topic of a forward. */
 export interface WriteTopic {
   readonly topic: string;
-  /** Keys wait for their broker. */
+  /** If true, the messages of a key wait while its broker is down. */
   readonly ordered: boolean;
   /** The field `brokers`. */
   readonly brokers: readonly string[] | undefined;
@@ -17,13 +17,12 @@ export interface WriteTopic {
 /** One broker of a topic. */
 export interface Target {
   readonly name: string;
-  /** Where it takes messages, or why it takes none. */
+  /** The broker's address and number of queues, or the reason why it accepts no messages. */
   state: { readonly master: Host; readonly queues: number } | ClusterError;
-  /** It has stored a message since the last one that it refused without a clear reason. */
+  /** True if the broker has stored a message since the last one that it rejected without a clear reason. */
   hasStored: boolean;
 }
 
-/** What the targets of a link need. */
 export interface TargetParts {
   readonly context: BridgeContext;
   readonly pool: ConnectionPool;
@@ -31,14 +30,14 @@ export interface TargetParts {
   readonly clientId: string;
 }
 
-/** The brokers of one forward, and which of them work. */
+/** The brokers of one forward's topic, and their health. */
 export class WriteTargets {
   readonly settings: WriteTopic;
   readonly #parts: TargetParts;
   readonly #seen: Set<string>;
   #targets: readonly Target[] = [];
 
-  /** `seen` has the brokers that the topic has had, and outlives the link. */
+  /** `seen` has all brokers that the topic has had so far, and outlives the link. */
   constructor(settings: WriteTopic, parts: TargetParts, seen: Set<string>) {
     this.settings = settings;
     this.#parts = parts;
@@ -58,13 +57,13 @@ export class WriteTargets {
     return this.#targets.some(works);
   }
 
-  /** Returns what gives the broker of a key now, or `undefined` while the topic has none. */
+  /** Returns a function that maps a key to one of the current brokers, or to `undefined` while the topic has none. */
   createChooser(): (key: string) => Target | undefined {
     const targets = this.settings.ordered || !this.isUsable ? this.#targets : this.#targets.filter(works);
     return (key) => chooseBroker(key, targets);
   }
 
-  /** Reads the route, and tries the login at each broker. Rejects like `findRoute`. */
+  /** Refreshes the route, and tests the login at each broker. Rejects like `findRoute`. */
   async check(): Promise<void> {
     const route = await this.#parts.nameServers.findRoute(this.settings.topic);
     this.#targets = await Promise.all(
@@ -112,7 +111,7 @@ export class WriteTargets {
   }
 }
 
-/** Rejects unless a broker answers and accepts the login. */
+/** Sends a heartbeat. Rejects unless the broker responds and accepts the login. */
 export async function greet({ pool, context, clientId }: TargetParts, master: Host): Promise<void> {
   const heartbeat = jsonRequest(requests.heartbeat, { clientID: clientId, producerDataSet: [], consumerDataSet: [] });
   requireOk(await pool.ask(master, heartbeat, context.sendTimeoutMs));
@@ -122,7 +121,7 @@ function works({ state }: Target): boolean {
   return !(state instanceof ClusterError);
 }
 
-/** A topic that is only readable must not look like a missing one. */
+/** Falls back to all brokers of the route, so that a read-only topic is not reported as missing. */
 function orAll(names: readonly string[], route: TopicRoute | undefined): readonly string[] {
   return names.length > 0 ? names : (route?.brokers.map(({ name }) => name) ?? []);
 }
