@@ -1,4 +1,7 @@
-/** The kinds of fields that only bridges have. They need the language and the secrets of their file. */
+/**
+ * Field types that are specific to bridges. Parsing them needs the expression compiler and the secrets of the bridge
+ * file.
+ */
 import { must } from '../../../base/assert.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import { isRecord } from '../../../config/faults.js';
@@ -12,13 +15,13 @@ import type { SecretRedactor } from './secret-redactor.js';
 /** A compiled expression or template. */
 export type OfEvent<Value> = (event: BusEvent) => Value;
 
-/** A compiled expression. `inSlices` gives the same with pauses, and is much slower for a short value. */
+/** A compiled expression. `inSlices` computes the same result in time slices, and is much slower for a small value. */
 export type Expression = OfEvent<unknown> & { readonly inSlices: OfEvent<Sliced<unknown>> };
 
 /** Reads the current value of a secret. */
 export type ReadText = () => Promise<string>;
 
-/** The rule language. Each method throws for a mistake in the text. */
+/** Compiler for the rule language. Each method throws if its source is invalid. */
 export interface Language {
   expression(text: string): Expression;
   condition(text: string): OfEvent<boolean>;
@@ -26,26 +29,26 @@ export interface Language {
   topic(text: string): OfEvent<string>;
 }
 
-/** What the fields of one group are read with. */
+/** The compiler and the secrets that are used to parse one group of fields. */
 export interface GroupTools {
   readonly language: Language;
   readonly secrets: SecretRedactor;
 }
 
-/** The tools of each reading, by its options. */
+/** Passes `GroupTools` to the field converters below, keyed by the options object of the current `read` call. */
 export const toolsByOptions = new WeakMap<ReadOptions, GroupTools>();
 
 function toolsOf({ options }: Reading): GroupTools {
   return must(toolsByOptions.get(options), 'the tools of a bridge file');
 }
 
-/** A text that may be empty. */
+/** A string that may be empty. */
 export const anyText = text({ least: 0, expected: 'a string, in quotes if it begins with a brace' });
 
-/** One text, or a list of texts. */
+/** One string, or a list of strings. */
 export const texts = list(anyText, { single: true });
 
-/** A value in a map that may have nothing after its colon. That counts as the text `empty`. */
+/** Lets a map entry have no value after its colon. The missing value is replaced by the string `empty`. */
 export function orEmpty<F extends Field>(field: F, empty = ''): F {
   return { ...field, traits: { ...field.traits, prepare: (value) => value ?? empty } };
 }
@@ -67,44 +70,47 @@ function joinFields(parts: readonly (readonly [name: string, read: Expression])[
   return Object.assign(run, { inSlices });
 }
 
-/** An expression that gives true or false. */
+/** A boolean expression. */
 export const condition = converted(anyText, (given, reading) => toolsOf(reading).language.condition(given));
 
-/** A text with `{expressions}`. */
+/** A string template with `{expressions}`. */
 export const template = converted(anyText, (given, reading): OfEvent<string> =>
   /[{}]/.test(given) ? toolsOf(reading).language.text(given) : () => given,
 );
 
-/** A topic of the bus with `{expressions}`. */
+/** A template for a bus topic, with `{expressions}`. */
 export const topicTemplate = converted(anyText, (given, reading) => toolsOf(reading).language.topic(given));
 
-/** Throws at once if the bridge may not read one of the variables or files. */
+/**
+ * Returns a function that resolves the secret. Throws immediately if the bridge may not read one of its variables or
+ * files.
+ */
 function toReader(parts: LateSecret, reading: Reading): ReadText {
   const { secrets } = toolsOf(reading);
   for (const part of parts) if (typeof part !== 'string') secrets.source(part.source, part.name);
-  // `{ env: NAME }` has always taken an empty variable.
+  // For backward compatibility, `{ env: NAME }` accepts an empty variable.
   if (isRecord(reading.value)) return () => resolveSecret(parts, (source, name) => secrets.source(source, name)());
   return () => resolveSecret(parts, (_source, name) => secrets.readPlaceholder(name));
 }
 
 const expected = 'a string, { env: NAME } or { file: PATH }';
 
-/** Like `bridgeSecret`, for a value that reports may show. */
+/** Like `bridgeSecret`, but the value is not redacted. */
 export const lateText = converted(lateSecret({ expected }), toReader);
 
-/** A secret that is read at each connect, and then hidden in all reports. */
+/** A secret that is read on every connect, and is then redacted from error messages. */
 export const bridgeSecret = converted(lateText, (read, reading): ReadText => {
   const { secrets } = toolsOf(reading);
   return async () => secrets.keep(await read());
 });
 
-/** A key that signs. Receivers check with the whole attached file, also with the line break at its end. */
+/** A signing key. A key from `!file` keeps its trailing line break, because receivers verify with the whole file. */
 export const signingSecret = converted(bridgeSecret, (read, reading): ReadText => {
   if (findFileName(reading) === undefined) return read;
   const whole = String(reading.value);
-  // Reading it hides it in reports.
+  // `read` is called only to register the key for redaction.
   return () => read().then(() => whole);
 });
 
-/** The path of a file of the node, which is read at each connect. */
+/** The path of a file on the node. The file is read on every connect. */
 export const nodeFile = converted(anyText, (name, reading) => toolsOf(reading).secrets.source('file', name));

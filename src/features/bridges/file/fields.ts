@@ -31,13 +31,13 @@ import {
 } from './field-kinds.js';
 import type { SecretRedactor } from './secret-redactor.js';
 
-/** What all groups of a file share. */
+/** The expression compiler and the secrets, which all field groups of a bridge file share. */
 export interface FieldTools {
   readonly language: (captures: readonly string[]) => Language;
   readonly secrets: SecretRedactor;
 }
 
-/** The tools of a file, and how its values are read. */
+/** `FieldTools` plus the options for parsing the values of the file. */
 export interface FileReading extends FieldTools {
   readonly options: ReadOptions;
 }
@@ -48,19 +48,24 @@ export function take<G extends Group>(settings: BridgeSettings, group: G): Resol
   return settings.take(group);
 }
 
-/** A group of fields that the bridge and its connector share. Each takes its own, and a field that nobody has taken is a mistake. */
+/**
+ * One group of fields in a bridge file. The bridge and its connector each read their own fields from it, and
+ * `checkAllRead` rejects the rest.
+ */
 export class Fields implements BridgeSettings {
-  /** The names that expressions in this group know. */
+  /** Variable names that expressions in this group may use, such as the captures of a topic pattern. */
   captures: readonly string[] = [];
   readonly #path: FieldPath;
   readonly #values: Readonly<Record<string, unknown>>;
   readonly #typed: unknown;
   readonly #file: FileReading;
+  /** Names that callers have requested. The error for an unknown field lists them. */
   readonly #asked = new Set<string>();
+  /** Keys that were read, as the file spells them. */
   readonly #used = new Set<string>();
   readonly #groups = new Map<string, Fields>();
 
-  /** `typed` has the same fields as they were typed, so that the password `0123` is not the number 123. */
+  /** `typed` holds the same fields as raw source strings, so that the password `0123` is not read as the number 123. */
   constructor(path: FieldPath, values: unknown, typed: unknown, file: FileReading) {
     if (!isRecord(values)) throw secretOptionError(pathToText(path) || 'the bridge', 'give fields with names', values);
     this.#path = path;
@@ -69,7 +74,7 @@ export class Fields implements BridgeSettings {
     this.#file = file;
   }
 
-  /** Reads the fields that a group declares. */
+  /** Parses the fields that `group` declares, and marks them as read. */
   take<G extends Group>(group: G): Resolved<G> {
     const { language, secrets } = this.#file;
     const options = { ...this.#file.options, typed: this.#typed, path: this.#path, allowsEmpty: true };
@@ -93,7 +98,7 @@ export class Fields implements BridgeSettings {
     }
   }
 
-  /** Reads one of the fields that a group declares. */
+  /** Parses a single field of a declared group, and marks it as read. */
   takeOne<S extends Shape, Name extends keyof S & string>(
     { shape }: Group<S>,
     name: Name,
@@ -105,7 +110,7 @@ export class Fields implements BridgeSettings {
     return Object.keys(this.#values);
   }
 
-  /** Each field as one text, whatever the order and the spelling of the names are. It does not count as read. */
+  /** Returns each field as a normalized name and a JSON value, sorted by name. Does not mark the fields as read. */
   describe(): readonly (readonly [name: string, text: string])[] {
     return Object.entries(this.#values)
       .filter(([, value]) => value !== undefined && value !== null)
@@ -156,7 +161,7 @@ export class Fields implements BridgeSettings {
     return values === undefined ? undefined : this.#open([key], values, readField(this.#typed, key));
   }
 
-  /** An item that is only a text counts as the field `short`. */
+  /** Opens each item of a list as a group. A plain string item is shorthand for `{ [short]: item }`. */
   groups(name: string, short?: string): readonly Fields[] {
     const key = this.#use(name);
     const given = readField(this.#values, key) ?? [];
@@ -173,7 +178,7 @@ export class Fields implements BridgeSettings {
     return this.#refuse(message, [{ path: [key], about: 'name', message }]);
   }
 
-  /** Throws for a field that nobody has read. */
+  /** Throws if this group or a nested one has a field that was never read. */
   checkAllRead(): void {
     const unknown = this.names().find((name) => !this.#used.has(name));
     if (unknown !== undefined) {
@@ -182,7 +187,10 @@ export class Fields implements BridgeSettings {
     for (const group of this.#groups.values()) group.checkAllRead();
   }
 
-  /** Names of headers and columns may differ only in their letter case, so the others are left to their own calls. */
+  /**
+   * Parses one field in isolation from its siblings, because names of headers and columns may differ only in letter
+   * case.
+   */
   #one<F extends Field>(name: string, field: F): Resolved<F> | undefined;
   #one(name: string, field: Field): unknown {
     const key = this.#use(name);
@@ -211,7 +219,10 @@ export class Fields implements BridgeSettings {
     return group;
   }
 
-  /** The paths of the faults begin at the top of the file, where the reader of the YAML looks for them. */
+  /**
+   * Builds the `invalid-options` error. Paths are made relative to the root of the file, so that the YAML reader can
+   * locate them.
+   */
   #refuse(message: string, faults: readonly FieldFault[]): ClusterError {
     const details = faults.map(({ path, ...rest }) => ({ ...rest, path: [...this.#path, ...path] }));
     return new ClusterError('invalid-options', message, { details });

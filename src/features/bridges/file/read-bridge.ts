@@ -11,12 +11,12 @@ import { readServers, type ServerEntry } from './read-servers.js';
 import type { SecretRedactor } from './secret-redactor.js';
 import type { ReadOptions } from '../../../config/field.js';
 
-/** How a connector is found and loaded. */
+/** Describes how to select and load a connector. */
 export interface EndEntry {
-  /** Schemes of addresses that select this end, without TLS and with it. */
+  /** URL schemes without TLS that select this connector. Those with TLS are in `tlsSchemes`. */
   readonly schemes: readonly string[];
   readonly tlsSchemes: readonly string[];
-  /** Uses `import()`, so that a program pays only for the connectors that it uses. */
+  /** Loads the connector with `import()`, so that a program pays only for the connectors that it uses. */
   load(): Promise<BridgeEnd>;
 }
 
@@ -34,32 +34,41 @@ interface BridgeRules {
   readonly queue: StreamDefinition;
 }
 
-/** A bridge file that has been checked. */
+/** A parsed and validated bridge file. */
 export interface BridgeFile extends BridgeRules {
   readonly name: string;
   readonly type: string;
   readonly servers: readonly ServerEntry[];
-  /** The same for MQTT bridges with the same first server. At other ends, one topic can have several meanings, such as tags. */
+  /**
+   * Identifies the remote broker for loop detection: MQTT bridges with the same first server have the same value.
+   * Undefined for other connectors, where one topic can have several meanings, for example through tags.
+   */
   readonly place: string | undefined;
   readonly tlsSchemes: readonly string[];
   readonly forwards: readonly Forward[];
   readonly subscriptions: readonly Route[];
   readonly connector: BridgeConnector;
   readonly secrets: SecretRedactor;
-  /** Only the bridge of a feature has one. */
+  /** Connector state that is stored with the queue. Only set for a bridge that a feature runs internally. */
   readonly endState?: EndState;
 }
 
-/** The fields of a bridge, as YAML reads them and as they were typed. */
+/** The unparsed definition of a bridge. */
 export interface BridgeSource extends Pick<ReadOptions, 'keepsPlaceholders'> {
   readonly warn?: ((message: string) => void) | undefined;
   readonly name: string;
   readonly fields: unknown;
-  /** Only a document has them. In the fields of a program, `${NAME}` is a plain text. */
+  /**
+   * The same fields as raw source strings. Only set for a YAML document: in fields that a program passes, `${NAME}` is
+   * literal.
+   */
   readonly texts?: unknown;
 }
 
-/** Rejects with `invalid-options`, which names the field. It opens nothing. */
+/**
+ * Parses and validates a bridge, without opening a connection. Rejects with an `invalid-options` error that names the
+ * field.
+ */
 export async function readBridge(
   { name, fields, texts, keepsPlaceholders, warn }: BridgeSource,
   ends: ReadonlyMap<string, EndEntry>,
@@ -118,7 +127,7 @@ function readRules(top: Fields): BridgeRules {
     whenSplit,
     ...rules
   } = top.take(deliveryFields);
-  // What the file leaves out, the queue gets like any stream.
+  // Queue options that the file omits get the same defaults as for any stream.
   const strict = whenSplit === undefined ? undefined : whenSplit === 'one';
   const { bytes, messages: events, age: ageMs, whenFull, copies } = queue;
   if (strict === true && copies === 1) throw (top.group('queue') ?? top).fault('copies', 'give 2 with whenSplit: one');

@@ -11,25 +11,25 @@ import type { Expression, OfEvent } from './field-kinds.js';
 import type { Fields } from './fields.js';
 import { fields as declare } from '../../../config/kinds.js';
 
-/** An item of `subscription`, and what a forward has in common with it. */
+/** A parsed item of `subscription`, and the base type of a forward. */
 export interface Route {
   readonly decode: ((bytes: Uint8Array) => unknown) | undefined;
   readonly where: OfEvent<boolean> | undefined;
   readonly value: Expression | undefined;
-  /** The topic on the other side. */
+  /** Computes the destination topic: the remote topic for a forward, the bus topic for a subscription. */
   readonly topic: OfEvent<string>;
-  /** What stored messages know it by. */
+  /** Fingerprint by which stored messages find this route after the bridge is edited. See route-traits.ts. */
   readonly traits: string;
 }
 
-/** An item of `forwards`. Without patterns, it takes only what is sent to the bridge. */
+/** A parsed item of `forwards`. Without patterns, it takes only messages that are sent directly to the bridge. */
 export interface Forward extends Route {
   readonly patterns: readonly TopicPattern[];
   readonly key: OfEvent<unknown> | undefined;
   readonly headers: readonly (readonly [string, OfEvent<string>])[];
-  /** Events of one topic have the same remote topic and key. */
+  /** True if the remote topic and the key depend only on the topic of the event. */
   readonly isFixedByTopic: boolean;
-  /** Its condition can give another answer later. */
+  /** True if `where` uses `nowMs`, so that evaluating it again can give a different result. */
   readonly asksTime: boolean;
 }
 
@@ -52,7 +52,7 @@ function readTraits(fields: Fields, groups: FieldGroups): string {
   return textsToTraits(texts);
 }
 
-/** Reads an item of `forwards`. */
+/** Parses an item of `forwards`. */
 export function readForward(fields: Fields, type: string): Forward {
   const filter = fields.takeOne(forwardFields, 'localTopic');
   const from = filter === undefined ? (fields.takeOne(forwardFields, 'from') ?? []) : [filterToPattern(filter)];
@@ -76,7 +76,7 @@ export function readForward(fields: Fields, type: string): Forward {
 
 const remoteFilter = declare({ remoteTopic: mqttFilter });
 
-/** Reads an item of `subscription`. Its expressions see the remote topic as `topic`. */
+/** Parses an item of `subscription`. Its expressions see the remote topic as `topic`. */
 export function readSubscription(fields: Fields, type: string): Route {
   fields.captures = ['key', 'messageId'];
   const to = fields.takeOne(subscriptionFields, 'to');
@@ -100,7 +100,7 @@ function readValueFields(fields: Fields, wantsValues: boolean): Omit<Route, 'top
 
 const decoders = { bytes: undefined, text: bytesToText, json: decodeJson, auto: decodeAny };
 
-/** What `decode` of a route gives, with pauses in JSON. */
+/** Equivalent to the route's `decode`, but parses JSON in time slices. */
 export function* decodeInSlices({ decode }: Route, value: unknown): Sliced<unknown> {
   if (decode === undefined || !(value instanceof Uint8Array)) return value;
   return (decode === decoders.text ? undefined : yield* findJsonInSlices(bytesToText(value))) ?? decode(value);
@@ -114,13 +114,13 @@ function decodeAny(bytes: Uint8Array): unknown {
   try {
     return decodeJson(bytes);
   } catch (error) {
-    // JSON that is too large must not travel on as a text.
+    // JSON that is too large to parse must not fall back to a string.
     if (error instanceof ClusterError) throw error;
     return isText(bytes) ? bytesToText(bytes) : bytes;
   }
 }
 
-/** Names the field if `convert` throws. */
+/** Runs `convert`, and turns an exception into an error about the field `name`. */
 function checked<Value>(fields: Fields, name: string, convert: () => Value): Value {
   try {
     return convert();
@@ -140,7 +140,10 @@ function readTopic(fields: Fields, name: string, filter: string | undefined, own
   return (event) => prefix + middle(event) + suffix;
 }
 
-/** Each wildcard of the target stands for what the same wildcard of the filter has matched. */
+/**
+ * Returns a function that replaces each wildcard in `target` by the levels that the corresponding wildcard in `filter`
+ * matched.
+ */
 function createRemap(filter: string, target: string): (topic: string) => string {
   const unused = filter.split('/');
   const pieces = target.split('/').map((level): ((levels: readonly string[]) => readonly string[]) => {
@@ -156,7 +159,10 @@ function createRemap(filter: string, target: string): (topic: string) => string 
   };
 }
 
-/** Such a route may add to a message once, and end the loop by its condition. So its message is no echo. */
+/**
+ * True for a route with both `where` and `value`. It may add something to a message once and then end the loop with its
+ * condition, so echo detection skips it.
+ */
 export function mayAddOnce({ where, value }: Pick<Route, 'where' | 'value'>): boolean {
   return where !== undefined && value !== undefined;
 }

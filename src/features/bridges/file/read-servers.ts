@@ -8,13 +8,16 @@ import { mark, type ServerAddress } from './server-address.js';
 
 /** A server of a bridge file. Its `url` has `${NAME}` for each variable. */
 export interface ServerEntry extends Pick<BridgeServer, 'url' | 'scheme'> {
-  /** Its address for people, without the query and the long parts of an HTTP path, which may be tokens. */
+  /** The address for display. It omits the query and any HTTP path, which may contain tokens. */
   readonly label: string;
-  /** Its hosts and its user, as they were typed. Another user may see other topics under the same names. */
+  /**
+   * Identifies the server by its hosts, path and user, as written in the file. The user is included because another
+   * user may see different topics under the same names.
+   */
   readonly place: string;
-  /** Reads the current secrets. */
+  /** Resolves the current secrets and certificates, and returns the complete connection settings. */
   open(isTlsScheme: boolean): Promise<BridgeServer>;
-  /** Reads only its certificates. */
+  /** Reads only the TLS settings and certificates. */
   readTls(): Promise<BridgeTls | undefined>;
 }
 
@@ -22,7 +25,10 @@ type Login = Resolved<typeof loginFields>;
 
 const serversMax = 32;
 
-/** The servers in their order of preference. Each has the login at the top of the file, unless it has its own. */
+/**
+ * Parses the servers, in order of preference. A server without a login of its own inherits the one at the top level of
+ * the file.
+ */
 export function readServers(top: Fields, secrets: SecretRedactor): readonly [ServerEntry, ...ServerEntry[]] {
   const {
     server = [],
@@ -39,7 +45,7 @@ export function readServers(top: Fields, secrets: SecretRedactor): readonly [Ser
   };
   const [first, ...others] = [...server, ...backupServer].map(toEntry);
   if (first === undefined) throw top.fault('server', 'give an address, such as tcp://broker:1883');
-  // Files of NanoMQ often repeat the first server in this list.
+  // NanoMQ configurations often repeat the first server in this list.
   if (hybridBridging) others.push(...hybridServers.map(toEntry).filter(({ url }) => url !== first.url));
   if (others.length >= serversMax) throw top.fault('backupServer', `give at most ${serversMax} servers`);
   return [first, ...others];
@@ -71,20 +77,22 @@ function toServer(
     tls: (await readTls(own.tls ?? common.tls)) ?? (isTlsScheme ? { rejectUnauthorized: true } : undefined),
   });
   const path = address.path.replace(/\?.*/, '');
-  // The path of a webhook is its secret, however short it is. A server may quote all of it, or its token alone.
+  // The path of a webhook is a secret, however short. A server's error may quote the whole path or only its token.
   const hidesPath = scheme.startsWith('http') && path.length > 1;
   if (hidesPath) for (const part of [path, ...path.split('/').filter(({ length }) => length >= 20)]) secrets.keep(part);
   const label = hidesPath ? url.replace(/^([^/]*\/\/[^/]*)\/.*$/s, '$1/***') : url.replace(/\?.*/, '');
   return { url, scheme, label, open, readTls: () => readTls(own.tls ?? common.tls) };
 }
 
-/** Returns what reads a part of an address. The values of its variables are then hidden in all reports. */
+/**
+ * Returns a function that substitutes the variables in a part of an address, and registers their values for redaction.
+ */
 function fillVariables(text: string, secrets: SecretRedactor): ReadText {
   const pieces = text.split(mark);
   const fill = async (piece: string, at: number): Promise<string> => {
     if (at % 2 === 0) return piece;
     const value = secrets.keep(await secrets.readPlaceholder(piece));
-    // A password with `&` must stay one parameter.
+    // Encode a value in the query, so that a password with `&` stays one parameter.
     return /\?.*=$/.test(pieces.slice(0, at).join('')) ? encodeURIComponent(value) : value;
   };
   return async () => (await Promise.all(pieces.map(fill))).join('');

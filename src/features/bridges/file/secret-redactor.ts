@@ -1,12 +1,17 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { errorText, readField, withoutCode } from '../../../base/errors.js';
 
-/** Returns what reads a variable or a file of the node. Throws if the bridge may not read it. */
+/**
+ * Returns a function that reads an environment variable or a file of the node. Throws if the bridge may not read it.
+ */
 export type SecretSource = (kind: 'env' | 'file', name: string) => () => Promise<string>;
 
 const secretsMax = 256;
 
-/** Knows the secrets that a bridge has used, because errors of servers and clients may quote them. */
+/**
+ * Records the secrets that a bridge has used, and redacts them from errors, because servers and client libraries may
+ * quote them.
+ */
 export class SecretRedactor {
   readonly source: SecretSource;
   readonly #known = new BoundedMap<string, true>(secretsMax);
@@ -15,21 +20,25 @@ export class SecretRedactor {
     this.source = source;
   }
 
-  /** The value of `${name}`. Shells and CI systems write a variable that is not set as an empty one. */
+  /**
+   * Resolves `${name}`. An empty value is an error, because shells and CI systems pass an unset variable as an empty
+   * one.
+   */
   async readPlaceholder(name: string): Promise<string> {
     const value = await this.source('env', name)();
     if (value === '') throw new Error(`the variable ${name} is empty on this node`);
     return value;
   }
 
+  /** Registers a secret for redaction, and returns it. */
   keep(secret: string): string {
     if (secret !== '') this.#known.set(secret, true);
     return secret;
   }
 
-  /** A short text for an error, without secrets. */
+  /** Returns a short error message with the secrets redacted. */
   describe(error: unknown): string {
-    // If all addresses of a host fail, the error of Node has only a code.
+    // If all addresses of a host fail, the Node.js error has a code but no message.
     let text = withoutCode(errorText(error)) || String(readField(error, 'code'));
     for (const [secret] of this.#known) {
       text = text.replaceAll(secret, '***').replaceAll(encodeURIComponent(secret), '***');

@@ -1,15 +1,18 @@
 import { converted, lateSecret } from '../../../config/kinds.js';
 import type { BridgeServer } from '../api/bridge.js';
 
-/** The address of a server. Its texts have `mark` around the name of each variable. */
+/** A parsed server address. In its strings, each variable name is enclosed in `mark`. */
 export type ServerAddress = Omit<BridgeServer, 'tls'>;
 
-/** No address has this character. */
+/** Delimiter of variable names. It cannot occur in a valid address. */
 export const mark = '\0';
 
 const expected = 'an address, such as tcp://broker:1883';
 
-/** Variables may stand in the login, the path and the query. No error quotes the address, which may hold a password. */
+/**
+ * Field type of a server address. Variables are allowed in the login, the path and the query. Errors never quote the
+ * address, which may contain a password.
+ */
 export const serverAddress = converted(lateSecret({ expected, required: true }), (parts): ServerAddress => {
   if (parts.some((part) => typeof part !== 'string' && part.source === 'file')) throw new Error(`give ${expected}`);
   const text = parts.map((part) => (typeof part === 'string' ? part : mark + part.name + mark)).join('');

@@ -1,42 +1,55 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
-/** What is known about a message that has failed alone, without a clear reason. */
+/** Failure history of a suspect: a message that has failed in a batch of its own, with an `unclear` error. */
 export interface Suspicion {
   failures: number;
-  /** Those since another message has passed. */
+  /** Failures after another message of the forward was delivered. At `strikesMax`, the message is blamed. */
   strikes: number;
-  /** The `passes` of its forward at its first failure, or at the last sign that the server was the cause. */
+  /** The forward's `passes` at the first failure, or when the server was last found to be the cause. */
   passes: number;
+  /** The forward's `recoveries` at the time when `passes` was taken. */
   recoveries: number;
 }
 
-/** A message, as far as its trial needs it. */
+/** The fields of a message that `Blame` uses. */
 export interface Accused {
   readonly sequence: number;
   readonly key: string;
-  /** Its forward. Only messages of the same forward speak for the server: a table can fail while another one works. */
+  /**
+   * Identifies the forward. Only messages of the same forward prove that the server works, because one table can fail
+   * while another works.
+   */
   readonly route?: number;
   suspicion?: Suspicion;
-  /** The `passes` of its forward at its last failure that needs a witness. */
+  /** The forward's `passes` at the last failure of this message with `needsWitness`. */
   passesSeen?: number;
 }
 
-/** `likely`: others pass, and the message gets a few more attempts. `open`: nothing has passed since it failed. */
+/**
+ * The cause of a failure:
+ * - `message`: the message is bad.
+ * - `likely`: other messages are delivered, so this one is probably bad, but it gets a few more attempts.
+ * - `open`: there is no evidence yet for either cause.
+ * - `server`: too many messages have failed without a delivery in between.
+ */
 export type Verdict = 'message' | 'likely' | 'open' | 'server';
 
+/** Delivery statistics of one forward, kept from its first failure on. */
 interface RouteRecord {
+  /** Number of delivered messages. */
   passes: number;
   passedMs: number;
-  /** The message that has passed last. */
+  /** Sequence of the last delivered message. */
   passedSequence: number;
-  /** How often a suspect has passed after all. */
+  /** Number of suspects that were delivered after all. */
   recoveries: number;
-  /** Failures that may be those of the server, since the last pass or verdict `server`. Then those among them of new suspects. */
+  /** Failures that the server may have caused, since the last delivery or `server` verdict. */
   failures: number;
+  /** The number of `failures` that were the first failure of their message. */
   newFailures: number;
-  /** The words of the server, until a message passes. */
+  /** The last error from the server. A delivery clears it. */
   trouble: string | undefined;
-  /** By key: how many of its messages in a row were at fault. */
+  /** Number of consecutive bad messages, by key. */
   readonly faults: BoundedMap<string, number>;
 }
 
@@ -44,22 +57,28 @@ const strikesMax = 4;
 const failuresMax = 64;
 const newFailuresMax = 8;
 /**
- * A key with so many bad messages in a row would fill the window if each got a whole trial, and then stop all keys. So its next ones get a
- * single attempt, for `freshMs` after a pass. That attempt proves nothing about the server, which is why one bad message is not enough.
+ * After this many consecutive bad messages of one key, its next messages get a single attempt, provided that the
+ * forward had a delivery within `freshMs`. With the full number of attempts, they would fill the send window and block
+ * all keys. The threshold is above 1 because a single attempt cannot rule out the server as the cause.
  */
 const habitFaults = 3;
+/** How long a delivery counts as evidence that the server works. */
 const freshMs = 5000;
 
-/** Decides between the message and the server: a message is at fault only if others pass while it fails. */
+/**
+ * Decides whether the message or the server has caused an ambiguous failure, such as HTTP 500. A message is blamed only
+ * if other messages of its forward are delivered while it keeps failing. `SendWindow` reports every delivery, and each
+ * failure that it has narrowed down to one message.
+ */
 export class Blame {
   readonly #routes = new Map<number | undefined, RouteRecord>();
 
-  /** What the server has said, while a forward gets nothing through. */
+  /** The server's error for a forward that currently delivers nothing, if there is one. */
   get trouble(): string | undefined {
     return [...this.#routes.values()].find(({ trouble }) => trouble !== undefined)?.trouble;
   }
 
-  /** Returns true if this ends a time of failures, so that the suspects should be tried now. */
+  /** Records a delivery. Returns true if the forward was failing until now, so that its suspects should be retried. */
   passed(nowMs: number, item: Accused): boolean {
     const route = this.#routes.size === 0 ? undefined : this.#routes.get(item.route);
     if (route === undefined) return false;
@@ -75,13 +94,17 @@ export class Blame {
     return wasFailing;
   }
 
-  /** The message has failed alone. With `hasOthers`, further messages are ready to be tried. */
+  /**
+   * Records that a message has failed in a batch of its own. `hasOthers` says whether messages of other keys are ready
+   * to be tried.
+   */
   failed(nowMs: number, item: Accused, reason: string, hasOthers: boolean): Verdict {
     const route = this.#recordOf(item);
     const { passes, recoveries } = route;
     const suspicion = (item.suspicion ??= { failures: 0, strikes: 0, passes, recoveries });
     suspicion.failures += 1;
-    // The server fails now and then, so what has passed until now proves nothing.
+    // A suspect has been delivered after all, so the server fails intermittently. Discard the evidence against this
+    // message.
     if (suspicion.recoveries !== recoveries) Object.assign(suspicion, { strikes: 0, passes, recoveries });
     const isServerWell = route.trouble === undefined;
     const faults = route.faults.get(item.key) ?? 0;
@@ -94,12 +117,15 @@ export class Blame {
       return 'message';
     }
     route.trouble = reason;
-    // The server has just taken a newer message, so a run of older ones that fail is no reason to leave it.
+    // The server has just accepted a newer message, so a run of older failing messages is no reason to fail over.
     if (hasJustPassed && item.sequence < route.passedSequence) return 'open';
     return countAgainstServer(route, suspicion, hasOthers);
   }
 
-  /** The message has failed in a way that needs a witness. Returns true if another one has passed since it last failed so. */
+  /**
+   * Records a failure with `needsWitness`. Returns true if another message of the forward was delivered since this
+   * message last failed that way.
+   */
   findWitness(item: Accused, reason: string): boolean {
     const route = this.#recordOf(item);
     const hasWitness = (item.passesSeen ?? Infinity) < route.passes;
@@ -108,7 +134,7 @@ export class Blame {
     return hasWitness;
   }
 
-  /** A person has given up the message. */
+  /** Clears the error of the forward after an operator has skipped the message. */
   forget(item: Accused): void {
     this.#recordOf(item).trouble = undefined;
   }

@@ -2,49 +2,69 @@ import type { Random } from '../../../base/random.js';
 import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 import type { BridgeServerInfo } from '../api/bridge-results.js';
 
-/** The times of a failover. The pause doubles for each server, and for each round through the list. */
+/** Timing of the failover. Exponential backoff applies to each server, and to each round through the list. */
 export interface FailoverRules extends Backoff {
   readonly probeMs: number;
-  /** A better server is used again after this number of good probes in a row, which must span `returnMs`. */
+  /**
+   * Consecutive successful probes after which the bridge returns to a preferred server. They must span at least
+   * `returnMs`.
+   */
   readonly probes: number;
   readonly returnMs: number;
 }
 
-/** What the driver does. Servers are numbered from 0, the best one. */
+/** Actions that the driver performs. Servers are numbered from 0, in order of preference. */
 export interface FailoverEffects {
-  /** Answered by `connected` or `failed`. */
+  /** Connects to a server. The driver then calls `connected` or `failed`. */
   connect(server: number): void;
-  /** Answered by `probed`. */
+  /** Probes a server. The driver then calls `probed`. */
   probe(server: number): void;
-  /** Finish what is in flight, then close. Answered by `left` or `failed`. */
+  /** Finishes the sends in flight and closes the connection. The driver then calls `left` or `failed`. */
   leave(): void;
 }
 
 interface Server {
   failures: number;
   error: string | undefined;
+  /** Earliest time of the next connection attempt. */
   notBeforeMs: number;
-  /** The end of the pause that it has asked for. No probe comes before. */
+  /** End of the retry delay that the server has requested. No probe is sent before it. */
   restsUntilMs: number;
+  /** True if the server has failed in the current round, or is skipped in it. */
   isTried: boolean;
-  /** Infinite while a probe runs. */
+  /** Time of the next probe. Infinite while a probe is running. */
   probeAtMs: number;
   goodProbes: number;
   goodSinceMs: number;
 }
 
-/** A connection that ends sooner counts as a failed attempt, so a server that accepts and closes gets exponential backoff too. */
+/**
+ * A connection that lasts less than this counts as a failed attempt, so a server that accepts and then closes also gets
+ * exponential backoff.
+ */
 const stableMs = 5000;
 
-/** Decides which server of an ordered list is used. The driver calls `tick` after each other call, and at `nextMs`. */
+/**
+ * State machine that selects one server from an ordered list. The driver calls `tick` after every other call, and at
+ * `nextMs`.
+ *
+ * - `waiting`: not connected. When the backoff allows, it picks the first server that has not been tried in this round.
+ *   A new round begins when all have failed.
+ * - `connecting`: an attempt is in progress.
+ * - `connected`: a server is in use, and all servers before it in the list are probed.
+ * - `leaving`: a preferred server has recovered, and the current connection is being closed.
+ */
 export class Failover {
   readonly #rules: FailoverRules;
   readonly #random: Random;
   readonly #servers: readonly Server[];
   #state: 'waiting' | 'connecting' | 'connected' | 'leaving' = 'waiting';
+  /** Index of the server in use, or of the last one that was tried. */
   #current = 0;
   #connectedMs = 0;
+  /** Consecutive rounds in which every server has failed. */
   #rounds = 0;
+  /** Earliest start of the next round. */
   #roundAtMs = 0;
 
   constructor(servers: number, rules: FailoverRules, random: Random) {
@@ -62,7 +82,7 @@ export class Failover {
     }));
   }
 
-  /** The server that is connected. */
+  /** Index of the connected server, if any. */
   get active(): number | undefined {
     return this.#state === 'connected' || this.#state === 'leaving' ? this.#current : undefined;
   }
@@ -97,14 +117,20 @@ export class Failover {
     }
   }
 
-  /** The server has taken a message, so its pauses begin again. Otherwise each message that costs a connection would make them longer. */
+  /**
+   * Resets the backoff after the server has accepted a message. Otherwise, each bad message that breaks the connection
+   * would increase it.
+   */
   delivered(): void {
     const server = this.#servers[this.#current];
     if (server !== undefined) server.failures = 0;
     this.#rounds = 0;
   }
 
-  /** The attempt or the connection has failed. A server that has worked gets one more attempt, unless it `isSilent` or has asked for a pause. */
+  /**
+   * Records a failed attempt or a lost connection. After a stable connection, the server gets one immediate retry,
+   * unless it `isSilent` or has requested a delay (`askedMs`).
+   */
   failed(nowMs: number, error: string, isSilent: boolean, askedMs = 0): void {
     const server = this.#servers[this.#current];
     if (server === undefined) return;
@@ -159,7 +185,10 @@ export class Failover {
     });
   }
 
-  /** Begins a round after a good connection. It leaves out better servers that are known to be down: each could cost a timeout. */
+  /**
+   * Starts a new round after a good connection. Preferred servers that are not known to be up are skipped, because each
+   * could cost a timeout.
+   */
   #beginAgain(isUp: (better: Server) => boolean): void {
     this.#rounds = 0;
     for (const [index, server] of this.#servers.entries()) {
@@ -168,6 +197,7 @@ export class Failover {
     }
   }
 
+  /** The servers that rank above the connected one. Empty in all other states. */
   #better(): readonly Server[] {
     return this.#state === 'connected' ? this.#servers.slice(0, this.#current) : [];
   }

@@ -1,60 +1,76 @@
 import { hashText } from '../../../base/hash.js';
 
-/** The id of a message. */
+/** Header with the id of a message. */
 export const idHeader = 'scalebus-id';
-/** One mark for each bridge that a message has left through, separated by commas. Their number is the hop count. */
+/**
+ * Header with one `loopMark` for each bridge that has forwarded the message, separated by commas. Their number is the
+ * hop count.
+ */
 export const viaHeader = 'scalebus-via';
-/** On the bus: the bridge that has received the event. That bridge does not forward it. */
+/** Bus header that names the bridge that received the event. That bridge does not forward it. */
 export const fromHeader = 'scalebus-from';
-/** On the bus: the server and the topic that the event came from. No bridge sends it back there. */
+/** Bus header with a hash of the server and the topic that the event came from. No bridge sends it back there. */
 export const backHeader = 'scalebus-back';
-/** In the queue and the dead letters: a `RouteMark`. */
+/** Header of queue records and dead letters that holds a `RouteMark`. */
 export const routeHeader = 'scalebus-route';
 
-/** The mark includes the topic, because an answer on another topic often keeps the headers of its request, and is no loop. */
+/**
+ * Returns an entry for `viaHeader`. The hash includes the topic, because a reply on another topic often keeps the
+ * headers of its request and is not a loop.
+ */
 export function loopMark(origin: string, topic: string): string {
   return hashText(topic, hashText(origin)).toString(36);
 }
 
-/** The value of `backHeader`. It has the local topic too, so it says nothing about an answer that has kept the headers. */
+/**
+ * Returns the value of `backHeader`. The hash includes the local topic, so it does not match a reply that has kept the
+ * headers.
+ */
 export function backMark(place: string, remoteTopic: string, topic: string): string {
   return loopMark(`${place} ${remoteTopic}`, topic);
 }
 
-/** What tells a bridge from those of other clusters, from the id of its first queue. */
+/**
+ * Derives the origin of a bridge from the id of its first queue. The origin distinguishes it from the bridges of other
+ * clusters.
+ */
 export function toOrigin(queueId: string): string {
   return queueId.slice(0, 12);
 }
 
-/** The marks of a message. */
+/** Returns the entries of `viaHeader`. */
 export function readHops(headers: Readonly<Record<string, string>>): readonly string[] {
   return headers[viaHeader]?.split(',') ?? noHops;
 }
 
 const noHops: readonly string[] = [];
 
-/** How a record came to its bridge. */
+/** Describes how a record entered the bridge, and which route it belongs to. */
 export interface RouteMark {
   readonly kind: 'event' | 'sent' | 'received';
-  /** Which of the forwards that matched its topic when it came. For `received`, the subscription. */
+  /**
+   * Index among the forwards that matched the topic when the record was queued. For `received`, the index of the
+   * subscription.
+   */
   readonly index: number;
-  /** The node that waits for the delivery, or the empty text. */
+  /** The node that waits for the delivery, or an empty string. */
   readonly waiter: string;
   /**
-   * The traits of the routes among which `index` counts, with commas. If no pattern matched a sent message, the place of its forward, a colon,
-   * and the traits of all forwards. Earlier releases neither write nor read it.
+   * Comma-separated fingerprints (`traits`) of the routes that `index` refers to. For a sent message that matched no
+   * pattern: the index of its forward, a colon, and the fingerprints of all forwards. Earlier releases neither write
+   * nor read this field.
    */
   readonly among: string | undefined;
 }
 
 const usualMark: RouteMark = { kind: 'event', index: 0, waiter: '', among: undefined };
 
-/** The value of `routeHeader`. */
+/** Encodes the value of `routeHeader`. */
 export function routeMarkToText({ kind, index, waiter, among = '' }: RouteMark): string {
   return `${kind} ${index} ${waiter} ${among}`;
 }
 
-/** Most records of earlier releases have no such header. */
+/** Decodes `routeHeader`. Most records of earlier releases have none, and get the default. */
 export function readRouteMark(headers: Readonly<Record<string, string>>): RouteMark {
   const text = headers[routeHeader];
   if (text === undefined) return usualMark;
@@ -62,7 +78,7 @@ export function readRouteMark(headers: Readonly<Record<string, string>>): RouteM
   return { kind: kind === 'sent' || kind === 'received' ? kind : 'event', index: Number(index), waiter, among };
 }
 
-/** A copy without some headers. */
+/** Returns a copy of `headers` without the given names. */
 export function withoutHeaders(
   headers: Readonly<Record<string, string>>,
   names: readonly string[],

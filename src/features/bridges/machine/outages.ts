@@ -1,7 +1,7 @@
 interface Outage<Item> {
-  /** The first reason, which names the outage. */
+  /** The first failure reason, which is the key of the outage in `#byName`. */
   readonly name: string;
-  /** The one that has not been tried for the longest time is first. */
+  /** The waiting messages, least recently tried first. */
   readonly items: Set<Item>;
   reason: string;
   probeAtMs: number;
@@ -10,31 +10,35 @@ interface Outage<Item> {
 const probeMs = 2000;
 
 /**
- * The messages that wait for a part of the server, grouped by their reason. One of each group is tried at a time: if all were, they would use up
- * the rate and the link, and the keys of the other parts would get nothing.
+ * Tracks the messages that wait because a part of the server is down (failure kind `wait`), grouped by reason. Only one
+ * message per group is retried at a time. Retrying all would use up the rate limit and the link, and starve the keys of
+ * the healthy parts.
  */
 export class Outages<Item> {
   readonly #byName = new Map<string, Outage<Item>>();
   readonly #byItem = new Map<Item, Outage<Item>>();
 
-  /** The latest words about the oldest outage. */
+  /** The latest failure reason of the oldest outage. */
   get trouble(): string | undefined {
     return this.#byName.values().next().value?.reason;
   }
 
-  /** The messages that wait, also while they are tried. */
+  /** All waiting messages, including those that are being retried. */
   get items(): Iterable<Item> {
     return this.#byItem.keys();
   }
 
-  /** When `takeProbes` has a message. */
+  /** The time at which `takeProbes` next returns a message. */
   get nextMs(): number {
     let nextMs = Infinity;
     for (const { probeAtMs } of this.#byName.values()) nextMs = Math.min(nextMs, probeAtMs);
     return nextMs;
   }
 
-  /** Returns the time of the next probe of its group. A message stays in its first group, because the words of a server may differ each time. */
+  /**
+   * Adds a message, and returns the time of its group's next probe. A message stays in its first group, because the
+   * server's error may differ on each attempt.
+   */
   add(nowMs: number, item: Item, reason: string): number {
     const known = this.#byItem.get(item) ?? this.#byName.get(reason);
     const outage = known ?? { name: reason, items: new Set<Item>(), reason, probeAtMs: nowMs + probeMs };
@@ -45,7 +49,9 @@ export class Outages<Item> {
     return outage.probeAtMs;
   }
 
-  /** The messages to try now. They take turns, so a bad one does not keep its group waiting. */
+  /**
+   * Returns the messages to retry now. The messages of a group rotate, so that one bad message cannot block the group.
+   */
   takeProbes(nowMs: number): Item[] {
     const probes: Item[] = [];
     for (const outage of this.#byName.values()) {
@@ -59,7 +65,10 @@ export class Outages<Item> {
     return probes;
   }
 
-  /** The message is finished. If it has waited, its outage may be over: returns the messages of its group, which are forgotten. */
+  /**
+   * Records that a message is finished. If it was waiting, its outage may be over: the group is removed, and its
+   * messages are returned.
+   */
   end(item: Item): ReadonlySet<Item> | undefined {
     const outage = this.#byItem.size === 0 ? undefined : this.#byItem.get(item);
     if (outage === undefined) return undefined;

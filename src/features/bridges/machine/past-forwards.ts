@@ -1,22 +1,29 @@
-/** Earlier releases name the forward of a record only by its place. The progress therefore keeps the forwards under which waiting records came. */
+/**
+ * Records of earlier releases identify their forward only by index. So that they survive an edit of the bridge, the
+ * stored progress includes the forwards that were in effect when the waiting records were queued.
+ */
 import { matchesSegments, parsePattern, type TopicPattern, topicToSegments } from '../../../base/topic.js';
 
-/** What decides whether a forward takes a topic, and what it is known by. */
+/** The patterns and the fingerprint of a forward. */
 export interface ForwardOutline {
   readonly patterns: readonly TopicPattern[];
   readonly traits: string;
 }
 
-/** The stored form of the forwards that held for the records before a sequence. */
+/** Stored form of the forwards that applied to the records with a sequence below `before`. */
 export interface PastForwards {
   readonly before: number;
   readonly forwards: readonly { readonly from: readonly string[]; readonly traits: string }[];
 }
 
-/** Records of further edits are read by the file of the time when they are sent. */
+/**
+ * Maximum number of stored versions. Records of later versions use the bridge file that is current when they are sent.
+ */
 const editsMax = 32;
 
-/** Adds the forwards of today for the records before `end`, and forgets what no record from `needed` on uses. */
+/**
+ * Records the current forwards for the sequences before `end`, and drops versions that no record from `needed` on uses.
+ */
 export function notePastForwards(
   past: readonly PastForwards[],
   current: readonly ForwardOutline[],
@@ -30,7 +37,10 @@ export function notePastForwards(
   return [...kept, { before: end, forwards }].slice(0, editsMax);
 }
 
-/** Returns what gives the forwards for a sequence, or `undefined` for one that came later. */
+/**
+ * Returns a function that finds the forwards for a sequence. It returns `undefined` for a record that is newer than all
+ * stored versions.
+ */
 export function readPastForwards(
   past: readonly PastForwards[],
 ): (sequence: number) => readonly ForwardOutline[] | undefined {
@@ -41,14 +51,17 @@ export function readPastForwards(
   return (sequence) => read.find(({ before }) => sequence < before)?.forwards;
 }
 
-/** The field `among` of the mark of a record with this topic. */
+/** Computes `RouteMark.among` for a record with this topic. */
 export function findAmong(forwards: readonly ForwardOutline[], topic: string, isSent: boolean): string {
   const segments = topicToSegments(topic);
   const matching = forwards.filter(({ patterns }) => patterns.some((each) => matchesSegments(each.segments, segments)));
   return matching.length > 0 || !isSent ? joinTraits(matching) : `${fallbackOf(forwards)}:${joinTraits(forwards)}`;
 }
 
-/** The forward of a sent message that matches no pattern: the first one without patterns, or else the first one. */
+/**
+ * Returns the index of the forward for a sent message that matches no pattern: the first forward without patterns, or
+ * else 0.
+ */
 export function fallbackOf(forwards: readonly ForwardOutline[]): number {
   return Math.max(
     0,
@@ -56,7 +69,7 @@ export function fallbackOf(forwards: readonly ForwardOutline[]): number {
   );
 }
 
-/** The traits of some routes, as a mark has them. */
+/** Joins the fingerprints of routes in the format of `RouteMark.among`. */
 export function joinTraits(routes: readonly { readonly traits: string }[]): string {
   return routes.map(({ traits }) => traits).join();
 }

@@ -3,35 +3,38 @@ import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { BridgeCounters } from '../api/bridge-results.js';
 import type { PastForwards } from './past-forwards.js';
 
-/** Sequences from the first number to before the second one. */
+/** A half-open range of sequences. */
 export type Span = readonly [first: number, next: number];
 
-/** How far a queue is sent. */
+/** How much of a queue has been sent. */
 export interface SendProgress extends Pick<BridgeCounters, 'delivered' | 'dropped' | 'repeated'> {
-  /** Every record before it is finished, except those in `open`. */
+  /** Every record before this sequence is finished, except those in `open`. */
   readonly position: number;
   readonly open: readonly Span[];
-  /** Records before it were sent at least once. */
+  /** Records before this sequence count as sent at least once. */
   readonly sent: number;
-  /** Records that were counted, and that a damaged log has lost at its end. */
+  /** Number of records that were counted and then lost when a corrupt log was truncated. */
   readonly cut: number;
 }
 
-/** What is stored with a queue; see docs/reference/formats.md. */
+/** The state that is stored with a queue. See docs/reference/formats.md. */
 export interface Progress extends SendProgress {
   /** The id of the queue's stream. */
   readonly queue: string;
   readonly origin: string;
-  /** The node that has stored this. */
+  /** The node that stored this progress. */
   readonly node: string;
   readonly paused: boolean;
-  /** The first dead letter that was not replayed, and the id of its stream. */
+  /** The id of the dead-letter stream, and the first of its records that has not been replayed. */
   readonly replay: readonly [stream: string, sequence: number];
-  /** Missing if an earlier release has made the progress. */
+  /** Earlier versions of the forwards. Missing if an earlier release created the progress. */
   readonly past?: readonly PastForwards[];
-  /** See `EndState`. An earlier release keeps it as it is. */
+  /** The stored form of the connector's `EndState`. Earlier releases preserve it unchanged. */
   readonly endState?: unknown;
-  /** `delivered` as it was when `endState` was stored. They differ if an earlier release has delivered messages since. */
+  /**
+   * The value of `delivered` when `endState` was stored. The two differ if an earlier release has delivered messages
+   * since.
+   */
   readonly endStateAt?: number | undefined;
 }
 
@@ -51,12 +54,12 @@ export const noProgress: Progress = {
   dropped: { refused: 0, 'too-large': 0, attempts: 0, mapping: 0, 'queue-limit': 0, damaged: 0 },
 };
 
-/** The stored form. */
+/** Encodes the progress for storage. */
 export function progressToBytes(progress: Progress): Uint8Array {
   return textToBytes(JSON.stringify({ version: 1, ...progress }));
 }
 
-/** Throws `incompatible` for another version. */
+/** Decodes stored progress. Throws `incompatible` for an unknown version. */
 export function bytesToProgress(bytes: Uint8Array): Progress {
   const stored: unknown = JSON.parse(bytesToText(bytes));
   if (isProgress(stored)) return stored;
@@ -67,7 +70,10 @@ function isProgress(value: unknown): value is Progress {
   return readField(value, 'version') === 1;
 }
 
-/** Fits the progress to a log that has lost its end. New records get these sequences again, and must not count as finished. */
+/**
+ * Adjusts the progress to a log that was truncated at `end`. New records reuse the lost sequences, and must not count
+ * as finished.
+ */
 export function fitProgress(progress: Progress, end: number): Progress {
   const { position, dropped, cut, sent } = progress;
   if (position <= end) return progress;
@@ -85,7 +91,7 @@ export function fitProgress(progress: Progress, end: number): Progress {
   };
 }
 
-/** The number of sequences. */
+/** Returns the total number of sequences in the spans. */
 export function countSpans(spans: readonly Span[]): number {
   return spans.reduce((sum, [first, next]) => sum + next - first, 0);
 }

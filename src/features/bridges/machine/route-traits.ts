@@ -1,13 +1,19 @@
-/** Finds a forward or subscription again after an edit of its bridge. See docs/decisions/0063-a-message-keeps-its-forward.md. */
+/**
+ * Fingerprints ("traits") that identify a forward or subscription across edits of its bridge. See
+ * docs/decisions/0063-a-message-keeps-its-forward.md.
+ */
 import { hashText } from '../../../base/hash.js';
 
-/** The fields of a route as texts, in four groups. `remote` is its place at the server, and `local` its topics on the bus. */
+/**
+ * The fields of a route, serialized in four groups. `remote` is its location on the server, and `local` its topics on
+ * the bus.
+ */
 export type RouteTexts = Readonly<Record<(typeof groups)[number], string>>;
 
 const groups = ['remote', 'local', 'where', 'rest'] as const;
 const hashLength = 5;
 
-/** What must be equal for two routes to be the same, from the surest to the weakest. */
+/** Sets of groups that must be equal for two routes to match, from the strongest match to the weakest. */
 const likenesses: readonly (readonly (keyof RouteTexts)[])[] = [
   groups,
   ['remote', 'local', 'where'],
@@ -19,7 +25,10 @@ const likenesses: readonly (readonly (keyof RouteTexts)[])[] = [
   ['local', 'where'],
 ];
 
-/** The traits of a route: a short hash of each group. They are stored, so they must stay the same in later releases. */
+/**
+ * Computes the fingerprint of a route: a short hash of each group. Fingerprints are stored, so later releases must not
+ * change this function.
+ */
 export function textsToTraits(texts: RouteTexts): string {
   return groups
     .map((group) => hashText(texts[group]).toString(36).padStart(hashLength, '0').slice(-hashLength))
@@ -31,7 +40,10 @@ export function hasSameWhere(left: string, right: string): boolean {
   return pick(left, ['where']) === pick(right, ['where']);
 }
 
-/** The place in `after` of the route at `place` in `before`. It is `undefined` if the route was removed, or if several could be it. */
+/**
+ * Finds the route `before[place]` in `after`, and returns its index. Returns `undefined` if the route was removed or
+ * the match is ambiguous.
+ */
 export function followRoute(before: readonly string[], place: number, after: readonly string[]): number | undefined {
   const olds = new Map(before.entries());
   const added = new Map(after.entries());
@@ -39,7 +51,8 @@ export function followRoute(before: readonly string[], place: number, after: rea
     for (const [old, traits] of olds) {
       const [found, another] = findAlike(added, traits, likeness);
       if (found === undefined) continue;
-      // Equal routes are paired in their order. Among others, a guess could send a message to the wrong place.
+      // Identical routes are paired in order. Any other match must be unique, because a guess could send a message to
+      // the wrong destination.
       const isSure = likeness === groups || (another === undefined && findAlike(olds, traits, likeness).length === 1);
       if (!isSure) continue;
       if (old === place) return found;

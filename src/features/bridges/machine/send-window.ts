@@ -9,71 +9,110 @@ export interface SendRules extends Retry {
   readonly batchMessages: number;
   readonly batchBytes: number;
   readonly batchWaitMs: number;
-  /** Messages a second; may be infinite. */
+  /** Messages per second. May be infinite. */
   readonly rate: number;
-  /** The end answers `wait` in its ordinary work, so that is no trouble until it holds up the other keys. */
+  /**
+   * True if the connector returns `wait` in normal operation. It is then reported as an error only when the window is
+   * full, which blocks the other keys.
+   */
   readonly isWaitingNormal?: boolean;
 }
 
 /** A message in the window. Only the window changes its fields. */
 export interface WindowItem extends Accused {
   readonly bytes: number;
-  /** Memory that it holds beside what is sent, such as its value before the mapping. */
+  /** Memory that the item retains in addition to `bytes`, such as its value before the mapping. */
   readonly keptBytes?: number;
   attempts: number;
-  /** Those attempts after its first one that have failed without a witness. They do not bring it nearer to the dead letters. */
+  /** Attempts after the first that failed without a witness. They do not count towards the attempt limit. */
   excused?: number;
-  /** The largest batch that it may be in, after an unclear failure. */
+  /** Maximum size of a batch with this message. Set when a batch is bisected after an `unclear` failure. */
   batchMax?: number;
-  /** It was sent more than once. */
+  /** True if the message was sent more than once. */
   isRepeated?: boolean;
-  /** `skipped` lasts from `takeStuck` to `drop`. */
+  /** A message stays `sent` while it waits for a retry. It is `skipped` between `takeStuck` and `drop`. */
   stage: 'new' | 'sent' | 'skipped' | 'finished';
 }
 
-/** A message for the dead letters. It counts as waiting until `drop`. */
+/** A message to be written to the dead letters. It counts as waiting until `drop` is called. */
 export interface GivenUp<Item> {
   readonly item: Item;
   readonly reason: BridgeDropReason;
   readonly text: string;
 }
 
-/** What is kept in memory. Above this, all keys wait behind those that are being retried. */
+/**
+ * Limits of the window's memory. When one is reached, no more records are read, so all keys wait behind those that are
+ * being retried.
+ */
 const itemsMax = 100_000;
 const bytesMax = 64 * 1024 * 1024;
-/** The pause of a message that fails while others pass. */
+/** Retry delay of a message that fails while others are delivered. */
 const strikeMs = 250;
-/** A refused message that waits for a witness begins with a long pause: its attempts may cost the connection, and a witness ends the pause. */
+/**
+ * Extra backoff doublings for a refused message that waits for a witness. Each attempt may break the connection, and a
+ * witness shortens the delay anyway.
+ */
 const refusedDoublings = 4;
 
-/** The part of a queue that is in memory. It makes batches, keeps the order of each key, and counts what becomes of each record. */
+/**
+ * The in-memory part of a bridge's queue. It builds batches, preserves the order within each key, and counts the
+ * outcome of each record. It does no I/O: the sender feeds it with `add`, sends the batches from `take`, and passes
+ * each result to `settle`.
+ *
+ * An unfinished message is ready, in flight, held, or on its way to the dead letters. A failed message is held until
+ * its retry, and later messages of its key are held behind it, while other keys continue.
+ *
+ * After an `unclear` failure, the batch is bisected until one message fails alone. The next batch is then a witness: a
+ * single message of another key in the same forward. Its result helps `Blame` to decide whether the message or the
+ * server is the cause.
+ *
+ * Every sequence before `#position` is finished, in `#items`, or in `#unread`. So each record counts as exactly one of
+ * delivered, dropped, waiting and in flight.
+ */
 export class SendWindow<Item extends WindowItem> {
   readonly #rules: SendRules;
   readonly #counts: { delivered: number; repeated: number; readonly dropped: Record<BridgeDropReason, number> };
+  /** The progress that the previous sender stored. */
   readonly #stored: SendProgress;
-  /** What the last sender has left open and this one has not read yet, the newest first. */
+  /** Ranges that the previous sender left unfinished and this one has not read yet, newest first. */
   readonly #unread: [first: number, next: number][];
   readonly #flying = new Set<readonly Item[]>();
+  /**
+   * The blocked keys, each with its messages in order and the time of its retry. `isSuspect` means that a delivery in
+   * the same forward brings the retry forward.
+   */
   readonly #held = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
-  /** Has the first message of each key that is held without an end. */
+  /** Contains the first message of each key that is held indefinitely after a `wait` failure. */
   readonly #outages = new Outages<Item>();
   readonly #blame = new Blame();
+  /** The error of the last `server` verdict, until `takeServerFault` takes it. */
   #serverFault: string | undefined;
-  /** It has failed alone, so the next batch is a witness. */
+  /** The message that has just failed alone. While it is set, the next batch is a witness. */
   #accused: Item | undefined;
-  /** If the last witness fails, the oldest messages have their turn. */
+  /** The last witness. Its own failure does not trigger another witness, so that the oldest messages are tried next. */
   #witness: Item | undefined;
-  /** By sequence. Finished items are removed from time to time. */
+  /** All unfinished messages, ordered by sequence. Finished ones are removed lazily. */
   #items: Item[] = [];
+  /** Messages that wait for a batch, ordered by sequence. Those before `#readyAt` have already been taken. */
   #ready: Item[] = [];
   #readyAt = 0;
   #readyBytes = 0;
+  /**
+   * Start of the `batchWaitMs` delay. It is `-Infinity` after messages were put back, so that they are sent without
+   * that delay.
+   */
   #readySinceMs = 0;
+  /** Earliest time at which a held key may be due. */
   #heldUntilMs = Infinity;
+  /** Earliest time at which the rate limit allows the next batch. */
   #rateAtMs = -Infinity;
+  /** Number of unfinished messages in `#items`. */
   #size = 0;
   #bytes = 0;
+  /** The first sequence that no sender has read yet. */
   #position: number;
+  /** The sequence after the highest one that was sent. */
   #sent: number;
 
   constructor(rules: SendRules, stored: SendProgress) {
@@ -85,7 +124,7 @@ export class SendWindow<Item extends WindowItem> {
     this.#sent = stored.sent;
   }
 
-  /** The next record for `add`. Those before it are finished or in the window. */
+  /** The sequence that `add` expects next. All earlier records are finished or in the window. */
   get wanted(): number {
     return this.#unread.at(-1)?.[0] ?? this.#position;
   }
@@ -98,28 +137,31 @@ export class SendWindow<Item extends WindowItem> {
     return this.#flying.size;
   }
 
-  /** What the server has said, while the messages of a forward fail and none passes, or while keys wait for it. */
+  /** The server's error, while a forward delivers nothing or keys wait for an outage to end. */
   get trouble(): string | undefined {
     const isWaitingTrouble = this.#rules.isWaitingNormal !== true || this.#isFull;
     return this.#blame.trouble ?? (isWaitingTrouble ? this.#outages.trouble : undefined);
   }
 
-  /** The keys for which the end has answered `wait`. A message without a key may be about anything, so the empty key is left out. */
+  /**
+   * The keys for which the connector has returned `wait`. The empty key is omitted, because a message without a key may
+   * be about anything.
+   */
   get waitingKeys(): ReadonlySet<string> {
     return new Set(Array.from(this.#outages.items, ({ key }) => key).filter((key) => key !== ''));
   }
 
-  /** The first sequence that is not finished, apart from the messages of these keys. */
+  /** Returns the first unfinished sequence, ignoring messages with a key in `leftOut`. */
   findOldest(leftOut: ReadonlySet<string>): number {
     return this.#items.find(({ stage, key }) => stage !== 'finished' && !leftOut.has(key))?.sequence ?? this.wanted;
   }
 
-  /** When `take` may have a batch. */
+  /** The earliest time at which `take` may return a batch. */
   get nextMs(): number {
     return Math.min(this.#heldUntilMs, this.#batchAtMs);
   }
 
-  /** Takes the record `wanted`. If it cannot be sent, `drop` must follow. */
+  /** Adds the record with the sequence `wanted`. If `canBeSent` is false, the caller must call `drop` for it. */
   add(nowMs: number, item: Item, canBeSent: boolean): void {
     this.#advance(item.sequence + 1);
     if (item.sequence < this.#stored.sent) item.stage = 'sent';
@@ -133,14 +175,14 @@ export class SendWindow<Item extends WindowItem> {
     this.#readyBytes += item.bytes;
   }
 
-  /** The queue has lost its records before `next`. Returns how many of them were waiting. */
+  /** Skips the records before `next`, which the queue has lost. Returns how many of them were unfinished. */
   skip(next: number, reason: BridgeDropReason): number {
     const count = this.#advance(next);
     this.#counts.dropped[reason] += count;
     return count;
   }
 
-  /** The next batch, if one is due. It is in flight until `settle` or `recall`. */
+  /** Returns the next batch, if one is due. It is in flight until `settle` or `recall`. */
   take(nowMs: number): readonly Item[] | undefined {
     if (nowMs >= this.#heldUntilMs) this.#release(nowMs);
     if (nowMs < this.#batchAtMs) return undefined;
@@ -154,13 +196,16 @@ export class SendWindow<Item extends WindowItem> {
       item.stage = 'sent';
       this.#sent = Math.max(this.#sent, item.sequence + 1);
     }
-    // A late timer may catch up a little.
+    // Allow up to 10 ms of catch-up after a late timer.
     this.#rateAtMs = Math.max(this.#rateAtMs, nowMs - 10) + (batch.length * 1000) / this.#rules.rate;
     this.#flying.add(batch);
     return batch;
   }
 
-  /** The server has answered. The answer for a recalled batch or a skipped message changes nothing. */
+  /**
+   * Applies the result of a batch, and returns the messages to dead-letter. Results for a recalled batch or a skipped
+   * message are ignored.
+   */
   settle(nowMs: number, batch: readonly Item[], failures: readonly BridgeFailure[]): readonly GivenUp<Item>[] {
     if (!this.#flying.delete(batch)) return [];
     const failed = new Map(failures.map((failure) => [batch[failure.index], failure]));
@@ -182,26 +227,29 @@ export class SendWindow<Item extends WindowItem> {
     return [...givenUp, ...this.#narrow(nowMs, unclear)];
   }
 
-  /** An end has sent messages of a batch again. */
+  /** Counts messages that the connector has resent by itself. */
   countRepeated(count: number): void {
     this.#counts.repeated += count;
   }
 
-  /** An end has given up messages after it had confirmed them. */
+  /** Recounts messages as dropped that the connector had confirmed and has later discarded. */
   countGivenUp(reason: BridgeDropReason, count: number): void {
     const moved = Math.min(count, this.#counts.delivered);
     this.#counts.delivered -= moved;
     this.#counts.dropped[reason] += moved;
   }
 
-  /** The words of the server, once, when `settle` has found that all messages fail. */
+  /** Returns and clears the error that `settle` records when it blames the server. */
   takeServerFault(): string | undefined {
     const fault = this.#serverFault;
     this.#serverFault = undefined;
     return fault;
   }
 
-  /** Takes out the oldest message that has failed, also during its next attempt, apart from those of these keys. `drop` must follow. */
+  /**
+   * Removes and returns the oldest message that has failed, even if it is being retried. Ignores the keys in `leftOut`.
+   * The caller must call `drop` for it.
+   */
   takeStuck(leftOut?: ReadonlySet<string>): Item | undefined {
     const held = [...this.#held.values()].flatMap(({ items }) => items);
     const repeating = this.#inFlight.filter(({ isRepeated }) => isRepeated === true);
@@ -219,13 +267,13 @@ export class SendWindow<Item extends WindowItem> {
     return oldest;
   }
 
-  /** The connection is lost: what was in flight waits again. */
+  /** Requeues all messages in flight, after the connection was lost. */
   recall(): void {
     if (this.#flying.size > 0) this.#putBack(this.#inFlight);
     this.#flying.clear();
   }
 
-  /** The dead letters have the message. */
+  /** Finishes a message once it is in the dead letters. */
   drop(item: Item, reason: BridgeDropReason): void {
     this.#finish(item);
     this.#counts.dropped[reason] += 1;
@@ -278,7 +326,10 @@ export class SendWindow<Item extends WindowItem> {
     return isFull ? this.#rateAtMs : Math.max(this.#rateAtMs, this.#readySinceMs + batchWaitMs);
   }
 
-  /** In the order of the queue, a good message would wait for the trials of all bad ones before it. */
+  /**
+   * Takes a witness as a batch of its own, out of queue order. Otherwise a good message would wait for the retries of
+   * all bad messages before it.
+   */
   #cutWitness(): readonly Item[] | undefined {
     if (this.#accused === undefined) return undefined;
     const flying = new Set([...this.#flying].flat().map(({ key }) => key));
@@ -312,7 +363,10 @@ export class SendWindow<Item extends WindowItem> {
     return batch;
   }
 
-  /** Returns false if it is given up. Only the first message of a key uses up attempts: the others may have failed because of it. */
+  /**
+   * Holds a failed message for a retry, or returns false if it must be dead-lettered. Only the first message of a key
+   * uses up attempts, because the others may have failed as a consequence.
+   */
   #hold(nowMs: number, item: Item, { kind, reason, needsWitness = false }: BridgeFailure): boolean {
     const mayGiveUp = !needsWitness || this.#blame.findWitness(item, reason);
     const isRefused = kind !== 'retry';
@@ -320,7 +374,7 @@ export class SendWindow<Item extends WindowItem> {
     const held = this.#held.get(item.key);
     held?.items.push(item);
     if (held !== undefined) return true;
-    // Without jitter, the keys of a failed batch come back as one batch.
+    // No jitter, so that the keys of a failed batch are retried as one batch.
     const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts + (isRefused ? refusedDoublings : 0));
     if (!mayGiveUp && item.attempts > 0) item.excused = (item.excused ?? 0) + 1;
     item.attempts += 1;
@@ -337,7 +391,7 @@ export class SendWindow<Item extends WindowItem> {
     this.#heldUntilMs = Math.min(this.#heldUntilMs, this.#outages.add(nowMs, item, reason));
   }
 
-  /** The next `take` releases these keys, if they wait for a part of the server. */
+  /** Makes the next `take` release the keys of these messages, if they are waiting for an outage to end. */
   #endWaiting(items: Iterable<Item>): void {
     for (const { key } of items) {
       const held = this.#held.get(key);
@@ -351,7 +405,10 @@ export class SendWindow<Item extends WindowItem> {
     this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
   }
 
-  /** Messages that have failed together go again in halves. No message overtakes another one of its key for this. */
+  /**
+   * Bisects the messages of an `unclear` failure without reordering a key. When only one is left, `Blame` decides what
+   * happens to it.
+   */
   #narrow(nowMs: number, unclear: readonly (readonly [Item, string])[]): readonly GivenUp<Item>[] {
     const [first] = unclear;
     if (first === undefined) return [];
@@ -406,7 +463,7 @@ export class SendWindow<Item extends WindowItem> {
     this.#readySinceMs = -Infinity;
   }
 
-  /** Returns the number of unfinished records that were passed. */
+  /** Advances the read position to `next`. Returns the number of unfinished records that it passed over. */
   #advance(next: number): number {
     let count = Math.max(0, next - this.#position);
     this.#position += count;
@@ -432,8 +489,9 @@ export class SendWindow<Item extends WindowItem> {
 }
 
 /**
- * Chooses the message that can best speak for the server after one of `route` has failed alone. Bad messages often come in a run, so it takes the
- * key that has sent last. It takes the first message of that key, which overtakes none of its own. `waiting` is in the order of the queue.
+ * Chooses the message that best tests the server after a message of `route` has failed alone. Bad messages often come
+ * in a run, so it picks the key with the newest message. It returns the first message of that key, to preserve the
+ * key's order. `waiting` is in queue order.
  */
 function chooseWitness<Item extends Accused>(
   waiting: readonly Item[],

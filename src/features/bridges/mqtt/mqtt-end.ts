@@ -5,12 +5,12 @@ import { MqttLink } from './mqtt-link.js';
 import { LinkHistory } from './mqtt-outbox.js';
 import { type MqttSettings, readMqttSettings, selectRetained } from './mqtt-settings.js';
 
-/** Another MQTT broker. */
+/** Connector for a remote MQTT broker. */
 export const mqttEnd: BridgeEnd = { configure };
 
-/** A session of a probe that nobody ends is gone after this time, with MQTT 5. */
+/** Session expiry of a probe in MQTT 5, in case the probe never removes its session. */
 const probeSessionSeconds = 60;
-/** A link may break by chance during one test of two servers. */
+/** Consecutive lost links after which `endSession` stops testing. A single loss during a test may be a coincidence. */
 const lostLinksMax = 2;
 
 function configure(plan: BridgePlan): BridgeConnector {
@@ -22,25 +22,26 @@ function configure(plan: BridgePlan): BridgeConnector {
   const connector: BridgeConnector = {
     connect: (server, context) => client.connect(server, context),
     probe: (server, context) => client.probe(server, context),
-    // They share a client id, and a probe would end the session by which `endSession` tests whether two servers are one cluster.
+    // Probes and `endSession` share a client id. A concurrent probe would end the session with which `endSession` tests
+    // whether two servers are one cluster.
     probesInTurn: true,
     test: (server, context) => client.test(server, context),
     selectRetained: (filters) => selectRetained(settings, filters),
   };
   if (settings.login.cleanStart || settings.subscriptions.length === 0) return connector;
-  // A second connection with that id would replace the one in use.
+  // `endSession` would connect with the bridge's own client id, and so take over the active connection.
   if (settings.clientId !== undefined && settings.clientId === settings.probeClientId) return connector;
   return { ...connector, endSession: (left, active, context) => client.endSession(left, active, context) };
 }
 
-/** What one part keeps from one connection to the next. */
+/** State of one part of the bridge that outlives a connection. */
 interface Part {
   readonly history: LinkHistory;
-  /** How often in a row the link in use has ended while `endSession` tested whether two servers are one cluster. */
+  /** Consecutive times that the active link was lost while `endSession` tested whether two servers are one cluster. */
   lostLinks: number;
 }
 
-/** The connections of one bridge. */
+/** Opens the connections of one bridge. */
 class MqttClient {
   readonly #name: string;
   readonly #settings: MqttSettings;
@@ -59,19 +60,26 @@ class MqttClient {
     await this.#visit(server, context, this.#probeIdOf(context), 'end');
   }
 
-  /** The id of the bridge, and that of its probes, may have a session that the running bridge needs. */
+  /**
+   * Tests a server with a separate client id. The ids of the bridge and of its probes may have sessions that the
+   * running bridge needs.
+   */
   async test(server: BridgeServer, context: BridgeContext): Promise<undefined> {
     const { clientId } = this.#settings;
     const ownId = `${clientId ?? 'scalebus'}-${context.origin ?? 'test'}`;
     await this.#visit(server, context, ownId, 'end');
   }
 
-  /** Servers of one cluster have one session, and that one is in use. */
+  /**
+   * Removes the bridge's session on the backup server `left`. Skips that if both servers are one cluster, because they
+   * then share the active session.
+   */
   async endSession(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const [ownId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
     if (this.#partOf(context).lostLinks >= lostLinksMax) return false;
     const isShared = await this.#shareSessions(left, active, context);
-    // A session that was there may be the one in use, because some servers take the user for the client id.
+    // If a session was present, leave it alone. It may be the active one, because some servers use the user name as the
+    // client id.
     if (!isShared) await this.#visit(active, context, probeId, 'end');
     const keepsSessions = !isShared && (await this.#visit(left, context, probeId, 'keep'));
     await this.#visit(left, context, probeId, 'end');
@@ -81,7 +89,10 @@ class MqttClient {
     return wasThere;
   }
 
-  /** Leaves a session of the probe at both servers. */
+  /**
+   * Tests whether two servers share sessions, by creating a probe session on `left` and checking for it on `active`.
+   * Leaves that session on both.
+   */
   async #shareSessions(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const probeId = this.#probeIdOf(context);
     const reached = new Set<BridgeServer>();
@@ -98,7 +109,10 @@ class MqttClient {
     }
   }
 
-  /** Some servers allow one connection for each login. The test would end each new link there. */
+  /**
+   * Counts whether the test has ended the active link. Some servers allow only one connection per login, so the test
+   * would end every new link there.
+   */
   #checkLink(context: BridgeContext): void {
     const part = this.#partOf(context);
     part.lostLinks = context.cancel.cancelled ? part.lostLinks + 1 : 0;
@@ -109,7 +123,10 @@ class MqttClient {
     );
   }
 
-  /** Connects without a will, and closes. Resolves with true if the server had a session to keep. */
+  /**
+   * Connects without a will, and disconnects. `fate` says whether the session is kept or removed. Resolves with the
+   * server's Session Present flag.
+   */
   async #visit(server: BridgeServer, context: BridgeContext, clientId: string, fate: 'keep' | 'end'): Promise<boolean> {
     const properties = { ...this.#settings.login.properties, sessionExpiry: fate === 'keep' ? probeSessionSeconds : 0 };
     const login = { clientId, cleanStart: fate === 'end', will: undefined, properties };
@@ -139,7 +156,10 @@ class MqttClient {
     return this.#settings.clientId ?? `${this.#name}-${origin}`;
   }
 
-  /** Its own client id, because the servers may be one cluster, which would end the session that is in use. */
+  /**
+   * Probes use a separate client id. If the servers are one cluster, the bridge's own id would take over the active
+   * session.
+   */
   #probeIdOf(context: BridgeContext): string {
     return this.#settings.probeClientId ?? `${this.#idOf(context)}-probe`;
   }

@@ -4,7 +4,7 @@ import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filte
 import type { ReceivedMessage, WaitingRetained } from '../api/bridge.js';
 import type { MqttSettings } from './mqtt-settings.js';
 
-/** A message that is not acknowledged yet. */
+/** A received message that has not been acknowledged yet. */
 interface Arrival extends ReceivedMessage, Pick<PublishPacket, 'qos' | 'packetId'> {
   readonly headers?: Record<string, string>;
 }
@@ -12,13 +12,14 @@ interface Arrival extends ReceivedMessage, Pick<PublishPacket, 'qos' | 'packetId
 const messagesMax = 10_000;
 const bytesMax = 32 * 1024 * 1024;
 
-/** The messages that one connection has received. */
+/** Buffers the messages that one connection has received, until the bridge takes them. */
 export class MqttInbox {
   readonly #subscriptions: MqttSettings['subscriptions'];
   readonly #filters: readonly string[];
   readonly #arrivals: Arrival[] = [];
   #bytes = 0;
   #outdated: ReadonlySet<string> | undefined;
+  /** True once the retain flag of a message was cleared because of `setOutdated`. */
   #hasPassedOver = false;
 
   constructor({ subscriptions }: MqttSettings) {
@@ -34,12 +35,15 @@ export class MqttInbox {
     return this.#arrivals.length >= messagesMax || this.#bytes >= bytesMax;
   }
 
-  /** Without the groups of shared subscriptions. */
+  /** The subscription filters, without the `$share/group` prefix. */
   get topicFilters(): readonly string[] {
     return this.#filters;
   }
 
-  /** For each subscription, whether it could bring an older value of one of these messages. */
+  /**
+   * For each subscription, whether it could deliver an outdated value of a retained message that the bridge has yet to
+   * send.
+   */
   findHeld(waiting: WaitingRetained | undefined): readonly boolean[] {
     const topics = [...(waiting?.topics ?? [])];
     return this.#filters.map(
@@ -48,19 +52,20 @@ export class MqttInbox {
   }
 
   /**
-   * The bridge is about to replace what the server retains on these topics. Their messages still reach the subscribers, but are not retained
-   * here, or the two sides would swap their values.
+   * Sets the topics whose retained messages the bridge is about to replace on the server. Incoming messages on them are
+   * still delivered, but without the retain flag. Otherwise the two sides would swap their values.
    */
   setOutdated(topics: ReadonlySet<string> | undefined): void {
     this.#outdated = topics;
     for (const arrival of this.#arrivals) this.#passOverOutdated(arrival);
   }
 
-  /** What to subscribe to. The parts of a split bridge share each subscription as this group. */
+  /** Returns the filters for SUBSCRIBE. The parts of a split bridge share each subscription under the name `group`. */
   filters(group: string | undefined): readonly SubscribeFilter[] {
     // MQTT forbids No Local in a shared subscription.
     return this.#subscriptions.map((given) => {
-      // One of those messages may have come after ours. Only the server knows which one it has kept.
+      // A message whose retain flag was cleared may have been newer than ours. Only the server knows, so request its
+      // retained messages again.
       const item = this.#hasPassedOver && given.retainHandling === 1 ? { ...given, retainHandling: 0 as const } : given;
       if (parseFilter(item.filter)?.group !== undefined) return { ...item, noLocal: false };
       return group === undefined ? item : { ...item, filter: `$share/${group}/${item.filter}`, noLocal: false };
@@ -68,7 +73,8 @@ export class MqttInbox {
   }
 
   add({ topic, payload, qos, packetId, retain, properties }: PublishPacket): void {
-    // A kept session may have subscriptions of an older file. They have no route.
+    // A resumed session may have subscriptions from an older version of the bridge file. Their messages get the route
+    // -1.
     const route = this.#filters.findIndex((filter) => matchesFilter(filter, topic));
     const headers = propertiesToHeaders(properties);
     if (qos > 0) headers['mqtt-qos'] = '1';
@@ -80,7 +86,7 @@ export class MqttInbox {
     this.#arrivals.push(arrival);
   }
 
-  /** A message that is only acknowledged, in its turn. */
+  /** Adds a placeholder for a message that is not delivered, but must still be acknowledged in order. */
   addSkipped(packet: Pick<PublishPacket, 'topic' | 'qos' | 'packetId'>): void {
     this.#arrivals.push({ ...packet, route: -1, payload: new Uint8Array(0) });
   }
