@@ -1,7 +1,7 @@
 import type { ConnectAttempt, DeviceRef } from '../devices/api/device.js';
 import type { LoginPass } from '../devices/api/login-pass.js';
 
-/** What a client of a broker may do. Without a function everything is allowed. The functions MUST be fast. */
+/** The permissions of a broker's client. An omitted function allows everything. The functions MUST be fast. */
 export interface BrokerRights {
   /** Whether the client may publish on a topic. */
   readonly mayPublish?: (topic: string) => boolean;
@@ -11,23 +11,23 @@ export interface BrokerRights {
   readonly mayRead?: (topic: string) => boolean;
 }
 
-/** What a login says about a client that it admits. */
+/** The identity, permissions and limits that a login gives to an admitted client. */
 export interface BrokerGrant extends BrokerRights {
   /** The verified user, if it is not the user name of CONNECT. */
   readonly user?: string;
   /** When the client is disconnected, in milliseconds since 1970. */
   readonly untilMs?: number;
-  /** Whether the client may speak for a device. Without it, the permissions for its topics decide. */
+  /** Whether the client may act as a device. If omitted, the permissions for the device's topics decide. */
   readonly allows?: (device: DeviceRef) => boolean;
-  /** As `devices.authenticate` gives it. */
+  /** The `pass` that `devices.authenticate` returns. */
   readonly pass?: LoginPass | undefined;
-  /** Replaces the option of this name for this client. */
+  /** Overrides the option `packetsPerSecondMax` for this client. */
   readonly packetsPerSecondMax?: number;
-  /** Replaces the option of this name for this client. */
+  /** Overrides the option `bytesPerSecondMax` for this client. */
   readonly bytesPerSecondMax?: number;
 }
 
-/** The answer about a client. */
+/** The decision to admit or refuse a client. */
 export type BrokerAdmission =
   | ({ readonly kind: 'admitted' } & BrokerGrant)
   | { readonly kind: 'refused'; readonly reason: 'bad-credentials' | 'not-authorized' | 'unavailable' | 'banned' };
@@ -35,28 +35,31 @@ export type BrokerAdmission =
 /** Decides which clients may connect, and what each of them may do. If it throws or rejects, the client is refused with `unavailable`. */
 export type BrokerAuthenticate = (attempt: ConnectAttempt) => BrokerLoginAnswer | Promise<BrokerLoginAnswer>;
 
-/** `next`: this login does not know the client, so the next one decides. */
+/** The result of a login. `next` means that it does not know the client, so the next login decides. */
 export type BrokerLoginAnswer = BrokerAdmission | { readonly kind: 'next' };
 
-/** The answer for a client that a login does not know. */
+/** The result for a client that a login does not know. */
 export const nextLogin: BrokerLoginAnswer = { kind: 'next' };
 
-/** The answer for a wrong password. */
+/** The result for a wrong password. */
 export const badCredentials: Extract<BrokerAdmission, { readonly kind: 'refused' }> = {
   kind: 'refused',
   reason: 'bad-credentials',
 };
 
-/** The rights of a superuser, whom the ACL file does not limit. */
+/** The permissions of a superuser, whom the ACL file does not limit. */
 export const allRights: BrokerRights = { mayPublish: () => true, maySubscribe: () => true, mayRead: () => true };
 
 /** One method of enhanced authentication (MQTT 5, 4.12), such as SCRAM. It begins an exchange for each client that names it. */
 export type BrokerAuthMethod = (attempt: ConnectAttempt) => BrokerAuthExchange;
 
-/** Takes what the client sends and says what happens next. If it throws or rejects, the client is refused with `unavailable`. */
+/**
+ * Takes the client's authentication data and returns the next step. If it throws or rejects, the client is refused with
+ * `unavailable`.
+ */
 export type BrokerAuthExchange = (data: Uint8Array | undefined) => BrokerAuthStep | Promise<BrokerAuthStep>;
 
-/** The next step: the client gets `data` and answers, or the exchange ends. */
+/** The next step of an exchange: the client gets `data` and responds, or the exchange ends. */
 export type BrokerAuthStep =
   | { readonly kind: 'continue'; readonly data: Uint8Array }
   | (BrokerAdmission & { readonly data?: Uint8Array });

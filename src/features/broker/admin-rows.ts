@@ -1,4 +1,6 @@
-/** A session, as `scalebus client` shows it. The facts of the connection are those of the last one if the client is away. */
+/**
+ * A session, as `scalebus client` shows it. For an offline client, the connection fields describe its last connection.
+ */
 export interface ShownClient {
   readonly clientId: string;
   readonly connected: boolean;
@@ -11,11 +13,14 @@ export interface ShownClient {
   readonly subscriptions: readonly string[];
   readonly queued: number;
   readonly inFlight: number;
-  /** What was dropped or refused for it. Lists of many clients leave it out. */
+  /** Drops and refusals for this client. Omitted when several clients are listed. */
   readonly reports?: readonly ShownReport[];
 }
 
-/** One kind of drop or refusal on one node. `kind` is the name of its counter; time, reason and topic are the last ones. */
+/**
+ * One kind of drop or refusal on one node. `kind` is the name of its counter. Time, reason and topic are those of the
+ * last occurrence.
+ */
 export interface ShownReport {
   readonly kind: string;
   readonly node: string;
@@ -32,26 +37,26 @@ export interface ShownRetained {
   readonly payload: Uint8Array;
 }
 
-/** What became of a change of the deny list. */
+/** The result of a change to the deny list. */
 export interface DenyReport {
-  /** Nodes with a broker that did not confirm it. They get it when they can be reached again. */
+  /** Broker nodes that did not confirm the change. They get it when they are reachable again. */
   readonly missing: readonly string[];
 }
 
-/** What a broker tells those that move clients. */
+/** The load of a broker, as reported to nodes that evacuate or rebalance clients. */
 export interface BrokerLoad {
   readonly clients: number;
-  /** How many of them have a will. */
+  /** Number of clients with a will. */
   readonly wills: number;
-  /** About how long its slowest logins take now. */
+  /** Approximate current duration of the slowest logins. */
   readonly loginMs: number;
   readonly isLeaving: boolean;
 }
 
-/** Asks a broker to disconnect some clients. */
+/** A request to a broker to disconnect some clients. */
 export interface MoveOrder {
   readonly count: number;
-  /** The nodes that clients of MQTT 5 are referred to. */
+  /** The nodes to which MQTT 5 clients are redirected. */
   readonly to: readonly string[];
   readonly withWills: boolean;
 }
@@ -62,10 +67,10 @@ export interface RebalanceRequest {
   readonly withWills: boolean;
 }
 
-/** What `client rebalance` has reached. */
+/** The result of `client rebalance`. */
 export interface RebalanceReport {
   readonly outcome: 'balanced' | 'sticky' | 'unmovable' | 'not-reconnected' | 'timeout' | 'interrupted';
   readonly disconnected: number;
-  /** The connected clients of each broker. */
+  /** The number of connected clients at each broker. */
   readonly nodes: readonly { readonly node: string; readonly before: number; readonly after: number }[];
 }

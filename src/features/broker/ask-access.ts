@@ -11,7 +11,10 @@ import {
 import type { Admitted, Login, LoginAnswer } from './access/admitted.js';
 import { Principal } from '../../cluster/access/principal.js';
 
-/** Asks the hook of a program. Whatever it returns or throws, the result is an admission or a refusal. */
+/**
+ * Calls a login, which may be application code, and validates its result. An exception or an invalid result becomes a
+ * refusal.
+ */
 export async function askAccess(
   authenticate: Login,
   attempt: ConnectAttempt,
@@ -19,7 +22,7 @@ export async function askAccess(
 ): Promise<LoginAnswer> {
   const answer = await ask(() => authenticate(attempt), attempt, logger);
   if (readField(answer, 'kind') === 'next') return nextLogin;
-  // Only a built-in login can make a principal.
+  // Only a built-in login can create a `Principal`, so this result is trusted.
   if (isAdmitted(answer)) return answer;
   return isAdmission(answer) ? guard(answer, attempt, logger) : refuse(answer, attempt, logger);
 }
@@ -28,7 +31,7 @@ function isAdmitted(answer: unknown): answer is Admitted {
   return readField(answer, 'principal') instanceof Principal && readField(answer, 'kind') === 'admitted';
 }
 
-/** Asks an exchange of enhanced authentication for its next step, in the same way. */
+/** Runs the next step of an enhanced authentication exchange, and validates the result like `askAccess`. */
 export async function askExchange(
   exchange: BrokerAuthExchange,
   data: Uint8Array | undefined,
@@ -42,7 +45,7 @@ export async function askExchange(
   return { ...guard(answer, attempt, logger), ...(last instanceof Uint8Array ? { data: last } : {}) };
 }
 
-/** The answer of a hook, or `failed`. */
+/** Returns the result of a hook. If the hook throws, logs the error and returns `failed`. */
 async function ask(
   hook: () => unknown,
   { clientId, remote }: ConnectAttempt,
@@ -65,7 +68,7 @@ function refuse(answer: unknown, { clientId, remote }: ConnectAttempt, logger: P
   return { kind: 'refused', reason: 'unavailable' };
 }
 
-/** An error in a function of the program must not end the process, so it counts as a no. */
+/** Wraps the permission functions of an admission, so that an exception denies access and does not end the process. */
 function guard(
   admission: BrokerAdmission,
   { clientId, remote }: ConnectAttempt,
@@ -79,7 +82,7 @@ function guard(
       try {
         const answer: unknown = Reflect.apply(decide, admission, [subject, group]);
         if (typeof answer === 'boolean') return answer;
-        // A promise would count as a yes for every topic.
+        // A promise is truthy, and would allow every topic.
         logger.error('a function of an admission must return true or false at once', { name, clientId, remote });
       } catch (error) {
         logger.error('a function of an admission failed', { name, clientId, remote, error });
@@ -87,7 +90,7 @@ function guard(
       return false;
     };
   };
-  // A field that the hook has left out must stay out, because a default takes its place.
+  // A field that the hook omitted must stay absent, so that its default applies.
   const guarded: { -readonly [Name in keyof BrokerGrant]: BrokerGrant[Name] } & { kind: 'admitted' } = {
     kind: 'admitted',
   };
@@ -105,7 +108,7 @@ function guard(
   return guarded;
 }
 
-/** A hook in JavaScript can return anything, for example nothing for an unknown user. */
+/** Validates the result of a hook. JavaScript code can return anything, such as `undefined` for an unknown user. */
 function isAdmission(answer: unknown): answer is BrokerAdmission {
   if (typeof answer !== 'object' || answer === null || !('kind' in answer)) return false;
   if (answer.kind === 'refused') return 'reason' in answer && refusals.has(answer.reason);

@@ -4,24 +4,26 @@ import { writeReason } from '../../io/mqtt/machine/write-packet.js';
 import type { BrokerAuthStep } from './access.js';
 import type { Verdict } from './access/admitted.js';
 
-/** The end of an exchange, with the last data for the client. */
+/** The result of an exchange, with the final authentication data for the client. */
 type Outcome = Verdict & { readonly data?: Uint8Array };
 
-/** Asks the program for the next step of an exchange. It never rejects. */
+/** Gets the next step of an exchange from the application. Never rejects. */
 export type AskStep = (
   data: Uint8Array | undefined,
 ) => Promise<Extract<BrokerAuthStep, { readonly kind: 'continue' }> | Outcome>;
 
-/** What an exchange needs. */
 export interface AuthExchangeDeps {
   readonly method: string;
   readonly ask: AskStep;
   readonly send: (packet: Uint8Array) => void;
-  /** The exchange is over: the client is admitted or refused. */
+  /** Called when the client has been admitted or refused. */
   readonly onEnd: (outcome: Outcome) => void;
 }
 
-/** One exchange of enhanced authentication: AUTH packets go back and forth until the program has decided (MQTT 5, 4.12). */
+/**
+ * One exchange of enhanced authentication: AUTH packets go back and forth until the application has decided (MQTT 5,
+ * 4.12).
+ */
 export class AuthExchange {
   readonly #deps: AuthExchangeDeps;
   #state: 'asking' | 'waiting' | 'over' = 'waiting';
@@ -30,17 +32,17 @@ export class AuthExchange {
     this.#deps = deps;
   }
 
-  /** Whether the program has decided. */
+  /** Whether the application has decided. */
   get isOver(): boolean {
     return this.#state === 'over';
   }
 
-  /** Gives the data of CONNECT, or of an AUTH that begins a new exchange, to the program. */
+  /** Starts the exchange with the data of a CONNECT, or of an AUTH that requests re-authentication. */
   async begin(data: Uint8Array | undefined): Promise<void> {
     await this.#ask(data);
   }
 
-  /** Takes the client's next AUTH. Returns false if it breaks a rule. */
+  /** Handles the client's next AUTH. Returns false if the packet does not continue this exchange. */
   onAuth({ code, properties }: ReasonPacket): boolean {
     const { method } = this.#deps;
     const isNext = this.#state === 'waiting' && code === codes.continueAuthentication;

@@ -29,45 +29,59 @@ import type { Holding } from '../../cluster/access/usage.js';
 import { type PackedPairs, toWholeWill } from './kept-connect.js';
 import type { TopicMount } from './topic-mount.js';
 
-/** What an admitted client needs. */
 export interface BrokerClientDeps {
   readonly context: BrokerContext;
   readonly connection: PacketConnection & Partial<Pick<AskingConnection, 'skipTurns'>>;
-  /** Without user properties. */
+  /** The CONNECT packet, without user properties. */
   readonly connect: ConnectPacket;
   readonly willPairs: PackedPairs | undefined;
   readonly terms: ClientTerms;
   readonly principal: Principal;
-  /** When its login expires, as wall time. */
+  /** Wall-clock time at which the login expires. */
   readonly untilMs: number | undefined;
   readonly clientId: string;
   readonly holding: Holding;
   readonly mount: TopicMount | undefined;
 }
 
-/** Time for the DISCONNECT of a client that is closed for the heap. */
+/** Time allowed for sending DISCONNECT before the heap guard destroys a connection. */
 const lastPacketMs = 50;
 
-/** One connected client: carries out its packets, and sends it what its session has for it. */
+/**
+ * One admitted MQTT client, for the lifetime of its connection. The handshake creates it, and calls `open` with the
+ * session after CONNACK.
+ *
+ * It decodes each packet and dispatches it: PUBLISH and PUBREL to `IncomingMessages`, SUBSCRIBE and UNSUBSCRIBE to
+ * `SubscriptionRequests`, and acknowledgements to the session or the device view. In the other direction, the session
+ * calls `publish` and `release`, which encode packets for this client.
+ *
+ * A handler returns `wait` to stop reading. `proceed` resumes only when the rate limit, the incoming messages and the
+ * subscription requests all allow it.
+ *
+ * Every kind of disconnect goes through `#end`, which runs once. It sends DISCONNECT if needed, cancels the timers,
+ * decides whether the will is kept, and leaves the session.
+ */
 export class BrokerClient implements PacketHandlers, SessionLink, SessionClient, ConnectedClient, PartOwner {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly remote: string;
   readonly level: number;
   readonly #deps: BrokerClientDeps;
-  /** A packet with more filters is not read. */
+  /** Maximum number of filters in one packet. Decoding stops with a protocol error above it. */
   readonly #filtersMax: number;
   readonly #aliases: OutgoingAliases | undefined;
   readonly #device: DeviceView | undefined;
   readonly #rate: { readonly packets: RateLimit; readonly bytes: RateLimit } | undefined;
-  /** Set while the client waits, because it sent more than its rate. */
+  /** Set while reading is paused because the client exceeded its rate. */
   #cancelPause: CancelTimer | undefined;
   #cancelExpiry: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
+  /** The client's session. Undefined until `open`. */
   #entry: SessionEntry | undefined;
   #partDeps: ClientPartDeps | undefined;
   #incoming: IncomingMessages | undefined;
   #requests: SubscriptionRequests | undefined;
+  /** The latest re-authentication exchange. */
   #exchange: AuthExchange | undefined;
   #isOver = false;
 
@@ -80,7 +94,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.level = connect.level;
     this.#filtersMax = 10 * findPacketFiltersMax(context.limits);
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax, deps.holding) : undefined;
-    // The messages of a client that can be no device are plain ones.
+    // A client with a scope prefix cannot be a device, so its messages bypass the device gateway.
     const devices = principal.scope.prefix === undefined ? context.devices : undefined;
     this.#device = devices && new DeviceView(this, principal, devices, context.reports);
     const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = principal.quotas;
@@ -107,12 +121,15 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return this.#deps.connection.scheme;
   }
 
-  /** What the commands of a device leave of the client's Receive Maximum. They go first, because their callers wait. */
+  /**
+   * The client's Receive Maximum, less the device commands in flight. Commands have priority, because their callers are
+   * waiting.
+   */
   get receiveMax(): number {
     return this.#deps.terms.receiveMax - (this.#device?.commandCount ?? 0);
   }
 
-  /** What the messages of the session leave of it. */
+  /** The client's Receive Maximum, less the session's messages in flight. */
   get commandsMax(): number {
     return this.#deps.terms.receiveMax - (this.#entry?.session.sentCount ?? 0);
   }
@@ -135,7 +152,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   keepDevicesOnline(): (() => void) | undefined {
-    // A stored session shows that its client id stays the same.
+    // A persistent session shows that the client id is stable across connections.
     const isRecognized = this.#entry?.isStored === true || this.#device?.takesCommands === true;
     return isRecognized ? this.#device?.postponeEnd() : undefined;
   }
@@ -149,19 +166,19 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return subscriptions.some(({ filter, group }) => group === undefined && matchesFilter(filter, topic));
   }
 
-  /** Continues the session, after CONNACK. */
+  /** Attaches the session, after CONNACK was sent. */
   open(entry: SessionEntry): void {
     const { context, principal, untilMs } = this.#deps;
     const { session } = entry;
     this.#entry = entry;
     session.attach(this, context.clock.now());
     context.onClient('connected', this);
-    // The login or the list may have changed while the session was opened.
+    // The login or the deny list may have changed while the session was being opened.
     this.#unlisten = principal.revoked.listen((revocation) => this.revoke(revocation));
     if (context.gate.denyList.denies(this)) this.revoke(denied);
     if (this.#isOver) return;
     this.holding.allowClosing((why) => this.#closeForHeap(why));
-    // A client that finds its session does not subscribe again.
+    // A client that resumes its session does not subscribe again.
     for (const { text, qos } of session.subscriptions.values()) this.#device?.onSubscribe(text, qos);
     this.#expireAt(untilMs);
   }
@@ -170,7 +187,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#deps.context.traffic.bytesIn += bytes.length;
     const answer = this.#carryOut(bytes);
     const type = (bytes[0] ?? 0) >> 4;
-    // The types 4 to 7 are acknowledgements: a client does not choose how many of them it sends.
+    // Packet types 4 to 7 are acknowledgements. They are exempt from the rate limit, because the client does not
+    // control their number.
     if (answer === 'stop' || (type >= 4 && type <= 7)) return answer;
     const waitMs = this.#spend(bytes.length);
     if (waitMs === 0) return answer;
@@ -183,7 +201,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'wait';
   }
 
-  /** Counts a packet for the rates of this connection. Returns how many milliseconds it must wait. */
+  /** Charges a packet to the rate limits of this connection. Returns how many milliseconds to pause. */
   #spend(bytes: number): number {
     if (this.#rate === undefined) return 0;
     const now = this.#deps.context.clock.now();
@@ -192,7 +210,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return Math.max(this.#rate.packets.waitMs(now), this.#rate.bytes.waitMs(now));
   }
 
-  /** The parts are made by their first packet, because many clients only publish, only subscribe, or wait. */
+  /**
+   * Builds the dependencies of `IncomingMessages` and `SubscriptionRequests`. Both are created on first use, because
+   * many clients only publish, only subscribe, or are idle.
+   */
   #createPartDeps(): ClientPartDeps {
     const { context, terms, principal } = this.#deps;
     const entry = this.#entry;
@@ -234,7 +255,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const { clock } = this.#deps.context;
     const leftMs = untilMs - majorityMs(clock);
     if (leftMs <= 0) return this.close(codes.connectTime, 'its login has expired');
-    // The wall clock can be set, so it is read again every hour.
+    // The wall clock can jump, so check it again at least every hour.
     this.#cancelExpiry = clock.setTimer(after(clock.now(), Math.min(leftMs, 3_600_000)), () => this.#expireAt(untilMs));
   }
 
@@ -303,7 +324,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#end({ code, why, how: 'end', properties });
   }
 
-  /** Its stored session stays. A graceful close would keep the memory for as long as the client likes. */
+  /**
+   * Disconnects the client for the heap guard, keeping a persistent session. The socket is destroyed shortly after,
+   * because a graceful close would let the client hold the memory indefinitely.
+   */
   #closeForHeap(why: string): void {
     const { willPairs, connection, context, connect } = this.#deps;
     const dropsWill = willPairs?.isHeavy === true && connect.will !== undefined && !this.#isOver;
@@ -315,7 +339,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   revoke({ why, keepsSessions, late }: Revocation): void {
     if (this.#isOver) return;
     this.#deps.context.counters.revoked += 1;
-    // The slot of the session knows whether its login came after the change.
+    // The login may be newer than the change. In that case the slot of the session decides whether it ends.
     const mayBeNew = late?.isCheckedHere === false;
     if (!keepsSessions && !mayBeNew && this.#entry !== undefined) this.#entry.session.expiryMs = 0;
     this.#end({ code: codes.notAuthorized, why, how: 'end', dropsWill: true });
@@ -362,13 +386,16 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.send(writeAcknowledgement('pubrel', packetId));
   }
 
-  /** The properties that only this client gets; `undefined` if there are none, so that its packet can be shared. */
+  /**
+   * Returns the properties that are specific to this client, or `undefined` if there are none, so that the encoded
+   * packet can be shared.
+   */
   #ownProperties({ message, subscriptionIds }: Delivery): OwnProperties | undefined {
     const { expiresAt, templates, topic } = message;
     const alias = templates === undefined ? this.#aliases?.find(topic) : undefined;
     if (expiresAt === undefined && subscriptionIds === undefined && alias === undefined) return undefined;
     const leftMs = expiresAt === undefined ? 0 : expiresAt - this.#deps.context.clock.now();
-    // A stamp of a clock that is ahead can leave more time than the property holds.
+    // A timestamp from a clock that is ahead can give an expiry above the range of the property.
     const messageExpiry = Math.min(0xffff_ffff, Math.max(0, Math.ceil(leftMs / 1000)));
     return {
       properties: {
@@ -396,13 +423,13 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
         `${kind.toUpperCase()} does not fit the message with its packet identifier`,
       );
     } else if (kind === 'pubrec' && code < 0x80) {
-      // The client must forget a message that this session does not know (4.3.3).
+      // Send PUBREL anyway, so that the client releases a packet id that this session does not know (4.3.3).
       this.send(writeAcknowledgement('pubrel', packetId, this.level === 5 ? codes.packetIdUnknown : 0));
     }
     return 'more';
   }
 
-  /** Returns false if the session does not wait for this acknowledgement. */
+  /** Passes an acknowledgement to the session. Returns false if the session does not expect it. */
   #giveToSession({ kind, packetId, code }: AcknowledgePacket): boolean {
     const session = this.#entry?.session;
     const now = this.#deps.context.clock.now();
@@ -415,7 +442,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return packet.kind === 'auth' ? this.#onAuth(packet) : this.#onDisconnect(packet);
   }
 
-  /** A client may authenticate again at any time, by the method of its CONNECT; its other packets go on meanwhile (4.12.1). */
+  /**
+   * Handles re-authentication. A client may start it at any time with the method of its CONNECT, and its other packets
+   * continue meanwhile (4.12.1).
+   */
   #onAuth(packet: ReasonPacket): 'more' | 'stop' {
     const { context, connect, connection, clientId } = this.#deps;
     const { authMethod: method } = connect.properties;
@@ -462,7 +492,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   send(packet: Uint8Array): 'more' {
     const { connection, terms, context } = this.#deps;
     context.traffic.bytesOut += packet.length;
-    // Nothing above the client's limit may be sent (3.1.2.11.4), and without the answer it would wait for ever.
+    // A packet above the client's size limit must not be sent (3.1.2.11.4). Disconnect, or the client would wait
+    // forever for the response.
     if (packet.length <= terms.packetBytesMax) connection.send(packet);
     else this.close(codes.tooLarge, 'it accepts no packet as large as its answer');
     return 'more';
@@ -507,7 +538,7 @@ interface OwnProperties {
 
 /** How a client is disconnected. */
 interface ClientEnd {
-  /** What an MQTT 5 client gets; `undefined` if it has disconnected itself. */
+  /** The reason code for an MQTT 5 client. Undefined if the client itself ended the connection. */
   readonly code: number | undefined;
   readonly why: string;
   readonly how: 'end' | 'destroy' | 'none';

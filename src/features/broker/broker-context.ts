@@ -18,7 +18,7 @@ import type { Revocation } from '../../cluster/access/revocations.js';
 import type { Traffic } from './sys/sys-values.js';
 import type { UserQuotas } from './user-quotas.js';
 
-/** What the client of a connection gets from its broker. */
+/** The parts of the broker that each client connection uses. */
 export interface BrokerContext {
   readonly clock: Clock;
   readonly log: LimitedLog;
@@ -29,32 +29,38 @@ export interface BrokerContext {
   readonly reports: ClientReports;
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;
-  /** Says who a client is and what it may do. */
+  /** Authenticates clients, and determines their permissions. */
   readonly gate: ClientGate;
   readonly logins: LoginQueue;
   readonly users: UserQuotas;
-  /** That of the client's listener. */
+  /** The mount point of the client's listener. */
   readonly mountPoint?: string | undefined;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;
-  /** The senders of QoS 0 messages that are taken but not yet passed on, also if they have gone. Each has at most one. */
+  /**
+   * The senders of QoS 0 messages that are accepted but not yet routed, including senders that have disconnected. Each
+   * has at most one such message.
+   */
   readonly unfinished: Set<Pick<ClientFacts, 'clientId'>>;
-  /** The messages of all clients whose outcome is not known yet, also if their client has gone. */
+  /** Number of incoming messages whose outcome is not known yet, including those of disconnected clients. */
   readonly waiting: { count: number };
-  /** A client id for a client without one. */
+  /** Generates a client id for a client that did not send one. */
   readonly drawClientId: () => string;
-  /** Gives a client its session, now or later. Returns what MUST be called if the connection closes before that. */
+  /**
+   * Opens the client's session, synchronously or later. The returned function MUST be called if the connection closes
+   * before that.
+   */
   readonly openSession: (client: SessionClient, wish: SessionWish, onOpened: OnOpened) => (() => void) | undefined;
   readonly leaveSession: (entry: SessionEntry, reason: string, keepsWill: boolean) => void;
-  /** What a client may read has changed. */
+  /** Invalidates cached routing decisions after the read permissions of a client have changed. */
   readonly forgetReaders: () => void;
   /** The retained messages for a new subscription, in pages. */
   readonly readRetained: (filter: string) => AsyncIterable<Iterable<Message>>;
-  /** A client is connected, or has gone. */
+  /** Called when a client has connected or disconnected. */
   readonly onClient: (kind: 'connected' | 'disconnected', client: ConnectedClient) => void;
 }
 
-/** What others may know of a client. */
+/** The identity of a connected client. */
 export interface ClientFacts {
   readonly clientId: string;
   readonly user: string | undefined;
@@ -65,28 +71,31 @@ export interface ClientFacts {
 /** A client with a shared subscription. */
 export interface GroupMember {
   readonly principal: Principal;
-  /** Empty when its connection has ended. */
+  /** The client's subscriptions. Empty once its connection has ended. */
   readonly subscriptions: Pick<SmallMap<string, Pick<Subscription, 'text' | 'filter' | 'group'>>, 'size' | 'values'>;
   readonly unsubscribe: SessionEntry['unsubscribe'];
 }
 
-/** A client that can be disconnected. */
+/** A connected client, as the broker manages it. */
 export interface ConnectedClient extends ClientFacts {
-  /** The gate of its listener. */
+  /** The gate of the client's listener. */
   readonly gate: ClientGate;
-  /** The kind of its listener, such as `wss`. */
+  /** The URL scheme of the client's listener, such as `wss`. */
   readonly scheme: string;
-  /** Set while it has a shared subscription. */
+  /** Set while the client has a shared subscription. */
   readonly member: GroupMember | undefined;
-  /** It has sent a message at QoS 1 or 2 that is not stored yet. */
+  /** True while a QoS 1 or 2 message from the client is not stored yet. */
   readonly awaitsAcknowledgement: boolean;
-  /** It has sent packets that are read but not carried out, or a QoS 0 message that is not yet passed on. */
+  /** True while the client has packets that are read but not processed, or a QoS 0 message that is not yet routed. */
   readonly hasBacklog: boolean;
   readonly hasWill: boolean;
-  /** Its devices outlast its connection until the result is called. `undefined` if its next connection might not take them over. */
+  /**
+   * Keeps the client's devices online after its disconnect, until the returned function is called. Returns `undefined`
+   * if its next connection might not take them over.
+   */
   keepDevicesOnline(): (() => void) | undefined;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
   close(code: number, why: string, properties?: Properties): void;
-  /** Disconnects the client without its will. */
+  /** Disconnects the client, and drops its will. */
   revoke(revocation: Revocation): void;
 }

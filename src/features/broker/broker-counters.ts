@@ -10,9 +10,9 @@ export interface BrokerCounters {
   retained: number;
   /** Bytes of the retained messages, with their topics. */
   retainedBytes: number;
-  /** Messages on `$delayed/…` that wait for their time. */
+  /** Messages on `$delayed/…` that are not due yet. */
   delayed: number;
-  /** Bytes of these messages. */
+  /** Bytes of the delayed messages. */
   delayedBytes: number;
   /** Sessions whose client is offline. */
   sessionsAway: number;
@@ -34,35 +34,40 @@ export interface BrokerCounters {
   takenOver: number;
   /** Clients that were disconnected because they broke a rule of MQTT. */
   violations: number;
-  /** Messages of clients. */
+  /** Messages received from clients. */
   messagesIn: number;
-  /** Messages to clients, without repetitions. */
+  /** Messages sent to clients, not counting redeliveries. */
   messagesOut: number;
-  /** Messages that were sent again after a client came back. */
+  /** Messages that were sent again after a client reconnected. */
   repeated: number;
   /** Messages of clients that were not accepted: no permission, a limit, or a topic that cannot be used. */
   messagesRefused: number;
-  /** Messages that another node did not confirm in time, or that were still on their way when the broker stopped. */
+  /** Messages that another node did not confirm in time, or that were still in flight when the broker stopped. */
   unconfirmed: number;
   /** Messages that a client did not get, because its queue was full. */
   droppedFull: number;
-  /** Messages that became too old while they waited. */
+  /** Messages that expired in a queue. */
   droppedExpired: number;
   /** Messages above the size that their client accepts. */
   droppedTooLarge: number;
-  /** QoS 0 messages for a client that does not read. */
+  /** QoS 0 messages that were dropped because their client does not read. */
   droppedNotReading: number;
   /** Messages that a client refused. */
   droppedRefused: number;
-  /** Retained messages that were not kept, because the limit is reached. */
+  /** Retained messages that were not stored, because the limit is reached. */
   retainRefused: number;
-  /** Sessions that ended because their time was over. */
+  /** Sessions that have expired. */
   sessionsExpired: number;
-  /** Wills that were dropped because their client may not publish on their topic, and heavy ones of clients that were closed for the heap. */
+  /**
+   * Wills that were dropped because their client may not publish on their topic, and large wills of clients that the
+   * heap guard disconnected.
+   */
   willsDropped: number;
   /** Wills that were published. */
   wills: number;
-  /** Messages for a client that had gone without a session, or for a shared subscription without another member. */
+  /**
+   * Messages for a client that had disconnected without a session, or for a shared subscription without another member.
+   */
   droppedNotConnected: number;
   /** Queued or direct messages on a topic that their client may not read. */
   droppedNotAllowed: number;
@@ -84,7 +89,7 @@ export interface BrokerCounters {
   headersDropped: number;
 }
 
-/** All counters at 0. */
+/** Returns counters that are all 0. */
 export function createBrokerCounters(): BrokerCounters {
   return {
     clients: 0,

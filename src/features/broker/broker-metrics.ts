@@ -14,7 +14,7 @@ export const brokerMetrics = {
   events: declareCounter<'event'>('scalebus_mqtt_events_total', 'MQTT broker activity, by event'),
   /** `allow`, `deny`, `ignore`, `failed`. */
   authorizer: declareCounter<'result'>('scalebus_mqtt_authorizer_total', 'Requests to the authorizer, by result'),
-  /** A message whose connection ends before that does not count. */
+  /** A message whose connection ends before the acknowledgement is not counted. */
   acknowledgementDuration: declareHistogram(
     'scalebus_mqtt_acknowledgement_duration_seconds',
     'Time from a message of a client at QoS 1 or 2 to its PUBACK or PUBREC',

@@ -13,7 +13,7 @@ import { SharedRoutes } from './cluster/shared-routes.js';
 import { SysClientEvents } from './sys/sys-client-events.js';
 import { UnheardTopics } from './unheard-topics.js';
 
-/** The parts of a broker that carry messages and keep sessions. */
+/** The parts of a broker that route messages and manage sessions. */
 export interface BrokerParts {
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
@@ -76,7 +76,8 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
       onIncoming: () => undefined,
       onDropped: ({ clientId }, { message }, why) => reports.drop(why, clientId, message.topic),
     },
-    // MQTT 5 can tell the client that a handler has failed. Sending again would hold it up if the failure is final, as that of a dead letter is.
+    // MQTT 5 can report a failed handler to the client. Making it resend would block it if the failure is permanent, as
+    // it is for a dead letter.
     publish: (message, level) =>
       level === 5 ? routes.publish(message) : resends.judge(message, routes.publish(message)),
     share: (text, message, tried) => void shared.route(text, message, tried),
@@ -93,13 +94,16 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     events,
     direct,
   });
-  // Before that, the members of shared subscriptions may be unknown.
+  // Until the cluster is ready, the members of shared subscriptions may be unknown.
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();
   return { cluster, busRoutes, sessions, retained, resends };
 }
 
-/** What clients do goes to the bus, to `$SYS` and on request to the log. The other parts are made later. */
+/**
+ * Publishes client events to the bus and to `$SYS`, and logs them if `logConnections` is set. `parts` is a function
+ * because those parts are created later.
+ */
 function createEvents(
   { bus, clock, log, logger, limits }: PartsDeps,
   parts: () => Pick<BrokerParts, 'cluster' | 'busRoutes'> & { readonly shared: SharedRoutes },
@@ -116,7 +120,7 @@ function createEvents(
     },
   });
   const events = new ClientEvents(bus, log, (isOnline, hasTenant, createFields) => {
-    // The events of a tenant stay inside of it.
+    // The events of a tenant's clients stay inside that tenant.
     if (!hasTenant) sysEvents.onOwnEvent(isOnline, createFields);
     if (!limits.logConnections) return;
     const { node: _node, ...fields } = createFields();

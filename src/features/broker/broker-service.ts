@@ -12,16 +12,16 @@ import { Evacuation } from './moving/evacuation.js';
 import { Rebalance } from './moving/rebalance.js';
 import { brokerContract, rebalanceInput } from './operations.js';
 
-/** The service of a running broker. */
+/** The RPC service of a running broker. */
 export interface BrokerService {
-  /** Tells the other brokers where they can send their clients when they stop. */
+  /** Publishes the address to which other brokers can redirect their clients when they stop. */
   advertise(address: string): void;
   stop(): void;
 }
 
 /**
- * Offers the service for operators, and answers the probes of the node. The brokers also find each other by the service, so it MUST run from
- * before `whenReady` until after `stop` of the broker.
+ * Registers the broker's service for operators, and its readiness check. Brokers also discover each other through this
+ * service, so it MUST run from before the broker's `whenReady` until after its `stop`.
  */
 export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Promise<void>): BrokerService {
   const evacuation = new Evacuation(node, broker, closePorts);
@@ -68,7 +68,7 @@ async function askForChanges(node: HostNode, other: string, broker: Broker, chan
       if (!changed.has(account[0])) broker.doubt(account[0], () => changed.findRights(account));
     }
   } catch (error) {
-    // An earlier release has no such method, and each other broker has the same list.
+    // Earlier releases do not have this method, and every other broker has the same list.
     node.parts.logger.debug('another broker has not named its changed accounts', { node: other, error });
   }
 }

@@ -23,39 +23,60 @@ import { fewFiltersMax } from './bus-routes.js';
 import type { ConnectionNotice } from './cluster/broker-cluster.js';
 import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';
 
-/** What a client asks for in CONNECT. */
+/** The session that a client requests in CONNECT. */
 export interface SessionWish extends Pick<ConnectionRecord, 'user' | 'remote' | 'level' | 'receiveMax'> {
   readonly clientId: string;
   readonly isClean: boolean;
   readonly expiryMs: number;
   readonly will: WillFields | undefined;
-  /** Is asked about the subscriptions of a stored session, before the client gets their messages. */
+  /** Authorizes the subscriptions of a persistent session before the client gets their messages. */
   readonly asked?: AskedRights | undefined;
-  /** See `PacketConnection.wasClosedByPeer`. */
+  /** Whether the client has already closed its side. See `PacketConnection.wasClosedByPeer`. */
   readonly isClosing?: () => boolean;
 }
 
-/** Gets the session of a client, or the reason code of a refusal. Returns false if the client has gone meanwhile. */
+/**
+ * Receives the session of a client, or the reason code of a refusal. Returns false if the client has disconnected
+ * meanwhile.
+ */
 export type OnOpened = (opened: SessionEntry | number) => boolean;
 
 interface Connection {
   opening: OpenCommand;
   readonly client: SessionClient;
-  /** Until the session is open, the notices of its slot wait here. */
+  /** The open session. Until it is open, a buffer for the notices from its slot. */
   entry: SessionEntry | ConnectionNotice[];
-  /** It has closed before its CONNACK. */
+  /** True if the connection closed before its CONNACK. */
   isAbandoned: boolean;
 }
 
-/** The connections of this node. Each is recorded in the slot of its client id, which allows one connection in the cluster. */
+/**
+ * Opens and closes the sessions of this node's connections, and dispatches the notices from their slots. Each
+ * connection is recorded in the slot of its client id, which allows only one connection per id in the cluster.
+ *
+ * Opening a session has these steps:
+ * 1. Send `open` to the slot with a tentative connection id, which cannot take over a connection on another node.
+ * 2. If the slot reports such a connection, check that the client is still waiting, and send `open` again with a final
+ *    id.
+ * 3. Wait until the will of the previous connection is published.
+ * 4. For a resumed session, wait until the other nodes know its filters.
+ * 5. Create the `SessionEntry`, call `onOpened`, and replay the buffered notices.
+ *
+ * A connection is in `#byId` and `#bySlot` from its `open` until its `close`. A failed or abandoned attempt sends
+ * `close` too, because the slot may have recorded it.
+ */
 export class BrokerSessions {
   readonly #deps: SessionDeps;
   readonly #byId = new Map<string, Connection>();
   readonly #bySlot: readonly Set<OpenCommand>[];
-  /** By connection: ends a wait of a session, for a will or until the other nodes know its filters. */
+  /**
+   * By connection id: cancels the current wait of an opening session, for a will or until the other nodes know its
+   * filters.
+   */
   readonly #waits = new Map<string, () => void>();
-  /** By client id. */
+  /** Counts recent takeovers by client id. */
   readonly #takeovers = new BoundedMap<string, WindowLimit>(10_000);
+  /** False once the broker is stopping. */
   #mayWait = true;
 
   constructor(deps: SessionDeps) {
@@ -64,8 +85,10 @@ export class BrokerSessions {
   }
 
   /**
-   * Asks the slot for the session. `account` is the verified user: another one cannot take the session over. Returns the function for a connection that closes
-   * meanwhile. If that one stayed recorded, the next attempt of its client would publish its will and wait for it, and so would each further one.
+   * Requests the session from its slot. `account` is the verified user, and no other user can take the session over.
+   *
+   * Returns a function to call if the connection closes meanwhile. If that connection stayed recorded, the client's
+   * next attempt would publish its will and wait for it, and so would every further attempt.
    */
   open(client: SessionClient, wish: SessionWish, account: string | undefined, onOpened: OnOpened): () => void {
     const { cluster, clock } = this.#deps;
@@ -103,18 +126,22 @@ export class BrokerSessions {
     });
   }
 
-  /** This client id has a connection already. Only an attempt whose client still waits may end that one. */
+  /**
+   * Repeats `open` to take over an existing connection of this client id. It first waits briefly for a hang-up, because
+   * an abandoned attempt must not end that connection.
+   */
   async #takeOver(connection: Connection, wish: SessionWish, onOpened: OnOpened): Promise<void> {
     const { cluster, clock } = this.#deps;
     const { opening } = connection;
     const untilMs = clock.now() + hangUpMsMax;
     for (let turn = 0; !connection.isAbandoned && clock.now() < untilMs; turn += 1) {
       if (turn >= hangUpTurns && wish.isClosing?.() !== true) break;
-      // A timer alone can fire in the same turn.
+      // A timer alone can fire in the same turn of the event loop.
       await nextTurn(clock);
       await sleep(clock, 1);
     }
-    // A `check` may have listed the first id, and the slot disconnects what it has not recorded.
+    // Discard the notices for the tentative id. A `check` may have listed it, and the slot disconnects ids that it has
+    // not recorded.
     connection.entry = [];
     if (connection.isAbandoned || !this.#mayWait) return this.#onOpened(connection, done(codes.unavailable), onOpened);
     this.#byId.delete(opening.connection.id);
@@ -123,17 +150,20 @@ export class BrokerSessions {
     this.#post(connection, wish, onOpened);
   }
 
-  /** The broker stops, so sessions no longer wait for other nodes. */
+  /** Called when the broker stops. From then on, sessions do not wait for other nodes. */
   endWaits(): void {
     this.#mayWait = false;
     for (const connection of this.#waits.keys()) this.#endWait(connection);
   }
 
-  /** The connection has ended. With `keepsWill` the slot publishes the will, unless the client comes back in time. */
+  /**
+   * Closes the session of a connection that has ended. With `keepsWill`, the slot publishes the will unless the client
+   * reconnects in time.
+   */
   leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
     const opening = this.#byId.get(entry.connection)?.opening;
     if (opening === undefined) return;
-    // Its will must not overtake its last messages.
+    // The will must not overtake the client's last messages.
     this.#deps.pace?.hurry(opening.clientId);
     this.#close(opening, entry.session.expiryMs, keepsWill);
     entry.end();
@@ -157,7 +187,7 @@ export class BrokerSessions {
     this.#findEntry(connection)?.recordAgain();
   }
 
-  /** Adds what only this node knows of a clean session. */
+  /** Adds the details of a clean session, which only this node knows. */
   describe(client: ClientSummary): ClientSummary {
     const session = this.findSession(client.connection.id);
     if (session === undefined) return client;
@@ -169,7 +199,10 @@ export class BrokerSessions {
     };
   }
 
-  /** Gives a message to a connection. Returns false if it is not here, may not read the topic, or has left the shared subscription. */
+  /**
+   * Delivers a message to a connection. Returns false if the connection is not on this node, may not read the topic, or
+   * has left the shared subscription.
+   */
   deliver(id: string, message: Message, terms: DeliveryTerms): boolean {
     const connection = this.#byId.get(id);
     if (connection === undefined || Array.isArray(connection.entry) || !connection.client.mayRead(message.topic)) {
@@ -220,12 +253,15 @@ export class BrokerSessions {
     else reports.drop(this.#byId.has(connection) ? 'not-allowed' : 'not-connected', tried.at(-1) ?? '', message.topic);
   }
 
-  /** The end of one wait may begin the next one. */
+  /** Cancels the waits of a connection. It loops because ending one wait may start the next. */
   #endWait(connection: string): void {
     while (this.#waits.has(connection)) this.#waits.get(connection)?.();
   }
 
-  /** Nothing of this connection may overtake the will of the one before it, so its CONNACK waits. */
+  /**
+   * Delays CONNACK until the will of the previous connection is published, so that no message of this connection
+   * overtakes it.
+   */
   #awaitWill(connection: Connection, answer: Answer, onOpened: OnOpened): void {
     const {
       clientId,
@@ -234,14 +270,17 @@ export class BrokerSessions {
     if (answer.kind !== 'opened' || connection.isAbandoned) return this.#onAnswer(connection, answer, onOpened);
     const endWait = this.#deps.cluster.wills.wait(clientId, (isDone) => {
       this.#waits.delete(id);
-      // A broker that stops cannot wait, so the client must try another one.
+      // A stopping broker cannot wait, so the client must try another one.
       this.#onAnswer(connection, isDone || this.#mayWait ? answer : done(codes.unavailable), onOpened);
     });
     if (this.#mayWait && endWait !== undefined) this.#waits.set(id, endWait);
     else endWait?.();
   }
 
-  /** A resumed session gets no SUBACK. So its CONNACK and its event `online` wait until QoS 0 messages can reach it. */
+  /**
+   * Delays CONNACK and the `online` event until QoS 0 messages can reach a resumed session, which has no SUBACK to wait
+   * for.
+   */
   #onAnswer(connection: Connection, answer: Answer, onOpened: OnOpened): void {
     const { id } = connection.opening.connection;
     const subscriptions =
@@ -258,7 +297,10 @@ export class BrokerSessions {
     if (endWait !== undefined) this.#waits.set(id, endWait);
   }
 
-  /** The wait ends early only for a connection that ends too, so that one needs no more of its filters. */
+  /**
+   * Resumes a session with many subscriptions incrementally. The wait is cancelled only for a connection that is
+   * ending, which does not need its remaining filters.
+   */
   #resumeLarge(connection: Connection, answer: Extract<Answer, { kind: 'opened' }>, onOpened: OnOpened): void {
     const { opening, client } = connection;
     const entry = new SessionEntry(this.#deps, opening, client, { ...answer, subscriptions: [] });
@@ -276,12 +318,12 @@ export class BrokerSessions {
     if (answer.kind === 'opened') {
       const entry = resumed ?? new SessionEntry(this.#deps, opening, client, answer);
       connection.entry = entry;
-      // A client that connects for each message is waiting for its acknowledgement.
+      // A client that connects once per message is waiting for its acknowledgement.
       this.#deps.pace?.hurry(opening.clientId);
       this.#deps.events.publish('online', opening, { sessionPresent: entry.isPresent });
       if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);
     } else {
-      // After a timeout the slot may still record the connection.
+      // After a timeout, the slot may still record the connection.
       this.#close(opening, opening.expiryMs, false);
       onOpened(answer.kind === 'done' ? answer.code : codes.unavailable);
     }
@@ -309,12 +351,18 @@ function toWillRecord(will: WillFields, publisher: string): WillRecord {
   return { message: messageToBytes({ ...will, properties, expiresAt, publisher }, 0), delayMs: willDelay * 1000 };
 }
 
-/** The end of a connection is read some turns of the event loop after its CONNECT, even if both arrived long ago. */
+/**
+ * Turns of the event loop to wait for a hang-up. A close is read a few turns after the CONNECT, even if both arrived
+ * long ago.
+ */
 const hangUpTurns = 4;
-/** Limits that wait on a node whose turns are long. */
+/** Upper bound of the wait for a hang-up, for a node whose event loop is slow. */
 const hangUpMsMax = 2000;
 
-/** A client on a bad network replaces its own dead connection now and then. More takeovers in the period point to two clients with one id. */
+/**
+ * Takeovers per period that count as normal, because a client on a bad network sometimes replaces its own dead
+ * connection. More suggest two clients with the same id.
+ */
 const usualTakeoversMax = 2;
 const takeoverPeriodMs = 300_000;
 

@@ -9,12 +9,18 @@ import { mqttBrokerFields, type MqttBrokerOptions, type mqttListenerFields } fro
 type Options = Resolved<typeof mqttBrokerFields>;
 type OwnAccess = Pick<Resolved<typeof mqttListenerFields>, 'logins' | 'allowAnonymous' | 'aclFile' | 'authorizer'>;
 
-/** Who gets in at a listener, and with which rights. */
+/** The authentication and authorization of one listener. */
 export interface ListenerAccess extends Pick<Options, 'authMethods' | 'aclFile' | 'authorizer'> {
   readonly logins: readonly ResolvedLogin[];
-  /** Nobody has to log in here, but at another listener. So a user name must not count here. */
+  /**
+   * True if this listener needs no login but another one does. User names are then unverified here, and must be
+   * ignored.
+   */
   readonly ignoresNames: boolean;
-  /** Nobody has to log in, and nobody has said that this is right for strangers. */
+  /**
+   * True if the listener needs no login, and neither `allowAnonymous` nor `insecure` is set. It must not be reachable
+   * from other machines.
+   */
   readonly isLocalOnly: boolean;
 }
 
@@ -23,13 +29,13 @@ export interface BrokerListener extends ResolvedListener {
   readonly access: ListenerAccess;
 }
 
-/** The options of a broker after all checks. */
+/** The validated options of a broker. */
 export interface BrokerSettings {
   readonly options: Options;
   readonly listeners: readonly [BrokerListener, ...BrokerListener[]];
 }
 
-/** Checks the options of a broker, and opens nothing. Throws `invalid-options` or `insecure-address`. */
+/** Validates the options of a broker, without opening anything. Throws `invalid-options` or `insecure-address`. */
 export function resolveBrokerSettings(given: MqttBrokerOptions): BrokerSettings {
   const options = read(mqttBrokerFields, given, { of: 'createMqttBroker' });
   const listeners = resolveListeners(options);
@@ -61,7 +67,10 @@ function resolveListeners(options: Options): BrokerSettings['listeners'] {
 
 const anonymous = { kind: 'anonymous' } as const;
 
-/** A listener has its own logins or those of the broker, never a mix. The same holds for its rules. */
+/**
+ * A listener uses either its own logins or those of the broker, never a mix. The same applies to its ACL file and
+ * authorizer.
+ */
 function resolveAccess(own: OwnAccess & { readonly url: string }, options: Options): ListenerAccess {
   const entry: Partial<Options> = (own.logins ?? own.allowAnonymous) === undefined ? options : own;
   const { aclFile, authorizer } = (own.aclFile ?? own.authorizer) === undefined ? options : own;

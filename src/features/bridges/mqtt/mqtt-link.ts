@@ -14,7 +14,7 @@ interface LinkParts {
   readonly context: BridgeContext;
   readonly login: ClientLogin;
   readonly history: LinkHistory;
-  /** The name of shared subscriptions. */
+  /** Group name for shared subscriptions. */
   readonly group: string;
 }
 
@@ -27,17 +27,23 @@ const errorCodes = {
   protocol: 'protocol',
 } as const;
 const busyInFlight = 256;
-/** The default queue of mosquitto and of EMQX. */
+/** Default size of a client's message queue in mosquitto and EMQX. */
 const usualServerQueue = 1000;
-/** Later messages with the retain flag are live ones that have kept it. */
+/**
+ * Time after SUBSCRIBE in which retained messages are expected. Later messages with the retain flag are live ones that
+ * have kept the flag.
+ */
 const retainedWithinMs = 30_000;
 const bufferedBytesMax = 1024 * 1024;
 
-/** Runs the MQTT client on a connection. */
+/**
+ * One connection of an MQTT bridge. It drives the MQTT client, publishes batches from an `MqttOutbox`, and acknowledges
+ * the messages of an `MqttInbox` after they are delivered. The first error ends the link for good.
+ */
 export class MqttLink implements BridgeLink {
   readonly batchesMax = 4;
   readonly hasDeadlines = true;
-  /** The server had a session of this client. */
+  /** The Session Present flag of the server's CONNACK. */
   isSessionPresent = false;
   readonly #connection: Connection;
   readonly #parts: LinkParts;
@@ -46,7 +52,7 @@ export class MqttLink implements BridgeLink {
   readonly #inbox: MqttInbox;
   readonly #opened = new Pending();
   readonly #closed = new Pending();
-  /** The filters of each call of `subscribe`, by the id that it has returned. */
+  /** The configured filters of each SUBSCRIBE by packet id, so that an error can name the refused one. */
   readonly #asked = new Map<number, readonly string[]>();
   #deliver: Deliver | undefined;
   #error: ClusterError | undefined;
@@ -67,7 +73,7 @@ export class MqttLink implements BridgeLink {
     this.#client.start();
   }
 
-  /** Resolves when the server has accepted the login and has shown that it goes on working. */
+  /** Resolves when the server has accepted the login, and has then responded to a ping or sent a message. */
   get opened(): Promise<void> {
     return this.#opened.promise;
   }
@@ -79,7 +85,10 @@ export class MqttLink implements BridgeLink {
     return done;
   }
 
-  /** A subscription brings what the server retains. So newer retained messages of the queues go first, and only their subscriptions wait. */
+  /**
+   * Subscribes and starts delivery. Subscribing fetches the server's retained messages, so a subscription that overlaps
+   * newer retained messages in the queues waits until those are sent.
+   */
   async receive(deliver: Deliver): Promise<void> {
     const { context, settings } = this.#parts;
     const waiting = await context.findRetained?.(selectRetained(settings, this.#inbox.topicFilters));
@@ -120,7 +129,8 @@ export class MqttLink implements BridgeLink {
       proceed: (readBytes) => {
         if (!this.#isDelivering && this.#inbox.hasMessages) void this.#deliverAll();
         this.#run();
-        // Servers confirm one by one. While they have enough to do, waking up for each answer only slows both sides.
+        // Servers acknowledge messages one at a time. While many are in flight, waking up for each acknowledgement only
+        // slows both sides.
         const isFewAnswers = readBytes > 0 && readBytes < 2 * busyInFlight;
         if (isFewAnswers && this.#client.machine.inFlight > busyInFlight) this.#connection.readLater?.();
       },
@@ -160,7 +170,10 @@ export class MqttLink implements BridgeLink {
     };
   }
 
-  /** MQTT does not tell a client what the server has dropped. */
+  /**
+   * Warns when the retained messages fill a typical server queue, because MQTT does not report dropped messages to a
+   * client.
+   */
   #warnOfRetained(): void {
     const { context, login } = this.#parts;
     if (context.clock.now() - this.#subscribedAt > retainedWithinMs) return;
@@ -204,7 +217,7 @@ export class MqttLink implements BridgeLink {
     if (this.#error !== undefined) return;
     this.#end(error);
     this.#client.destroy();
-    // After the turn, so that batches which have just finished count as delivered.
+    // Deferred, so that batches that have just finished count as delivered.
     if (this.#isOpen) this.#parts.context.clock.afterTurn(() => this.#parts.context.onLost(error));
   }
 

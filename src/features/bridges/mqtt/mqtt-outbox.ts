@@ -10,20 +10,24 @@ import type { BridgeFailure, BridgeMessage } from '../api/bridge.js';
 import { isRetained, isTopic, type MqttSettings } from './mqtt-settings.js';
 
 /**
- * What earlier connections have found out. MQTT 3.1.1 refuses a message only by closing the connection. So after two such ends without progress,
- * messages go one by one until that message is found.
+ * State that outlives a connection, used to find a message that the server refuses. An MQTT 3.1.1 server can refuse a
+ * message only by closing the connection. After two closes at the same message, messages are sent one at a time until
+ * the offending one is found.
  */
 export class LinkHistory {
-  /** Confirmed messages of batches that did not finish. */
+  /** Acknowledged messages of batches that did not finish. They are not sent again. */
   readonly confirmed: WeakSet<BridgeMessage> = new WeakSet();
-  /** The oldest unconfirmed message at the last ends, and their number. */
+  /** The oldest unacknowledged message at the last close. `ends` counts the consecutive closes at this message. */
   suspect: BridgeMessage | undefined;
   ends = 0;
-  /** Messages that must still go one by one. */
+  /** Number of messages that must still be sent one at a time. */
   singles = 0;
-  /** How many messages the server has taken. */
+  /** Number of messages that the server has accepted. */
   passes = 0;
-  /** Messages at which the server has closed the connection although they went alone, with `passes` at that end, until that is reported. */
+  /**
+   * Messages that made the server close the connection even when sent alone. The value is `passes` at that close, until
+   * the failure has been reported.
+   */
   readonly closers: WeakMap<BridgeMessage, number | 'reported'> = new WeakMap();
 }
 
@@ -35,7 +39,7 @@ interface Batch {
   sent: number;
 }
 
-/** A message with its place. */
+/** A message with its batch and its index in that batch. */
 export interface Ticket {
   readonly batch: Batch;
   readonly index: number;
@@ -57,12 +61,15 @@ const verdicts: ReadonlyMap<number, Verdict> = new Map([
 const closingText =
   'the server closes the connection at this message: it may be too large, or its topic is not allowed';
 
-/** The batches of one connection. */
+/** The outgoing batches of one connection. */
 export class MqttOutbox {
   readonly #settings: MqttSettings;
   readonly #history: LinkHistory;
   readonly #batches = new Set<Batch>();
-  /** By the headers of a message. Messages share that object only if they have the same topic. */
+  /**
+   * Cache of validated properties, keyed by a message's headers object. Only messages with the same topic share that
+   * object.
+   */
   readonly #checked = new WeakMap<object, { readonly topic: string; readonly properties: Properties }>();
 
   constructor(settings: MqttSettings, history: LinkHistory) {
@@ -77,7 +84,7 @@ export class MqttOutbox {
     return batch.done.promise;
   }
 
-  /** Publishes as much as the server takes. */
+  /** Publishes as many messages as the in-flight limit allows. */
   fill(nowMs: number, wallMs: number, machine: ClientMachine<Ticket>): void {
     const history = this.#history;
     for (const batch of this.#batches) {
@@ -107,7 +114,10 @@ export class MqttOutbox {
     }
   }
 
-  /** `suspect` is the oldest unconfirmed message, if the server has closed the connection. */
+  /**
+   * Rejects all open batches. `suspect` is the oldest unacknowledged message, if it was the server that closed the
+   * connection.
+   */
   end(error: Error, suspect: BridgeMessage | undefined): void {
     const history = this.#history;
     let unconfirmed = 0;
@@ -124,7 +134,7 @@ export class MqttOutbox {
     else if (history.ends >= 2) history.singles = unconfirmed + 1;
   }
 
-  /** Returns the reason if the message cannot be sent. */
+  /** Builds the PUBLISH, or returns the reason why the message cannot be sent. */
   #toPacket(message: BridgeMessage, wallMs: number): ClientMessage | string {
     const { topic, payload, headers, id, route, timeMs } = message;
     let properties = this.#findProperties(message);
@@ -151,7 +161,7 @@ export class MqttOutbox {
     if (known?.topic === topic) return known.properties;
     if (!isTopic(topic) || Object.values(headers).some((text) => utf8Length(text) > 0xffff)) return undefined;
     const found = headersToProperties(headers) ?? {};
-    // The ordered list of the publisher does not have what bridges have added.
+    // The publisher's ordered list of user properties does not include headers that bridges have added.
     const listed = (found.userProperties ?? []).filter(([name]) => !name.startsWith('scalebus-'));
     const added = Object.entries(headers).filter(
       ([name]) => !name.startsWith('mqtt-') && listed.every(([other]) => other !== name),
@@ -176,7 +186,7 @@ export class MqttOutbox {
     this.#batches.delete(batch);
     for (const { index, reason } of batch.failures) {
       const message = batch.messages[index];
-      // Its next attempt reaches the server again, which may be well by then.
+      // Let the next attempt reach the server again, which may have recovered by then.
       if (message !== undefined && reason === closingText) this.#history.closers.set(message, 'reported');
     }
     batch.done.resolve(batch.failures);

@@ -8,13 +8,13 @@ import { findSpelling } from '../../../config/similar-names.js';
 import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../ends/options.js';
 import { take } from '../file/fields.js';
 
-/** Flags of a forward or a subscription. Without `retain`, a message keeps its flag. */
+/** Flags of a forward or a subscription. If `retain` is undefined, a message keeps its own flag. */
 interface RouteFlags {
   readonly qos: 0 | 1;
   readonly retain: boolean | undefined;
 }
 
-/** The fields of an MQTT bridge. */
+/** The parsed fields of an MQTT bridge. */
 export interface MqttSettings {
   readonly login: Omit<ClientLogin, 'clientId' | 'user' | 'password'>;
   readonly clientId: string | undefined;
@@ -25,7 +25,7 @@ export interface MqttSettings {
   readonly subscriptions: readonly (SubscribeFilter & RouteFlags)[];
 }
 
-/** Fields of NanoMQ that have no meaning here, with what to do. */
+/** NanoMQ fields that are not supported, each with a hint for the user. */
 const replaced: Readonly<Record<string, string>> = {
   max_send_queue_len: 'the queue is on the disk: remove this field, and see queue.messages',
   max_recv_queue_len: 'the server is slowed down instead: remove this field',
@@ -36,7 +36,7 @@ const replaced: Readonly<Record<string, string>> = {
   transparent: 'subscriptions of clients are not passed on: list the topics in subscription',
 };
 
-/** Reads the fields, under the names that NanoMQ gives them. */
+/** Parses the fields of an MQTT bridge, which use NanoMQ's names. */
 export function readMqttSettings(plan: BridgePlan): MqttSettings {
   const { settings } = plan;
   for (const [name, todo] of Object.entries(replaced)) {
@@ -54,12 +54,15 @@ export function readMqttSettings(plan: BridgePlan): MqttSettings {
   };
 }
 
-/** Whether a server can take a message on this topic. Servers close the connection for control characters too. */
+/**
+ * Whether this is a valid topic to publish on. Control characters are excluded, because servers close the connection
+ * for them too.
+ */
 export function isTopic(topic: string): boolean {
   return topic !== '' && !/[+#\p{Cc}]/u.test(topic) && utf8Length(topic) <= 0xffff;
 }
 
-/** Whether a message is sent with the flag retain. */
+/** Whether a message is sent with the retain flag. */
 export function isRetained({ forwards }: MqttSettings, { route, headers }: BridgeMessage): boolean {
   return forwards[route]?.retain ?? headers['mqtt-retain'] === '1';
 }
