@@ -39,7 +39,6 @@ import { UserQuotas } from './user-quotas.js';
 
 const lateMessage = 'the MQTT broker admits no client yet, because it cannot reach all sessions';
 
-/** What a broker needs. */
 export interface BrokerDeps {
   readonly bus: BusApi & DirectTopicsDeps['bus'];
   readonly placement: Placement;
@@ -50,19 +49,19 @@ export interface BrokerDeps {
   readonly limits: ResolvedBrokerLimits;
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;
-  /** That of its listeners. */
+  /** The connect timeout of the broker's listeners. */
   readonly connectTimeoutMs?: number;
   readonly counters: BrokerCounters;
-  /** Times the acknowledgements of messages. */
+  /** Histogram of the time from a message to its acknowledgement. */
   readonly acknowledgements?: Latency | undefined;
   readonly concerns: Concerns;
   readonly otherNodes: OtherNodes;
-  /** The option `copies` of the node. */
+  /** The replication setting of the node. */
   readonly copies?: Copies | undefined;
-  /** A node has one with replication. */
+  /** Delivers messages to sinks. Only set on a node with replication. */
   readonly durablePublisher?: DurablePublisher | undefined;
   readonly gate: ClientGate;
-  /** Without it only the option `quotas` limits users. */
+  /** Per-user quotas. If undefined, only the option `quotas` applies. */
   readonly users?: UserQuotas;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;
@@ -70,7 +69,16 @@ export interface BrokerDeps {
   readonly isAlone: () => boolean;
 }
 
-/** An MQTT broker whose topics are topics of the bus. It takes clients from listeners. */
+/**
+ * The MQTT broker of one node, whose topics map to bus topics. `openBroker` creates it, and the listeners pass it each
+ * connection that has sent a CONNECT.
+ *
+ * It assembles the parts that do the work (`BrokerParts`), tracks the connected clients, and applies changes that
+ * affect many of them: the deny list, revocations and shutdown.
+ *
+ * It opens sessions only between the time when it can reach all of them (`whenReady`) and `stop`. Outside that period,
+ * clients are turned away as unavailable and must reconnect.
+ */
 export class Broker implements PacketOwner {
   readonly counters: BrokerCounters;
   readonly admin: BrokerAdmin;
@@ -85,10 +93,13 @@ export class Broker implements PacketOwner {
   readonly #closed: ClosedConnections = new Map();
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
+  /** Removes the health check of the login queue. */
   readonly #endCheck: () => void;
   #willCount = 0;
   #stopping: Promise<void> | undefined;
+  /** Clears the warning that the broker is not ready yet. Set while that warning is raised. */
   #clearLate: (() => void) | undefined;
+  /** Clears the not-ready warning and cancels its log line. */
   #endLate: (() => void) | undefined;
 
   constructor(deps: BrokerDeps) {
@@ -126,7 +137,7 @@ export class Broker implements PacketOwner {
     return beginHandshake(this.#context, packet, connection, this.#closed);
   }
 
-  /** The broker for a listener with a gate of its own, which MUST be a sibling of the broker's gate. */
+  /** Returns the packet handler for a listener with its own gate, which MUST be a sibling of the broker's gate. */
   behind(gate: ClientGate, mountPoint?: string): PacketOwner {
     const context = { ...this.#context, gate, mountPoint };
     return { onConnect: (packet, connection) => beginHandshake(context, packet, connection, this.#closed) };
@@ -137,17 +148,16 @@ export class Broker implements PacketOwner {
     return this.#parts.cluster.slots;
   }
 
-  /** The cluster has got its first tenant. */
+  /** Called when the cluster gets its first tenant. */
   followTenants(): void {
     this.#parts.busRoutes.followTenants();
   }
 
-  /** What a client may read has changed without a revocation. */
+  /** Invalidates cached routing decisions after read permissions have changed without a revocation. */
   forgetReaders(): void {
     this.#parts.busRoutes.forgetReaders();
   }
 
-  /** The clients that are connected. */
   get clients(): ReadonlySet<ConnectedClient> {
     return this.#clients;
   }
@@ -157,42 +167,47 @@ export class Broker implements PacketOwner {
   }
 
   get load(): BrokerLoad {
-    // Logins slow down well before they fill all places.
+    // Include the running time, because logins slow down well before they reach the concurrency limit.
     const loginMs = this.logins.waitMs + this.logins.runMs;
     const isLeaving = this.#stopping !== undefined;
     return { clients: this.#clients.size, wills: this.#willCount, loginMs, isLeaving };
   }
 
-  /** Ends the clients and wills that are on the deny list now, and the sessions of those that it bans. */
+  /**
+   * Disconnects the clients on the deny list and drops their wills. Also deletes the sessions of those that it bans.
+   */
   enforceDenyList(): void {
     this.endStored('will', this.#isDenied);
     this.endStored('session', this.#isBanned);
     this.revoke((client) => this.#deps.gate.denyList.denies(client), denied);
   }
 
-  /** Disconnects some clients of this node without their wills. */
+  /** Disconnects the matching clients of this node, and drops their wills. */
   revoke(isMeant: (client: ConnectedClient) => boolean, revocation: Revocation): void {
     for (const client of [...this.#clients].filter(isMeant)) client.revoke(revocation);
   }
 
-  /** Ends the sessions, or only the delayed wills, that `hasLost` finds in the slots of this node. */
+  /** Ends the sessions, or only the delayed wills, that match `hasLost` in the slots of this node. */
   endStored(what: 'session' | 'will', hasLost: SessionTest): void {
     this.#parts.cluster.revoked.add(what, hasLost);
   }
 
-  /** Reports each revocation of a user of this broker. */
+  /** Calls `listener` for each revocation of a user of this broker. */
   onRevoked(listener: (user: string, revocation: Revocation) => void): () => void {
     return this.#deps.gate.revocations.listen(listener);
   }
 
-  /** See `RevokedSessions.doubt`. */
+  /** Checks the user's permissions again after a delay, and ends the sessions that they still forbid. */
   doubt(user: string, findRights: FindRights): void {
     this.#parts.cluster.revoked.doubt(user, findRights);
   }
 
   /**
-   * Resolves when the broker can reach all sessions. Clients that come earlier must connect again. Rejects with `unavailable` after a minute.
-   * Strict sessions need a second broker, which may start only after this one. So for them it resolves after a short time in any case.
+   * Resolves when the broker can reach all sessions. Clients that connect earlier must reconnect. Rejects with
+   * `unavailable` after a minute.
+   *
+   * With strict sessions, it resolves after `strictStartMs` at the latest, because they need a second broker that may
+   * only be started after this one.
    */
   whenReady(): Promise<void> {
     if (this.#keeping.strict) return this.#whenReadyOrLate();
@@ -200,21 +215,21 @@ export class Broker implements PacketOwner {
     return within(this.#deps.clock, 60_000, this.#parts.cluster.ready, () => new ClusterError('unavailable', text));
   }
 
-  /** Says why the broker admits no client, if that has lasted. */
+  /** Returns the reason for the readiness check if the broker has been unable to admit clients for some time. */
   findOutage(): string | undefined {
     return this.#parts.cluster.isCutOff
       ? 'mqtt broker: it admits no client, because it cannot reach the sessions'
       : undefined;
   }
 
-  /** Disconnects the clients that wait for an acknowledgement, so that they send their messages to another node. */
+  /** Disconnects the clients that wait for an acknowledgement, so that they resend their messages to another node. */
   releasePublishers(): void {
     for (const client of [...this.#clients].filter(({ awaitsAcknowledgement }) => awaitsAcknowledgement)) {
       client.close(codes.busy, 'this node cannot store its message; it must send it again');
     }
   }
 
-  /** Names the other nodes with a broker, each with the address for its clients. */
+  /** Sets the other broker nodes, each with the address that it advertises to clients. */
   setBrokers(others: ReadonlyMap<string, string | undefined>): void {
     this.#parts.cluster.setBrokers(others);
     if (this.#clearLate !== undefined) this.#reportLate();

@@ -25,7 +25,6 @@ import { Interest } from './interest.js';
 import { type Taken, WaitingEvents, withoutQueue } from './waiting-events.js';
 import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.js';
 
-/** What the routes need. */
 export interface BusRoutesDeps {
   readonly bus: BusApi;
   readonly clock: Clock;
@@ -35,40 +34,58 @@ export interface BusRoutesDeps {
   readonly confirm: 'delivered' | 'handled';
   readonly p2p: boolean;
   readonly publisherHeader: boolean;
-  /** The clients of this node get a new retained message. */
+  /** Called before a new retained message is delivered to the clients of this node. */
   readonly onRetained: (topic: string) => void;
-  /** A subscription that is not shared has begun or ended. */
+  /** Called when a non-shared subscription is added or removed. */
   readonly onFilter: (filter: string, change: 1 | -1) => void;
-  /** A program has published a message. One broker of the cluster gets this call. */
+  /** Called for a message that a program has published on the bus. Only one broker in the cluster gets this call. */
   readonly onProgramMessage: (message: Message) => void;
 }
 
 /**
- * The way of messages between clients and the bus. A message of a client is published on the bus once, and comes back from there for the clients of this node:
- * so programs, other nodes and clients all see the same events.
+ * Routes messages between the clients of this node and the bus. A client's message is published on the bus once, and
+ * local clients receive it from there, so programs, other nodes and clients all see the same events.
+ *
+ * It has two bus subscriptions:
+ * - `#interest` covers the filters of the local clients. The router matches its events to their sessions.
+ * - `#intake` belongs to a group of all brokers, so that exactly one of them passes each message from a program to
+ *   `onProgramMessage`.
+ *
+ * The bus normally calls local handlers synchronously. While `publish` runs, `#current` therefore identifies the event
+ * as this broker's own, which saves converting it back to a message. Messages with an id may be published more than
+ * once, and are deduplicated before delivery.
  */
 export class BusRoutes {
-  /** Grows whenever a topic may have other clients on this node. */
+  /** Incremented whenever the local subscribers of some topic may have changed. */
   revision = 0;
   readonly #deps: BusRoutesDeps;
   readonly #router = new Router(() => void (this.revision += 1));
   readonly #interest: Interest;
   readonly #waiting: WaitingEvents;
-  /** One queue adds and removes the filters of large sessions, so those of ended sessions cannot pile up. */
+  /**
+   * Adds and removes the filters of large sessions in time slices. Both use one queue, so that removals cannot pile up.
+   */
   readonly #slices: SliceQueue;
   #isStopped = false;
-  /** The ids of the last messages of jobs. */
+  /** The ids of recently routed job messages, for deduplication. */
   readonly #ids = new BoundedMap<string, true>(idsMax);
-  /** MQTT topics by bus topic. The router finds the same string again without hashing it. */
+  /**
+   * Cache from bus topic to MQTT topic. The router then gets the same string instance, which it need not hash again.
+   */
   readonly #topics = new Map<string, string>();
   #intake: BusSubscription | undefined;
   #intakePatterns: readonly string[] = ['/mqtt/**'];
-  /** The message of a client that is being published now. Its event needs no conversion. */
+  /** The client message that `publish` is publishing right now. */
   #current: Message | undefined;
   #currentTopic = '';
-  /** Clients that got the current message, minus the subscriptions of the broker itself that got it. */
+  /**
+   * Number of local clients that got `#current`, minus the broker's own subscription, which the bus counts as a
+   * receiver too.
+   */
   #reached = 0;
-  /** Messages that share a confirmation share their outcome too. */
+  /**
+   * Maps a confirmation to its reason code, so that messages that share a confirmation also share one outcome promise.
+   */
   readonly #outcomes = new WeakMap<Promise<number>, Promise<number>>();
 
   constructor(deps: BusRoutesDeps) {
@@ -78,9 +95,11 @@ export class BusRoutes {
     this.#interest = new Interest(deps, (event) => this.#onEvent(event));
   }
 
-  /** Begins to take the messages of programs. A node with a broker always chooses its own. */
+  /**
+   * Starts taking the messages of programs. The group is `local-first`, so a node with a broker always picks its own.
+   */
   start(): void {
-    // The bus logs each error of a handler, so only a publisher that waits gets a refusal as one.
+    // The bus logs every handler error, so a refusal is thrown only if the publisher waits for the handler.
     const awaited: SinkOptions = { [awaitedHandler]: (event) => this.#onIntake(event)?.then(throwRefusal) };
     this.#intake = this.#deps.bus.subscribe(this.#intakePatterns, (event) => this.#onIntake(event), {
       ...withoutQueue,
@@ -90,19 +109,19 @@ export class BusRoutes {
     });
   }
 
-  /** Also takes the messages that programs publish for tenants from now on. */
+  /** Extends the intake to messages that programs publish for tenants. */
   followTenants(): void {
     this.#intakePatterns = mqttPatterns;
     this.#intake?.update(mqttPatterns);
   }
 
-  /** The reason code that `publish` would refuse the message with. */
+  /** Returns the reason code with which `publish` would refuse the message, if any. */
   findRefusal(message: Message): number | undefined {
     if (findBusTopic(message.topic) === undefined) return codes.topicInvalid;
     return messageToOptions(message, this.#deps.clock.now()) === undefined ? codes.quota : undefined;
   }
 
-  /** True for an ordinary topic without a sink, and without a subscriber on the bus or among the connected clients. */
+  /** True for an ordinary topic that has no sink, no subscriber on the bus, and none among the connected clients. */
   isUnheard(topic: string): boolean {
     const { bus, durablePublisher, p2p } = this.#deps;
     const busTopic = findBusTopic(topic);
@@ -114,7 +133,12 @@ export class BusRoutes {
     );
   }
 
-  /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. `waitMs` is its time for sinks that are away; a will has none. */
+  /**
+   * Publishes a message on the bus, and returns its reason code.
+   * @param id - Set for a message that may be published again. Its outcome waits for the other nodes even at QoS 0, so
+   * that nothing overtakes a will.
+   * @param waitMs - How long to wait for unavailable sinks. Undefined for a will.
+   */
   publish(message: Message, id: string | undefined, waitMs?: number): Outcome {
     const busTopic = findBusTopic(message.topic);
     const plain = messageToOptions(message, this.#deps.clock.now());
@@ -152,17 +176,20 @@ export class BusRoutes {
     return sinks.pace?.holds(publisher) === true && sinks.isNeeded(busTopic);
   }
 
-  /** What a client may read has changed. */
+  /** Invalidates cached routing decisions after read permissions have changed. */
   forgetReaders(): void {
     this.#router.forget();
   }
 
-  /** Gives a message to the clients of this node only. */
+  /** Delivers a message only to the clients of this node. */
   publishHere(message: Message): void {
     this.#router.route(message, this.#deps.clock.now());
   }
 
-  /** Adds or replaces a subscription that is not shared. Resolves when every node knows it; `undefined` if that is so already. */
+  /**
+   * Adds or replaces a non-shared subscription. Resolves when every node knows it, or returns `undefined` if they
+   * already do.
+   */
   subscribe(session: ClientSession, subscription: Subscription, isNew: boolean): Promise<void> | undefined {
     this.#router.add(session, subscription);
     if (isNew) this.#deps.onFilter(subscription.filter, 1);
@@ -170,7 +197,10 @@ export class BusRoutes {
     return this.#deps.isAlone() ? undefined : this.#interest.whenKnown();
   }
 
-  /** Asks the other nodes for the messages of these filters. Calls `use` once: when they know them, after a short time, or when the returned function is called. */
+  /**
+   * Announces these filters to the other nodes ahead of subscribing. Calls `use` exactly once: when they know the
+   * filters, after `prepareMs`, or when the returned function is called.
+   */
   prepare(filters: readonly string[], use: () => void): (() => void) | undefined {
     const { clock, isAlone } = this.#deps;
     if (filters.length === 0 || isAlone()) {
@@ -191,7 +221,10 @@ export class BusRoutes {
     return end;
   }
 
-  /** Like `prepare`, for a session with many filters. It calls `add` for some of them in each turn. An early end leaves out the rest. */
+  /**
+   * Like `prepare`, for a session with many filters. Calls `add` for a slice of them in each turn of the event loop.
+   * Cancelling skips the rest.
+   */
   resume<Item extends { readonly filter: string }>(
     items: readonly Item[],
     add: (item: Item) => void,
@@ -200,7 +233,7 @@ export class BusRoutes {
     let endWait: (() => void) | undefined;
     const drop = this.#slices.add(
       visitFilters(items, add, () => {
-        // Each question to the other nodes is about all filters so far.
+        // One filter is enough, because the wait covers all filters that were added so far.
         endWait = this.prepare(
           items.slice(0, 1).map(({ filter }) => filter),
           use,
@@ -213,7 +246,10 @@ export class BusRoutes {
     };
   }
 
-  /** Ends all subscriptions of a session with many filters. It gets no more messages, and its filters are removed in the next turns. */
+  /**
+   * Ends all subscriptions of a session with many filters. Delivery stops immediately, and the filters are removed in
+   * time slices.
+   */
   unsubscribeAll(session: ClientSession): void {
     this.#slices.add(this.#forget(this.#router.retire(session)));
   }
@@ -234,7 +270,10 @@ export class BusRoutes {
     this.#interest.delete(filter);
   }
 
-  /** Resolves when the events that wait now have become messages; `undefined` if none waits. */
+  /**
+   * Resolves when the events that are now waiting have been converted to messages. Returns `undefined` if there are
+   * none.
+   */
   whenTaken(): Promise<void> | undefined {
     return this.#waiting.whenTaken();
   }
@@ -268,7 +307,7 @@ export class BusRoutes {
   }
 
   async #keep(message: Message, keeping: Promise<KeepOutcome>): Promise<number> {
-    // Published already: the count is that of this node.
+    // Local delivery has already happened. Save its count before the next message resets it.
     const reached = this.#reached;
     const outcome = await keeping;
     if (outcome.kind !== 'kept') return outcome.kind === 'retry' ? codes.busy : toRefusal(outcome.error);
@@ -276,7 +315,7 @@ export class BusRoutes {
     return outcome.reached + reached > 0 ? codes.success : codes.noSubscribers;
   }
 
-  /** The general way, with a confirmation of its own. */
+  /** The general path, without forwarding: publishes with a separate confirmation, if `wanted` requests one. */
   #sendAlone(busTopic: string, message: Message, options: PublishOptions, wanted: ConfirmOptions | undefined): Outcome {
     const { bus, isAlone } = this.#deps;
     const waits = message.qos > 0 && this.#deps.confirm === 'handled';
@@ -288,7 +327,7 @@ export class BusRoutes {
       message.payload,
       wanted === usualConfirmation && !waits ? options : { ...options, ...(waits ? handledConfirmation : wanted) },
     );
-    // Published already: the count is that of this node.
+    // Local delivery has already happened. Save its count before the next message resets it.
     const reached = this.#reached;
     return confirmed.then((report) => {
       this.#reportUnconfirmed(message, report.missing.length);
@@ -338,7 +377,7 @@ export class BusRoutes {
     return undefined;
   }
 
-  /** The message, if this broker is publishing the event now. */
+  /** Returns the original message if this broker is publishing the event right now. */
   #findOwn({ value, topic }: BusEvent): Message | undefined {
     const current = this.#current;
     return value === current?.payload && topic === this.#currentTopic ? current : undefined;
@@ -350,7 +389,7 @@ export class BusRoutes {
 
   #readTopic(busTopic: string): string | undefined {
     const topic = findMqttTopic(busTopic);
-    // Escapes in a bus topic can stand for wildcards, and for more levels than a right with `*` allows.
+    // Escapes in a bus topic can decode to wildcards, or to more levels than a permission with `*` allows.
     if (
       topic === undefined ||
       busTopic.includes('%2F') ||
@@ -370,11 +409,11 @@ export class BusRoutes {
   }
 }
 
-/** A session with more filters is resumed and ended in slices. */
+/** A session with more filters than this is resumed and ended in time slices. */
 export const fewFiltersMax = 200;
 const sliceSteps = 10 * fewFiltersMax;
 
-/** A long filter may have many levels. */
+/** Estimated cost of a filter, in steps of a time slice. A long filter may have many levels. */
 function stepsOf(filter: string): number {
   return 8 + filter.length / 16;
 }
@@ -398,10 +437,16 @@ const idsMax = 20_000;
 
 const usualConfirmation: ConfirmOptions = {};
 const handledConfirmation: ConfirmOptions = { level: 'handled', timeoutMs: 30_000 };
-/** Longer than the others need to remove a silent node. While it is a member, it could get the next connection of the client before the will. */
+/**
+ * Confirmation of a will. The timeout is longer than the cluster needs to remove an unresponsive node. While that node
+ * is a member, it could accept the client's next connection before it gets the will.
+ */
 const willConfirmation: ConfirmOptions = { timeoutMs: 20_000 };
 
-/** Short, because many clients resume when a node has just died and cannot answer. */
+/**
+ * Maximum wait in `prepare`. It is short because many clients resume just after a node has died, and that node cannot
+ * respond.
+ */
 const prepareMs = 100;
 
 function throwRefusal(refusal: ClusterError | undefined): void {
@@ -412,7 +457,10 @@ function judge({ local, nodes, groups }: Receipt, reached: number): number {
   return reached + local + nodes + groups > 0 ? codes.success : codes.noSubscribers;
 }
 
-/** A lost node, a deadline and a full queue pass. Of a handler that has failed only its error can say it, see `Resends`. */
+/**
+ * Maps a failed confirmation to a reason code. A lost node, a timeout and a full queue are transient, and give `busy`.
+ * Only its error can show that a handler's failure is permanent. See `Resends`.
+ */
 function findFailure({ missing, dropped }: ConfirmReport): number | undefined {
   if (dropped > 0 || missing.some(({ why }) => why !== 'handler-failed')) return codes.busy;
   if (missing.length === 0) return undefined;
@@ -432,7 +480,10 @@ function toRefusal({ code }: ClusterError): number {
   return code === 'too-large' ? codes.quota : codes.unspecified;
 }
 
-/** Somebody is waiting for a request or a response of MQTT 5, which may pass a rule or a bridge. */
+/**
+ * Whether a message may linger for batching. An MQTT 5 request or response must not, because somebody is waiting for it
+ * and it may pass through a rule or a bridge.
+ */
 function mayLinger({ pace }: DurablePublisher, { publisher, properties }: Message): boolean {
   if ((properties?.responseTopic ?? properties?.correlationData) === undefined) {
     return pace?.mayLinger(publisher) === true;

@@ -8,15 +8,18 @@ import { busRootOf, findTenant, toOwnName, toOwnText } from '../../base/tenant-n
 
 type ClientFields = Readonly<Record<string, unknown>>;
 
-/** Learns that a client has come or gone. */
+/** Called when a client has connected or disconnected. */
 export type OnPresence = (isOnline: boolean, hasTenant: boolean, createFields: () => ClientFields) => void;
 
-/** Publishes what clients do on `/mqtt-client/{clientId}/{event}`. For the client of a tenant, that topic and the names are the tenant's. */
+/**
+ * Publishes the lifecycle events of clients on `/mqtt-client/{clientId}/{event}`. For a tenant's client, the topic and
+ * the names are in the tenant's namespace.
+ */
 export class ClientEvents {
   readonly #bus: BusApi;
   readonly #log: LimitedLog;
   readonly #onPresence: OnPresence;
-  /** Stands for all events `offline` that are on their way to other nodes. */
+  /** Resolves when all `offline` events published so far have reached the other nodes. */
   #arrived: Promise<void> = Promise.resolve();
 
   constructor(bus: BusApi, log: LimitedLog, onPresence: OnPresence) {
@@ -35,7 +38,7 @@ export class ClientEvents {
     const clientId = toOwnName(clusterId);
     const root = busRootOf(tenant);
     const whole = topicSegment(clientId);
-    // The value has the whole id.
+    // A long id is truncated in the topic. The event's value has the full id.
     const segment =
       whole.length <= topicLengthMax - 32 - root.length
         ? whole
@@ -56,7 +59,10 @@ export class ClientEvents {
     }));
   }
 
-  /** Resolves when the events `offline` so far have reached the nodes of their subscribers, or after `offlineMsMax`. */
+  /**
+   * Resolves when the `offline` events published so far have reached the nodes of their subscribers, or after
+   * `offlineMsMax`.
+   */
   whenArrived(): Promise<void> {
     return this.#arrived;
   }

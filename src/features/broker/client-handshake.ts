@@ -28,10 +28,27 @@ import { Pending } from '../../base/pending.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import { TopicMount } from './topic-mount.js';
 
-/** The closed connections whose packets still wait, by user and client id. Their slots do not know of a DISCONNECT among these, and would publish the will. */
+/**
+ * Closed connections with packets that are not processed yet, by user and client id. Those packets may include a
+ * DISCONNECT that the slot has not seen, so a takeover would wrongly publish the will.
+ */
 export type ClosedConnections = Map<string, ClientHandshake>;
 
-/** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
+/**
+ * Handles a connection from CONNECT to CONNACK, and afterwards forwards its events to the `BrokerClient`. The broker
+ * creates one for each connection.
+ *
+ * The steps are:
+ * 1. Validate the CONNECT, and wait for the connect throttle and the login queue.
+ * 2. Authenticate, with an exchange of AUTH packets if the client names a method.
+ * 3. Check the will, the tenant and the client id against the permissions.
+ * 4. Wait briefly for the backlog of the client's previous connection to this node.
+ * 5. Count the connection against the quotas, open the session, and send CONNACK.
+ *
+ * Most steps can be asynchronous, so the later ones check again that the connection is still open: a dead connection
+ * must not take over a live session. Every path releases the entry in the login queue. `#client` is set only once the
+ * session is open.
+ */
 export class ClientHandshake implements PacketHandlers {
   readonly #context: BrokerContext;
   readonly #connection: PacketConnection;
@@ -39,14 +56,17 @@ export class ClientHandshake implements PacketHandlers {
   #clientId = '';
   #willPairs: PackedPairs | undefined;
   #mount: TopicMount | undefined;
+  /** The entry in the login queue, while this connection waits there or is being checked. */
   #login: PendingLogin | undefined;
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
-  /** Stands before a client whose rights an authorizer gives, or whose login has a rate. */
+  /** Buffers packets ahead of the client if an authorizer decides its permissions, or if its login has a rate limit. */
   #asking: AskingConnection | undefined;
+  /** Cancels the opening of the session. Set only while that is in progress. */
   #abandon: (() => void) | undefined;
+  /** Releases this connection from the quota of its user. */
   #endCount: (() => void) | undefined;
-  /** Made for a client that connects again while this connection has a backlog. */
+  /** Resolves when this connection has ended. Created only if the client reconnects while it has a backlog. */
   #ended: Pending | undefined;
   #hasHungUp = false;
 
@@ -56,7 +76,7 @@ export class ClientHandshake implements PacketHandlers {
     this.#closed = closed;
   }
 
-  /** Judges the first packet. */
+  /** Starts the handshake with the first packet. */
   begin(bytes: Uint8Array): void {
     const packet = readConnect(bytes);
     if (packet.kind !== 'connect') {
@@ -136,7 +156,7 @@ export class ClientHandshake implements PacketHandlers {
       return;
     }
     const { remote, certificate } = this.#connection;
-    // Rights can name the client id, so it is drawn first.
+    // Permissions can refer to the client id, so generate it before authentication.
     this.#clientId = connect.clientId === '' ? this.#context.drawClientId() : toOwnClientId(connect);
     const attempt = { clientId: this.#clientId, user, password, remote, certificate };
     this.#context.gate.throttle(attempt, () => {
@@ -173,7 +193,7 @@ export class ClientHandshake implements PacketHandlers {
       method,
       ask,
       send: (packet) => {
-        // The client decides when it answers, so it must not keep its place.
+        // The client controls how long it takes to respond, so release its entry in the login queue.
         this.#endLogin();
         connection.send(packet);
         connection.proceed();
@@ -186,7 +206,7 @@ export class ClientHandshake implements PacketHandlers {
     void this.#exchange.begin(connect.properties.authData);
   }
 
-  /** Before CONNACK, a client may only answer in an exchange, or disconnect (4.12). */
+  /** Before CONNACK, a client may only send AUTH in an exchange, or DISCONNECT (4.12). */
   #onEarlyPacket(bytes: Uint8Array): 'wait' | 'stop' {
     const packet = readPacket(bytes, 5);
     const isAuth = typeof packet === 'object' && packet.kind === 'auth';
@@ -196,7 +216,10 @@ export class ClientHandshake implements PacketHandlers {
     return 'stop';
   }
 
-  /** From here on, the will has its topic in the broker. */
+  /**
+   * Applies the mount point to the will, and has the authorizer check its topic if there is one. Later steps see the
+   * mounted topic.
+   */
   #obey(given: ConnectPacket, admission: Verdict, told: Properties = noProperties): void {
     const tenant = admission.kind === 'admitted' ? admission.principal.scope.tenant?.name : undefined;
     this.#mount = TopicMount.find(tenant, this.#context.mountPoint, this.#context.limits.delayed);
@@ -208,7 +231,8 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #decide(connect: ConnectPacket, admission: Verdict, told: Properties): void {
-    // It may have gone while somebody was asked: then it must not take the session of a connected client.
+    // The connection may have closed during authentication. It must then not take over the session of a connected
+    // client.
     if (this.#connection.closed) return this.#endLogin();
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
     else if (claimsTenant(connect, this.#clientId, admission)) {
@@ -228,7 +252,10 @@ export class ClientHandshake implements PacketHandlers {
     } else this.#follow(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
   }
 
-  /** Admits the client after the backlog of its closed connection, which a takeover would drop. */
+  /**
+   * Admits the client once the backlog of its previous connection is processed, because a takeover would drop that
+   * backlog.
+   */
   #follow(connect: ConnectPacket, admitted: Admitted, told: Properties): void {
     const clientId = toClusterName(admitted.principal.scope.tenant?.name, this.#clientId);
     const key = toClosedKey({ user: connect.user, clientId });
@@ -244,7 +271,7 @@ export class ClientHandshake implements PacketHandlers {
     void endsInTime(this.#context.clock, earlierBacklogMs, earlier.#ended.promise).then(admitLater);
   }
 
-  /** Only a will that does not refuse its client can still be a forbidden one. */
+  /** Removes a will that the client may not leave. Wills that cause a refusal were handled by `#decide`. */
   #dropForbiddenWill(connect: ConnectPacket, principal: Principal): ConnectPacket {
     const { will } = connect;
     const { limits, reports } = this.#context;
@@ -262,7 +289,7 @@ export class ClientHandshake implements PacketHandlers {
     const { level } = connect;
     const tenant = principal.scope.tenant?.name;
     const clientId = toClusterName(tenant, this.#clientId);
-    // A client without any right gets a session of its own, which ends with its connection.
+    // A client without any permission gets a separate session, which ends with its connection.
     const hasSession = principal.allows('mqtt-session', clientId);
     const terms = findTerms(connect, hasSession ? limits : { ...limits, sessionExpiryMaxMs: 0 });
     const drawn = connect.clientId === '' ? this.#clientId : undefined;
@@ -312,9 +339,9 @@ export class ClientHandshake implements PacketHandlers {
         return false;
       }
       this.#client = client;
-      // Before its CONNACK, it could not be listed among the closed connections.
+      // A hang-up before CONNACK could not be recorded in `#closed`, so record it now.
       if (this.#hasHungUp) this.onHangUp();
-      // It would keep everything that the opening has needed for as long as the connection lasts.
+      // Release the closure, which would retain the state of the handshake for the lifetime of the connection.
       this.#abandon = undefined;
       context.counters.connected += 1;
       const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
@@ -355,7 +382,10 @@ export class ClientHandshake implements PacketHandlers {
     });
   }
 
-  /** A stored session may have subscribed with other rights: earlier ones, or those of another listener. */
+  /**
+   * Removes subscriptions that are no longer allowed. A persistent session may have made them with earlier permissions,
+   * or at another listener.
+   */
   #checkRights(client: BrokerClient, principal: Principal, entry: SessionEntry): void {
     const { reports } = this.#context;
     const { subscriptions } = entry.session;
@@ -376,20 +406,21 @@ export class ClientHandshake implements PacketHandlers {
   #findWhyLost(user: string | undefined, principal: Principal, wanted: Subjects['mqtt-subscribe']): string | undefined {
     const { filter, group } = wanted;
     if (!this.#context.gate.mayJoin(user, group)) return 'its group now belongs to other users';
-    // Each message of such a filter is checked. A member of a group would take messages from the others, and then drop them.
+    // Such a filter can stay, because each message is checked on delivery. A group member cannot: it would take
+    // messages from the other members and then drop them.
     if (group === undefined && !principal.readsAllMqtt) return undefined;
     const isAllowed = this.#mount?.has(filter) !== false && principal.allows('mqtt-subscribe', wanted);
     return isAllowed ? undefined : 'its stored session has a filter that it may not subscribe to';
   }
 
-  /** Counts the connection for its user, or refuses it. */
+  /** Counts the connection against its user's quotas. Above a limit, refuses it and returns `undefined`. */
   #count(connect: ConnectPacket, tenant: string | undefined): Holding | undefined {
     const { users } = this.#context;
     const payer = users.payerOf(connect.user, tenant);
     const counted =
       users.usage.findSizeRefusal(payer, connect.will?.payload.length ?? 0) ?? users.connect(payer, this.#clientId);
     if ('why' in counted) {
-      // MQTT 3.1.1 cannot say that a refusal passes, and many clients would not come again.
+      // MQTT 3.1.1 cannot mark a refusal as temporary, and many clients would not retry.
       this.#refuse(connect, counted.limit === 'heap' && connect.level < 5 ? codes.busy : codes.quota, counted.why);
       return undefined;
     }
@@ -402,7 +433,7 @@ export class ClientHandshake implements PacketHandlers {
     this.#endLogin();
     const { level, clientId, properties } = client;
     const bytesMax = properties?.packetBytesMax ?? Number.POSITIVE_INFINITY;
-    // The reason is left out, and at last the answer, if the client does not accept as many bytes.
+    // To fit the client's packet size limit, omit the reason string, or else the whole CONNACK.
     const answers = [{ reasonString: why }, noProperties].map((told) =>
       writeConnack(level, { sessionPresent: false, code, properties: told }),
     );
@@ -411,20 +442,26 @@ export class ClientHandshake implements PacketHandlers {
   }
 }
 
-/** What is known of a client that is refused. */
+/** The parts of a CONNECT that are needed to refuse it. */
 interface RefusedClient {
   readonly level: MqttLevel;
   readonly clientId: string;
   readonly properties?: Properties;
 }
 
-/** The user name of a tenant's device begins with its tenant, and many devices use it as their id. Both spellings are one client. */
+/**
+ * Strips the user's own tenant from a client id. The user name of a tenant's device begins with the tenant, and many
+ * devices use it as their id, so both forms must mean the same client.
+ */
 function toOwnClientId({ clientId, user = '' }: ConnectPacket): string {
   const own = toOwnName(clientId);
   return own !== '' && findTenant(clientId) === findTenant(user) ? own : clientId;
 }
 
-/** A hook that asks the directory would admit the device of a tenant among the clients of the operator. */
+/**
+ * Whether the client id or the user names a tenant that the login does not belong to. Otherwise, a hook that queries
+ * the directory would admit a tenant's device among the operator's clients.
+ */
 function claimsTenant(
   { clientId, user: given }: ConnectPacket,
   ownId: string,
@@ -444,7 +481,7 @@ function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>)
   return fault === 'malformed' ? codes.malformed : codes.protocolError;
 }
 
-/** The longest wait of a CONNECT for the backlog of the connection before it. */
+/** Maximum time that a CONNECT waits for the backlog of the previous connection. */
 const earlierBacklogMs = 1000;
 
 const droppedText =

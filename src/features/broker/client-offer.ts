@@ -6,16 +6,19 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
 
-/** The parts of MQTT that a broker can turn off. */
+/** The MQTT features that a broker can disable. */
 type Offer = Pick<ResolvedBrokerLimits, 'qosMax' | 'retainAvailable'>;
 
-/** Why a message or a will ends its connection. */
+/** The reason code and message with which a connection is closed or refused. */
 export interface OfferFault {
   readonly code: number;
   readonly why: string;
 }
 
-/** Finds what a message or a will uses although the broker does not offer it (MQTT 5, 3.2.2.3.4 and 3.2.2.3.5). */
+/**
+ * Returns an error if a message or a will uses a feature that the broker has disabled (MQTT 5, 3.2.2.3.4 and
+ * 3.2.2.3.5).
+ */
 export function findOfferFault(
   { qos, retain }: Pick<MessageFields, 'qos' | 'retain'>,
   { qosMax, retainAvailable }: Offer,
@@ -30,7 +33,7 @@ const retainFault = {
   why: 'its message or will is retained, and retainAvailable is false',
 };
 
-/** Finds why a will refuses its client. */
+/** Returns the error with which a client is refused because of its will, if any. */
 export function findWillFault(
   will: WillFields,
   limits: Offer & Pick<ResolvedBrokerLimits, 'payloadBytesMax'>,
@@ -39,23 +42,29 @@ export function findWillFault(
   return { code: codes.tooLarge, why: 'the payload of its will is larger than payloadMax' };
 }
 
-/** What CONNACK says about the parts that are off. */
+/** Returns the CONNACK properties that announce the disabled features. */
 export function offerToProperties({ qosMax, retainAvailable }: Offer): Properties {
   return { ...(qosMax < 2 && { qosMax }), ...(!retainAvailable && { retainAvailable: 0 }) };
 }
 
-/** A mosquitto bridge has its will without anybody asking for it, so that one never costs it the connection. */
+/**
+ * Decides what happens to a will, given the client's permissions. The state will of a mosquitto bridge never causes a
+ * refusal, because mosquitto sets it by default.
+ */
 export function judgeWill(
   topic: string,
   principal: Principal,
   { forbiddenWill }: Pick<ResolvedBrokerLimits, 'forbiddenWill'>,
 ): 'keep' | 'drop' | 'refuse' {
-  // A client that may have no session has proved too little to leave messages behind.
+  // A client that may not have a session is not trusted to leave messages behind.
   if (principal.allows('mqtt-publish', topic)) return principal.hasAny('mqtt-session') ? 'keep' : 'drop';
   return isBridgeStateTopic(topic) ? 'drop' : forbiddenWill;
 }
 
-/** Judges a will again when its connection ends, and returns true if it is dropped. Only labels change without a revocation, and an authorizer has forgotten its answer by then. */
+/**
+ * Checks a will again when its connection ends, and returns true if it is dropped. Only permissions by device label are
+ * checked: all others change with a revocation, and an authorizer's cached result has expired by then.
+ */
 export function dropLostWill({ connect: { will }, principal, clientId, context }: EndedClient): boolean {
   if (will === undefined || principal.scope.devices === undefined) return false;
   if (principal.allows('mqtt-publish', will.topic)) return false;

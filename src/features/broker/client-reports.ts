@@ -6,7 +6,6 @@ import type { BrokerCounters } from './broker-counters.js';
 import type { DropReason } from './machine/session.js';
 import type { ClientReport } from './machine/slot/commands.js';
 
-/** What the reports need. */
 export interface ClientReportsDeps {
   readonly clock: Pick<Clock, 'now' | 'wallMs'>;
   readonly logger: Logger;
@@ -24,18 +23,21 @@ interface Tally {
   loggedAt: number;
 }
 
-/** The one place where a broker counts, logs and remembers what it drops or refuses for a client. */
+/** Counts, logs and records everything that the broker drops or refuses for a client. */
 export class ClientReports {
   readonly #deps: ClientReportsDeps;
   readonly #byClient = new BoundedMap<string, Tally[]>(clientsMax);
-  /** Each kind has its own limit, so that many full queues do not hide a refused filter. */
+  /** One rate-limited log per counter, so that many full queues do not hide a refused filter. */
   readonly #logs = new Map<Counter, LimitedLog>();
 
   constructor(deps: ClientReportsDeps) {
     this.#deps = deps;
   }
 
-  /** Raises a counter. A client gets one line a minute for each counter. `clientId` is empty if no single client is meant. */
+  /**
+   * Increments a counter, and logs at most one line per minute for each client and counter. `clientId` is empty if no
+   * single client is affected.
+   */
   add(kind: Counter, clientId: string, why: string, topic?: string): void {
     const { clock, counters } = this.#deps;
     const tally = this.#tallyOf(kind, clientId);
@@ -50,13 +52,13 @@ export class ClientReports {
     this.#log(clientId, tally);
   }
 
-  /** A message does not reach its client. */
+  /** Reports a message that was not delivered to its client. */
   drop(why: DropReason, clientId: string, topic?: string): void {
     const { kind, text } = drops[why];
     this.add(kind, clientId, text, topic);
   }
 
-  /** What this node remembers of a client id. */
+  /** Returns the reports that this node has recorded for a client id. */
   find(clientId: string): readonly ClientReport[] {
     return (this.#byClient.get(clientId) ?? []).map(({ kind, count, lastAt, why, topic }) => ({
       kind,

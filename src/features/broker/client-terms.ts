@@ -7,29 +7,29 @@ import type { ResolvedBrokerLimits } from './options.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import { variableLength, writeReason } from '../../io/mqtt/machine/write-packet.js';
 
-/** What a client and the broker agreed on for one connection. */
+/** The negotiated parameters of one connection. */
 export interface ClientTerms {
   readonly level: MqttLevel;
   readonly isBridge: boolean;
   readonly receiveMax: number;
   /** The largest packet that the client accepts, with its header. */
   readonly packetBytesMax: number;
-  /** Aliases that the broker may use. */
+  /** Number of topic aliases that the broker may use towards the client. */
   readonly topicAliasMax: number;
-  /** The client wants reason strings. */
+  /** Whether the client accepts reason strings. */
   readonly wantsReasons: boolean;
   readonly keepAliveMs: number;
   readonly silenceMs: number;
   readonly expiryMs: number;
 }
 
-/** The limits from which the terms and the CONNACK follow. */
+/** The broker limits that determine the negotiated parameters and the CONNACK. */
 export type TermLimits = Pick<
   ResolvedBrokerLimits,
   'inFlightMax' | 'topicAliasMax' | 'keepAliveMaxMs' | 'idleMs' | 'sessionExpiryMaxMs' | 'qosMax' | 'retainAvailable'
 >;
 
-/** Works out what counts for a connection. */
+/** Negotiates the parameters of a connection from its CONNECT and the broker's limits. */
 export function findTerms(packet: ConnectPacket, limits: TermLimits): ClientTerms {
   const { level, properties } = packet;
   const keepAliveMs = findKeepAlive(packet, limits);
@@ -47,28 +47,28 @@ export function findTerms(packet: ConnectPacket, limits: TermLimits): ClientTerm
   };
 }
 
-/** Only in MQTT 5 the server can choose the keep-alive period (3.2.2.3.14). */
+/** Only MQTT 5 lets the server override the keep-alive period (3.2.2.3.14). */
 function findKeepAlive({ level, keepAlive }: ConnectPacket, { keepAliveMaxMs }: TermLimits): number {
   if (level < 5) return keepAlive * 1000;
   const maxMs = Math.min(65_535_000, Math.max(1000, Math.floor(keepAliveMaxMs / 1000) * 1000));
   return keepAlive === 0 ? maxMs : Math.min(keepAlive * 1000, maxMs);
 }
 
-/** Before MQTT 5, a session without the clean flag has no end of its own. */
+/** Before MQTT 5, a persistent session has no expiry of its own, so it gets the maximum. */
 function findExpiry({ level, cleanStart, properties }: ConnectPacket, mostMs: number): number {
   if (level < 5) return cleanStart ? 0 : mostMs;
   return Math.min(mostMs, expiryToMs(properties.sessionExpiry ?? 0));
 }
 
-/** The greatest number means: for ever. */
+/** Converts a session expiry interval. The maximum value means that it never expires. */
 export function expiryToMs(seconds: number): number {
   return seconds === 0xffff_ffff ? Number.POSITIVE_INFINITY : seconds * 1000;
 }
 
-/** Finds why a CONNECT is refused before anybody is asked; `undefined` if it is not. */
+/** Returns the reason code with which a CONNECT is refused before authentication, if any. */
 export function findConnectFault({ level, clientId, cleanStart, will }: ConnectPacket): number | undefined {
   if (clientId.length > clientIdLengthMax) return codes.clientIdInvalid;
-  // Before MQTT 5, a client without an id cannot have a stored session (3.1.1, 3.1.3.1); MQTT 3.1 wants an id.
+  // In MQTT 3.1.1, a client without an id cannot have a persistent session (3.1.3.1). MQTT 3.1 always requires an id.
   if (clientId === '' && (level === 3 || (level === 4 && !cleanStart))) return codes.clientIdInvalid;
   if (will !== undefined && !isWillUsable(will)) return codes.topicInvalid;
   return undefined;
@@ -78,10 +78,10 @@ function isWillUsable({ topic, properties: { responseTopic = topic } }: NonNulla
   return (findTopicFault(topic) ?? findTopicFault(responseTopic)) === undefined && findBusTopic(topic) !== undefined;
 }
 
-/** Longest client id. MQTT asks servers to accept 23 characters. */
+/** Maximum length of a client id. MQTT requires servers to accept at least 23 characters. */
 const clientIdLengthMax = 1024;
 
-/** What CONNACK tells an MQTT 5 client (3.2.2.3). Features without a property are available. */
+/** The CONNACK properties for an MQTT 5 client (3.2.2.3). A feature without a property is available. */
 export function connackProperties(
   { properties, keepAlive }: ConnectPacket,
   terms: ClientTerms,
@@ -105,7 +105,10 @@ export function connackProperties(
   };
 }
 
-/** Writes an answer with the reason of its first refusal, if the client wants reasons and takes a packet of that size (3.4.2.2.2). */
+/**
+ * Encodes an acknowledgement with the reason string of its first error code, if the client accepts reason strings and a
+ * packet of that size (3.4.2.2.2).
+ */
 export function withReason(
   { wantsReasons, packetBytesMax }: ClientTerms,
   answers: readonly number[],
@@ -118,7 +121,10 @@ export function withReason(
   return packet.length <= packetBytesMax ? packet : write();
 }
 
-/** Writes DISCONNECT, with the reason if the client wants it and takes a packet of that size. `undefined` without a code, or if the client can get none. */
+/**
+ * Encodes DISCONNECT, with the reason string if the client accepts it and a packet of that size. Returns `undefined`
+ * without a code, before MQTT 5, or if no packet fits.
+ */
 export function writeDisconnect(
   terms: ClientTerms,
   code: number | undefined,

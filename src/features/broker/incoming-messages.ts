@@ -24,7 +24,7 @@ import type { MessageOutcome } from '../devices/api/device.js';
 import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
 import type { Holding } from '../../cluster/access/usage.js';
 
-/** What the parts of a client share. */
+/** The state that a `BrokerClient` shares with its `IncomingMessages` and `SubscriptionRequests`. */
 export interface ClientPartDeps {
   readonly context: BrokerContext;
   readonly session: ClientSession;
@@ -33,45 +33,59 @@ export interface ClientPartDeps {
   readonly principal: Principal;
   readonly user: string | undefined;
   readonly holding: Holding;
-  /** `undefined` if the client gets every message of its subscriptions. */
+  /** Read check for each message. Undefined if the client may read everything that its subscriptions match. */
   readonly mayRead: Subscription['mayRead'];
   readonly device: DeviceView | undefined;
   readonly client: PartOwner;
 }
 
-/** What the parts of a client ask of it. */
+/** The methods of `BrokerClient` that its parts call. */
 export interface PartOwner {
   isOpen(): boolean;
-  /** Reads on after `wait`, unless there is another reason to wait. */
+  /** Resumes reading after `wait`, unless there is another reason to wait. */
   proceed(): void;
   close(code: number, why: string): void;
   send(packet: Uint8Array): void;
-  /** Disconnects the client, because it broke a rule. */
+  /** Disconnects the client for a protocol violation. */
   violate(code: number, why: string): 'stop';
 }
 
 /**
- * Receives the messages of one client and acknowledges them (MQTT 3.1.1 and 5, 4.3). A message that can never be accepted is acknowledged: MQTT 5 clients get a
- * reason code; MQTT 3.1.1 has none, and such a client would send the message again for ever.
+ * Handles PUBLISH and PUBREL from one client, and sends their acknowledgements (MQTT 3.1.1 and 5, 4.3). `BrokerClient`
+ * creates it on first use.
+ *
+ * A message is validated, authorized, offered to the device gateway, and published through the `SessionEntry`. Its
+ * outcome is a reason code, or a promise of one. Acknowledgements are sent in arrival order, even if the outcomes
+ * arrive in another order. Too many open outcomes pause reading (`isFull`).
+ *
+ * A permanent refusal is acknowledged, with a reason code in MQTT 5. MQTT 3.1.1 has no such codes, and without an
+ * acknowledgement its client would resend the message forever. A temporary failure (`busy`) or a timeout is never
+ * acknowledged: the connection is closed, so that the client resends.
  */
 export class IncomingMessages {
   readonly #deps: ClientPartDeps;
   readonly #aliases: IncomingAliases;
-  /** QoS 2 messages of this connection that count for the client's quota (MQTT 5, 4.9). */
+  /**
+   * Number of QoS 2 messages on this connection that await PUBREL. They count against the client's send quota (MQTT 5,
+   * 4.9).
+   */
   #open = 0;
-  /** Acknowledgements leave in the order of their messages (4.6), also when a later message is stored first. */
+  /** Unsent acknowledgements in arrival order (4.6). Undefined when there are none. */
   #pending: PendingAnswer[] | undefined;
-  /** The last outcome that is not known yet, with its messages. */
+  /** The most recent unresolved outcome, and the messages that share it. */
   #awaited: { readonly outcome: Promise<number>; readonly answers: AwaitedAnswer[] } | undefined;
-  /** A QoS 0 message waits for capacity. */
+  /** True while a QoS 0 message waits for its outcome, which pauses reading. */
   #isHeld = false;
-  /** Resolves when the last message that waits for the device directory is passed on or refused. */
+  /** Resolves when the last message that waits for the device directory has been published or refused. */
   #lastTurn: Promise<unknown> | undefined;
-  /** Most clients use the same topic again. */
+  /** The last topic that passed validation. Most clients publish on the same topic repeatedly. */
   #validTopic: string | undefined;
-  /** It is not cancelled by an acknowledgement, so a connection needs at most one timer in a minute. */
+  /**
+   * Cancels the acknowledgement timeout. An acknowledgement does not cancel it, so a connection needs at most one timer
+   * per minute.
+   */
   #cancelWatch: CancelTimer | undefined;
-  /** Of the message that is being read, until its answer takes it. */
+  /** Latency measurement of the message being read, until its acknowledgement takes it over. */
   #timing: Timing | undefined;
 
   constructor(deps: ClientPartDeps) {
@@ -79,19 +93,22 @@ export class IncomingMessages {
     this.#aliases = new IncomingAliases(deps.terms.level === 5 ? deps.context.limits.topicAliasMax : 0, deps.holding);
   }
 
-  /** Nothing more may be read now. Common clients ignore their quota at QoS 1, so they are read more slowly instead. */
+  /**
+   * Whether reading must pause. Common clients ignore their send quota at QoS 1, so the broker applies backpressure
+   * instead.
+   */
   get isFull(): boolean {
     const { limits, waiting } = this.#deps.context;
     const pending = this.#pending?.length ?? 0;
     return this.#isHeld || pending > limits.inFlightMax || (pending > busyInFlightMax && waiting.count > waitingMax);
   }
 
-  /** An acknowledgement waits until its message is stored. */
+  /** Whether an acknowledgement is waiting for its message to be stored. */
   get hasPending(): boolean {
     return this.#pending !== undefined;
   }
 
-  /** The connection has ended. */
+  /** Called when the connection has ended. */
   end(): void {
     this.#cancelWatch?.();
   }
@@ -129,7 +146,10 @@ export class IncomingMessages {
     return this.#accept(packet, topic);
   }
 
-  /** A client of MQTT 3.1.1 may leave any number of QoS 2 messages open. Returns false if it was disconnected. */
+  /**
+   * Records a QoS 2 message that awaits PUBREL. An MQTT 3.1.1 client may leave any number open, so the heap guard
+   * limits them. Returns false if the client was disconnected.
+   */
   #openIncoming(packetId: number): boolean {
     const { session, context, holding } = this.#deps;
     if (this.#open >= context.limits.inFlightMax && !holding.usage.hasCapacityToKeep(holding.payer.owner)) {
@@ -161,13 +181,13 @@ export class IncomingMessages {
     return this.isFull ? 'wait' : 'more';
   }
 
-  /** Rights and limits are those of the topic on which the message will be published. */
+  /** Handles a message on `$delayed/…`. Permissions and limits apply to the topic on which it will be published. */
   #delay(packet: PublishPacket, whole: string): 'more' | 'wait' {
     const { context, entry } = this.#deps;
     const { packetId } = packet;
     const delayed = findDelayedTopic(whole, context.clock.wallMs());
     if (delayed === undefined) return this.#refuse(packet, codes.topicInvalid, whole);
-    // A client that may have no session has proved too little to leave messages behind.
+    // A client that may not have a session is not trusted to leave messages behind.
     if (!this.#deps.principal.hasAny('mqtt-session')) return this.#refuse(packet, codes.notAuthorized, whole);
     const { topic, delayMs } = delayed;
     const outcome =
@@ -181,7 +201,7 @@ export class IncomingMessages {
     return this.#deps.device?.isChecking === true || this.#lastTurn !== undefined;
   }
 
-  /** The message of a device goes to the gateway, and also to the subscribers of its topic. */
+  /** Publishes a device's message to the subscribers of its topic too, and combines that outcome with the gateway's. */
   #publishDecoded(message: Message, packetId: number, decoded: MessageOutcome | Promise<MessageOutcome>): Outcome {
     const { entry, terms, device } = this.#deps;
     if (decoded === 'not-authorized') return codes.notAuthorized;
@@ -196,7 +216,7 @@ export class IncomingMessages {
     return decoded.then((outcome) => joinOutcomes(outcome, published, terms));
   }
 
-  /** Subscribers get the message after the gateway has decided, and after the client's earlier messages. */
+  /** Publishes a message after the gateway has decided on it, and after the client's earlier messages. */
   async #publishInTurn(
     message: Message,
     packetId: number,
@@ -206,7 +226,7 @@ export class IncomingMessages {
     entry.hurry();
     const publish = (outcome: MessageOutcome): { readonly outcome: MessageOutcome; readonly published: Outcome } => {
       const isRefused = outcome === 'not-authorized' || outcome === 'retry' || outcome === 'overloaded';
-      // In an object, so that the next message does not wait until this one is stored.
+      // Wrap the promise in an object, so that the next message does not wait until this one is stored.
       return { outcome, published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
     };
     const turn = Promise.all([decoded, this.#lastTurn]).then(([outcome]) =>
@@ -230,7 +250,10 @@ export class IncomingMessages {
     else void outcome.then(complete);
   }
 
-  /** A packet above the size limit has passed. Only clients that do not know the limit get here. */
+  /**
+   * Handles a packet above the size limit, of which only the start was kept. Only clients before MQTT 5, which do not
+   * know the limit, get here.
+   */
   onLarge(start: Uint8Array): 'more' | 'stop' {
     const { session, context, client } = this.#deps;
     const publish = readPublishStart(start);
@@ -243,19 +266,21 @@ export class IncomingMessages {
     return 'more';
   }
 
-  /** The topic of a message. Returns `undefined` if the client was disconnected for it. */
+  /** Resolves the topic or alias of a message. Returns `undefined` if that disconnected the client. */
   #findTopic(packet: PublishPacket): string | undefined {
     const { client } = this.#deps;
     const resolved = this.#aliases.resolve(packet);
     if (resolved === 'alias') client.violate(codes.topicAlias, 'a topic alias is not allowed');
     else if (resolved === 'unknown') client.violate(codes.protocolError, 'a message has no topic and no known alias');
     else if (resolved === 'full') this.#closeForHeap();
-    // The text of the last message has its hash already, and the new one can be collected young.
+    // Reuse the previous string: its hash is already computed, and the new one can be garbage-collected young.
     else return resolved.topic === this.#validTopic ? this.#validTopic : resolved.topic;
     return undefined;
   }
 
-  /** Finds why the message cannot be accepted. `device` is set if the gateway gets it. */
+  /**
+   * Returns the reason code with which the message is refused, if any. `device` is set if the gateway gets the message.
+   */
   #findRefusal(packet: PublishPacket, topic: string, device?: DeviceView): number | undefined {
     this.#validTopic = topic;
     const isAllowed = this.#deps.principal.allows('mqtt-publish', topic) || device?.mayOffer(topic) === true;
@@ -271,7 +296,7 @@ export class IncomingMessages {
     const { holding, entry, terms } = this.#deps;
     const { usage, payer } = holding;
     if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
-    // A login is stopped by its own queues first, and by those of others only when they are full.
+    // The heap guard stops a login for its own queues first, and for those of others only when they are full.
     const isHeavy = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
     if (isHeavy) usage.refuseByHeap(payer);
     if (isHeavy || (qos > 0 && entry.isHeld(topic, payer.owner))) return terms.level === 5 ? codes.quota : codes.busy;
@@ -288,7 +313,10 @@ export class IncomingMessages {
     return this.isFull ? 'wait' : 'more';
   }
 
-  /** The slot may have this try or an earlier one, and a refusal gets no PUBREL. MQTT 3.1.1 has no refusals. */
+  /**
+   * Whether a refusal must also free the packet id in the slot, which may have recorded this attempt or an earlier one.
+   * No PUBREL follows a refusal. MQTT 3.1.1 has no refusals.
+   */
   #mayBeOpenInSlot(qos: Qos): boolean {
     return qos === 2 && this.#deps.terms.level === 5 && this.#deps.entry.isStored;
   }
@@ -311,7 +339,7 @@ export class IncomingMessages {
     const { messageExpiry } = properties;
     return new Message({
       topic,
-      // The packet shares memory with what comes next.
+      // Copy the payload, because the packet shares its buffer with the following ones.
       payload: payload.length === 0 ? emptyBytes : payload.slice(),
       qos,
       retain,
@@ -341,7 +369,10 @@ export class IncomingMessages {
     return timing;
   }
 
-  /** Each step of a message has its own deadline, but some steps follow each other, and some wait for earlier messages. */
+  /**
+   * Enforces an overall timeout for the oldest pending acknowledgement. Each step has its own deadline, but steps add
+   * up, and some wait for earlier messages.
+   */
   #watch(): void {
     const { context, client } = this.#deps;
     const cameAt = this.#pending?.[0]?.cameAt;
@@ -352,12 +383,16 @@ export class IncomingMessages {
       client.close(codes.busy, 'its message was not stored in time; it must send it again');
       return;
     }
-    // Nearly every message is stored in time. So all connections share a look shortly before, and only a late one needs its own timer.
+    // Nearly every message is stored in time. So all connections share a timer tick shortly before the deadline, and
+    // only a late message needs its own timer.
     const watch = (): void => this.#watch();
     this.#cancelWatch = atGridBefore(context.clock, lookMs, dueAt, watch) ?? context.clock.setTimer(dueAt, watch);
   }
 
-  /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
+  /**
+   * Acknowledges a message when its outcome resolves. The messages of a burst usually share one outcome promise, so
+   * only the first attaches a handler.
+   */
   #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
     this.#deps.context.waiting.count += 1;
     this.#deps.context.logins.noteArrival(answer.cameAt);
@@ -379,7 +414,7 @@ export class IncomingMessages {
     this.#deps.context.unfinished.add(this.#deps.session);
   }
 
-  /** Returns false if the broker has stopped, and has reported the message already. */
+  /** Ends the wait of a QoS 0 message. Returns false if the broker has stopped and has already reported the message. */
   #release(): boolean {
     this.#isHeld = false;
     return this.#deps.context.unfinished.delete(this.#deps.session);
@@ -401,7 +436,7 @@ export class IncomingMessages {
       pending.shift();
       this.#acknowledge(first.qos, first.packetId, first.code, first.timing);
     }
-    // A list that lives until the next message of its client would reach the old heap.
+    // Drop the empty array. If it lived until the next message, it would be promoted to the old generation.
     if (pending.length === 0) this.#pending = undefined;
     this.#deps.client.proceed();
   }
@@ -417,12 +452,12 @@ export class IncomingMessages {
   #acknowledge(qos: Qos, packetId: number, code: number, timing: Timing | undefined): void {
     const { terms, session, client } = this.#deps;
     if (code === codes.busy) {
-      // Without an acknowledgement the client sends the message again.
+      // Without an acknowledgement, the client resends the message.
       client.close(code, 'its message could not be stored; it must send it again');
       return;
     }
     timing?.end();
-    // Only MQTT 5 has reasons.
+    // Only MQTT 5 has reason codes.
     const known = terms.level === 5 ? code : 0;
     if (code === codes.quota && known === 0) {
       this.#deps.holding.usage.reportLoss(`${session.clientId} is above a limit, and MQTT 3.1.1 cannot refuse`);
@@ -435,29 +470,33 @@ export class IncomingMessages {
     );
   }
 
-  /** Messages of an earlier connection were not counted here. */
+  /** Decrements `#open`, but not below 0, because messages of an earlier connection were not counted. */
   #close(): void {
     if (this.#open > 0) this.#open -= 1;
   }
 }
 
-/** Longest time from a message to its acknowledgement. */
+/** Maximum time from a message to its acknowledgement. */
 const acknowledgeMsMax = 60_000;
+/** Period of the shared timer tick for acknowledgement timeouts. */
 const lookMs = 1000;
 /**
- * Above this many waiting messages in the broker, each client is read only up to `busyInFlightMax`. A waiting report takes some KiB, and
- * a longer queue adds no throughput: its reports only reach their deadlines, which closes their connections.
+ * When more messages than this are waiting in the broker, each client is limited to `busyInFlightMax`. A waiting report
+ * takes a few KiB, and a longer queue adds no throughput: its reports only time out, which closes their connections.
  */
 const waitingMax = 16_384;
-/** A client that sends little stays below it, so its pings and replies are still read. A paused one goes on at its own next outcome. */
+/**
+ * In-flight limit per client on a busy broker. A client that sends little stays below it, so its pings and replies are
+ * still read. A paused client resumes at its next outcome.
+ */
 const busyInFlightMax = 8;
 
 interface PendingAnswer {
   readonly qos: Qos;
   readonly packetId: number;
-  /** `undefined` until the message is stored. */
+  /** The reason code. Undefined until the outcome is known. */
   code: number | undefined;
-  /** Missing if the code was known at once. Such an answer is never the first one that waits. */
+  /** Arrival time. Missing if the code was known immediately, and such an entry is never first in the queue. */
   readonly cameAt?: MonotonicMs;
   readonly timing: Timing | undefined;
 }
@@ -466,7 +505,7 @@ interface AwaitedAnswer extends PendingAnswer {
   readonly cameAt: MonotonicMs;
   readonly topic: string;
   readonly retain: boolean;
-  /** The message was not for the gateway. */
+  /** True if the message was not for the device gateway. */
   readonly isPlain: boolean;
 }
 
@@ -474,7 +513,7 @@ function writeRefusal(terms: ClientTerms, kind: 'puback' | 'pubrec', packetId: n
   return withReason(terms, [code], (reason) => writeAcknowledgement(kind, packetId, code, reason));
 }
 
-/** One reason code for what the gateway and the broker did with a message. */
+/** Combines the outcomes of the gateway and the broker into one reason code. */
 function joinOutcomes(outcome: MessageOutcome, code: number, { level }: ClientTerms): number {
   if (outcome === 'not-authorized') return codes.notAuthorized;
   if (outcome === 'retry') return codes.busy;
@@ -484,7 +523,7 @@ function joinOutcomes(outcome: MessageOutcome, code: number, { level }: ClientTe
   return outcome === 'taken' ? codes.success : code;
 }
 
-/** A message that must come again does not wait for its other ways. */
+/** Like `joinOutcomes`, for promises. If the gateway requests a retry, it does not wait for the broker's outcome. */
 async function joinLater(
   decoded: MessageOutcome | Promise<MessageOutcome>,
   published: Promise<number>,

@@ -5,27 +5,33 @@ import { withoutQueue } from './waiting-events.js';
 import { filterToPattern } from '../../io/mqtt/machine/topic-map.js';
 
 /**
- * The one subscription of the broker on the bus. It stays small, whatever the clients subscribe to: it has the first levels of their filters; the more different
- * ones there are, the fewer levels. Other nodes learn the whole filters, mostly as hashes.
+ * Maintains the single bus subscription that covers the filters of all local clients. To keep it small, it uses only
+ * the first levels of each filter, and fewer levels when there are many distinct patterns. Other nodes learn the
+ * complete filters separately, mostly as hashes.
  */
 export class Interest {
   readonly #bus: BusApi;
   readonly #clock: Clock;
   readonly #handler: EventHandler;
-  /** For each number of levels, the patterns and how many filters need them. */
+  /** For each entry of `depths`, the number of filters that need each pattern. */
   readonly #counts = depths.map(() => new Map<string, number>());
+  /** Index in `depths` of the patterns that the subscription uses. */
   #depthAt = 0;
-  /** `undefined` if every node knows the patterns. */
+  /**
+   * Whether the other nodes know the patterns: `undefined` if they do, a promise while that is being confirmed, or
+   * `'unasked'` before that has begun.
+   */
   #known: Promise<void> | 'unasked' | undefined;
   #subscription: BusSubscription | undefined;
+  /** The complete filters, with which other nodes narrow what they send to this subscription. */
   #wanted: WantedPatterns | undefined;
-  /** The next question to the other nodes. All changes of a turn share it. */
+  /** The confirmation that starts after this turn of the event loop. All changes in the turn share it. */
   #asking: Promise<void> | undefined;
-  /** Filters that are no longer needed, and wait for a later turn. Until then they only bring messages that no client gets. */
+  /** Filters whose removal is deferred. Until then, they only attract messages that no client gets. */
   readonly #unneeded: string[] = [];
   #deletesLeft = deletesPerTurn;
   #cancelPause: CancelTimer | undefined;
-  /** Changes of the subscription in this turn. */
+  /** Number of changes to the subscription in this turn of the event loop. */
   #updates = 0;
 
   constructor({ bus, clock }: { readonly bus: BusApi; readonly clock: Clock }, handler: EventHandler) {
@@ -34,20 +40,19 @@ export class Interest {
     this.#handler = handler;
   }
 
-  /** The patterns of the subscription. */
   get patterns(): readonly string[] {
     return [...(this.#counts[this.#depthAt]?.keys() ?? [])];
   }
 
-  /** `undefined` while no client has a filter. */
+  /** The bus subscription. Undefined while no client has a filter. */
   get subscription(): BusSubscription | undefined {
     return this.#subscription;
   }
 
   add(filter: string): void {
-    // So what waits cannot grow faster than it is removed.
+    // Remove one deferred filter for each new one, so that the deferred list cannot grow faster than it drains.
     this.#deleteUnneeded(1);
-    /** The widest of its patterns that is new. All narrower ones are new too. */
+    /** Index in `depths` of the filter's widest new pattern. All narrower ones are new too. */
     let newAt = -1;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
@@ -62,7 +67,7 @@ export class Interest {
     if (this.#wanted?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#asking ?? 'unasked';
   }
 
-  /** A client may end thousands of filters at once, so they are removed in pieces. */
+  /** Removes a filter. A client may remove thousands together, so removals above `deletesPerTurn` are deferred. */
   delete(filter: string): void {
     if (this.#deletesLeft > 0) {
       this.#deletesLeft -= 1;
@@ -96,7 +101,7 @@ export class Interest {
       if (count > 1) counts?.set(pattern, count - 1);
       else if (counts?.delete(pattern) === true && at === this.#depthAt) isGone = true;
     }
-    // Half of the limit, so that one client that comes and goes does not change it each time.
+    // Hysteresis at half the limit, so that one client that comes and goes does not change the depth each time.
     const finer = this.#counts[this.#depthAt - 1];
     if (finer !== undefined && finer.size < patternsMax / 2) {
       this.#depthAt -= 1;
@@ -105,7 +110,10 @@ export class Interest {
     if (isGone) this.#change(false);
   }
 
-  /** Resolves when every node knows the patterns; `undefined` if that is so already. A node that does not answer learns them later. */
+  /**
+   * Resolves when every node knows the patterns, or returns `undefined` if they already do. An unresponsive node learns
+   * them later.
+   */
   whenKnown(): Promise<void> | undefined {
     if (this.#known !== 'unasked') return this.#known;
     const end = (): void => {
@@ -134,7 +142,10 @@ export class Interest {
     this.#subscription = undefined;
   }
 
-  /** An update costs as much as all patterns. So after a few of them the subscription takes every topic until the turn ends. */
+  /**
+   * Updates the subscription. An update processes all patterns, so after `updatesPerTurn` of them it matches every
+   * topic until the turn ends.
+   */
   #change(isNewRoot: boolean): void {
     if (this.#updates === 0) this.#clock.afterTurn(() => this.#endTurn());
     this.#updates += 1;
@@ -159,13 +170,16 @@ export class Interest {
   }
 }
 
-/** Escapes can make a pattern longer than the bus allows. */
+/**
+ * Converts the first `levels` of a filter to a pattern. Uses fewer levels if escapes make it longer than the bus
+ * allows.
+ */
 function toWidePattern(filter: string, levels: number): string {
   const pattern = filterToPattern(filter, levels);
   return pattern.length <= topicLengthMax ? pattern : toWidePattern(filter, levels - 1);
 }
 
-/** Levels of a filter that its pattern has. */
+/** Possible numbers of filter levels in a pattern, from the narrowest to the widest. */
 const depths = [4, 2, 1, 0] as const;
 const widestAt = depths.length - 1;
 
@@ -174,8 +188,8 @@ const updatesPerTurn = 16;
 /** Removing a filter takes about 0.02 ms. */
 const deletesPerTurn = 500;
 
-/** Most patterns of a broker. */
+/** Maximum number of patterns in the subscription. */
 const patternsMax = 64;
 
-/** Longest time that a SUBACK waits until all nodes know the patterns. */
+/** Maximum time that a SUBACK waits until all nodes know the patterns. */
 const readyMs = 2000;

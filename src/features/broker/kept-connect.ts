@@ -1,19 +1,29 @@
+/** Reduces the memory of the CONNECT packet that a client retains for the lifetime of its connection. */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { findPropertiesCost, findTextCost } from '../../cluster/access/machine/quotas.js';
 import type { ConnectPacket, Properties, WillFields } from '../../io/mqtt/machine/packets.js';
 import { readProperties } from '../../io/mqtt/machine/read-properties.js';
 import { writeProperties } from '../../io/mqtt/machine/write-packet.js';
 
-/** The user properties of a will as bytes. As objects they would take up to twenty times as much, and in the heap. */
+/**
+ * The user properties of a will in encoded form. As objects they would take up to twenty times the memory, and on the
+ * heap.
+ */
 export interface PackedPairs {
   readonly bytes: Uint8Array;
-  /** Thousands of such wills would fill the heap for which their connections are closed. */
+  /**
+   * True if the decoded properties are large. The heap guard drops such a will, because publishing thousands of them
+   * would fill the heap that it is trying to free.
+   */
   readonly isHeavy: boolean;
 }
 
 const lightBytesMax = 16_384;
 
-/** A CONNECT without user properties. Nothing reads those of the packet itself; for those of its will see `packWillPairs`. */
+/**
+ * Returns the CONNECT without user properties. Those of the packet are unused, and `packWillPairs` preserves those of
+ * the will.
+ */
 export function withoutPairs(connect: ConnectPacket): ConnectPacket {
   const { properties, will } = connect;
   if ((properties.userProperties ?? will?.properties.userProperties) === undefined) return connect;
@@ -28,7 +38,7 @@ function dropPairs({ userProperties: _dropped, ...others }: Properties): Propert
   return others;
 }
 
-/** `undefined` if there is no will with user properties. */
+/** Encodes the user properties of the will. Returns `undefined` if there are none. */
 export function packWillPairs({ will }: ConnectPacket): PackedPairs | undefined {
   const userProperties = will?.properties.userProperties;
   if (userProperties === undefined) return undefined;
@@ -37,14 +47,17 @@ export function packWillPairs({ will }: ConnectPacket): PackedPairs | undefined 
   return { bytes: writer.take(), isHeavy: findPropertiesCost(writer.length, userProperties.length) > lightBytesMax };
 }
 
-/** The will as its client has sent it. Do not keep it. */
+/** Restores the will with its user properties. Do not retain the result. */
 export function toWholeWill(will: WillFields | undefined, pairs: PackedPairs | undefined): WillFields | undefined {
   if (will === undefined || pairs === undefined) return will;
   const read = readProperties(new ByteReader(pairs.bytes), 'will');
   return typeof read === 'string' ? will : { ...will, properties: { ...will.properties, ...read } };
 }
 
-/** Rough bytes of the heap for the texts of a CONNECT. 0 for those of the usual length, which the cost of a connection includes. */
+/**
+ * Estimates the heap bytes of the strings in a CONNECT. Returns 0 for strings of normal length, which the base cost of
+ * a connection includes.
+ */
 export function findConnectCost({ clientId, user, properties, will }: ConnectPacket): number {
   const { contentType, responseTopic } = will?.properties ?? {};
   return findTextCost(clientId, user, properties.authMethod, will?.topic, contentType, responseTopic);
