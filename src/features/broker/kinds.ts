@@ -22,13 +22,13 @@ import { mqttBrokerResource, mqttGatewayResource } from './options.js';
 type Options = Record<string, unknown>;
 type Close = () => Promise<void>;
 
-/** A listener whose options are checked. */
+/** A listener with validated options, ready to be opened. */
 interface ListenerPlan {
   readonly addresses: readonly Address[];
   open(): Promise<Close>;
 }
 
-/** The kinds of resources that listen for MQTT. */
+/** Creates the resource kinds that listen for MQTT. */
 export function createKinds(
   host: FeatureHost<{ readonly resources: ListenerResources }>,
 ): Record<string, ResourceKind> {
@@ -71,7 +71,7 @@ function readFields(group: Group, document: ResourceDocument, variables: Variabl
   return readDocument(group, document, { variablePrefix: 'BROKER_', variables });
 }
 
-/** The options, with the exports of the modules that they name. */
+/** Returns the options with `protocol` and `authenticate` replaced by the exports of the modules that they name. */
 async function withCode(
   given: Options,
   node: HostNode,
@@ -89,7 +89,10 @@ async function withCode(
   return options;
 }
 
-/** The broker reads ACL and password files by their paths, so attached ones are written to a private folder. */
+/**
+ * Starts a broker from a resource. The broker reads ACL and password files by path, so attached files are written to a
+ * private temporary directory.
+ */
 async function openBroker(node: HostNode, given: Options, { fields, texts, files }: ResourceDocument): Promise<Close> {
   let folder: string | undefined;
   const withPath = async (options: Options, field: string): Promise<Options> => {
@@ -103,7 +106,10 @@ async function openBroker(node: HostNode, given: Options, { fields, texts, files
   };
   const remove = async (): Promise<void> =>
     folder === undefined ? undefined : rm(folder, { recursive: true, force: true });
-  /** For the broker and for each listener. `written` has the same place of the document, with the contents of files and as it was typed. */
+  /**
+   * Resolves the attached files in the options of the broker or of one listener. `written` holds that part of the
+   * document twice: with the contents of files, and as raw source.
+   */
   const withFiles = async (options: Options, written: readonly unknown[]): Promise<Options> => {
     const result = { ...(await withPath(options, 'aclFile')) };
     const itemOf = (field: string, index: number): readonly unknown[] =>
@@ -112,7 +118,7 @@ async function openBroker(node: HostNode, given: Options, { fields, texts, files
       const logins: Options[] = [...options['logins']];
       for (const [index, login] of logins.entries()) {
         const [content, typed] = itemOf('logins', index).map((one) => readSpelt(one, 'secret'));
-        // Tokens are signed with the whole file, also with the line break at its end.
+        // Tokens are signed with the whole file, including its trailing line break.
         logins[index] = files.has(String(typed)) ? { ...login, secret: content } : await withPath(login, 'file');
       }
       result['logins'] = logins;
@@ -149,7 +155,7 @@ function createListenerKind(
 ): ResourceKind {
   return {
     stage: 'listener',
-    // The node that checks a document may not be selected, and need not have its variables.
+    // Check without variables: the node that validates a document may not run it, and need not have them.
     check: async (document) => void (await toPlan(document)),
     start: async (first) => {
       let plan = await toPlan(first, process.env);
@@ -157,7 +163,7 @@ function createListenerKind(
       let refused: { readonly version: string; readonly error: unknown } | undefined;
       const update = async (document: ResourceDocument): Promise<void> => {
         const version = JSON.stringify(document.fields);
-        // Each further try would disconnect the clients again.
+        // Do not retry a version that has failed, because each attempt disconnects the clients.
         if (refused?.version === version) throw refused.error;
         refused = undefined;
         const next = await toPlan(document, process.env);
@@ -177,7 +183,7 @@ function createListenerKind(
   };
 }
 
-/** Clients stay connected to the old ports while a new port cannot be opened. */
+/** Verifies that each new port can be opened, so that clients stay connected to the old ports if one cannot. */
 async function checkNewPorts({ parts }: HostNode, next: ListenerPlan, open: ListenerPlan): Promise<void> {
   for (const address of next.addresses) {
     if (address.port === 0 || open.addresses.some(({ port }) => port === address.port)) continue;
@@ -186,7 +192,7 @@ async function checkNewPorts({ parts }: HostNode, next: ListenerPlan, open: List
   }
 }
 
-/** What is known about the kinds `mqtt-broker` and `mqtt-gateway` without a node. */
+/** The fields and checks of the kinds `mqtt-broker` and `mqtt-gateway`, for validating a document without a node. */
 export const documentKinds: Record<string, DocumentKind> = {
   'mqtt-broker': {
     fields: mqttBrokerResource,

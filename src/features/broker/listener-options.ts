@@ -9,7 +9,7 @@ import type { mqttListenerFields } from './options.js';
 /** The certificates of a listener. */
 export interface MqttTls extends ServerTls {}
 
-/** A listener whose options are checked. */
+/** The validated options of a listener. */
 export interface ResolvedListener {
   readonly scheme: string;
   readonly address: Address;
@@ -23,7 +23,7 @@ export interface ResolvedListener {
 
 const defaultPorts: Readonly<Record<string, number>> = { mqtt: 1883, mqtts: 8883, ws: 8083, wss: 8084 };
 
-/** Throws `invalid-options`. */
+/** Validates the options of a listener. Throws `invalid-options`. */
 export function resolveListener(
   listener: Resolved<typeof mqttListenerFields>,
   sharedTls: MqttTls | undefined,
@@ -49,10 +49,10 @@ export function resolveListener(
   };
 }
 
-/** What errors say about the forms of an address. */
+/** The valid forms of a listener address, for error messages. */
 export const listenerForms = 'HOST:PORT, a URL with mqtt://, mqtts://, ws:// or wss://, or unix:PATH';
 
-/** Takes the address of a listener apart; `undefined` if it is not valid. */
+/** Parses the address of a listener. Returns `undefined` if it is invalid. */
 export function findListenerPlace(url: string): Pick<ResolvedListener, 'scheme' | 'address' | 'path'> | undefined {
   const [, file] = /^unix:(?:\/\/)?(.+)$/.exec(url) ?? [];
   if (file !== undefined) return { scheme: 'unix', address: { host: resolve(file), port: 0 }, path: undefined };
@@ -62,12 +62,12 @@ export function findListenerPlace(url: string): Pick<ResolvedListener, 'scheme' 
   return { scheme: scheme ?? 'mqtt', address, path };
 }
 
-/** The URL of a listener that has this address. */
+/** Formats the URL of a listener that is bound to `address`. */
 export function listenerToUrl({ scheme, path = '' }: ResolvedListener, address: Address): string {
   return scheme === 'unix' ? `unix:${address.host}` : `${scheme}://${addressToText(address)}${path}`;
 }
 
-/** Says whether strangers on other machines can send a CONNECT. */
+/** Whether unauthenticated clients on other machines can send a CONNECT. */
 export function isExposed({ scheme, address, proxies, tls }: ResolvedListener): boolean {
   if (clientCertificates(tls) === 'required') return false;
   return proxies !== undefined || (scheme !== 'unix' && !isLoopbackHost(address.host));

@@ -24,7 +24,7 @@ export interface MqttBroker {
   start(): Promise<void>;
   /** Disconnects every client and stops listening. Idempotent. When the node stops, it stops its broker first. */
   stop(): Promise<void>;
-  /** The counters of the broker as they are now. */
+  /** A snapshot of the broker's counters. */
   stats(): Readonly<BrokerCounters>;
   /** Disconnects clients and refuses them on all nodes. Rejects with `invalid-options`. */
   deny(rule: DenyRule): Promise<DenyReport>;
@@ -32,7 +32,10 @@ export interface MqttBroker {
   allow(target: DenyTarget): Promise<DenyReport>;
   /** The deny list. */
   denied(): readonly DenyRule[];
-  /** Reads certificates, password files and the ACL file now. Without this call a change counts within a second. */
+  /**
+   * Reloads certificates, password files and the ACL file now. Without this call, a change takes effect within a
+   * second.
+   */
   reload(): Promise<void>;
 }
 
@@ -124,9 +127,9 @@ class BrokerOnNode implements MqttBroker {
     onStop(node.parts.onStop('mqtt broker', () => this.stop()));
     try {
       await node.startup.whenReady();
-      // Only nodes with a broker load its modules.
+      // Imported lazily, so that only nodes with a broker load its modules.
       const { openBroker } = await import('./open-broker.js');
-      // It may have been stopped while it was loading.
+      // `stop` may have been called during the import.
       if (this.#stopping !== undefined) return;
       onStop(onClientsRefused(node, () => void this.stop().catch(report)));
       this.#open = await openBroker({ node, settings: this.#settings, counters: this.#counters, onStop });
@@ -137,7 +140,7 @@ class BrokerOnNode implements MqttBroker {
   }
 
   async #stop(): Promise<void> {
-    // If the start failed, its caller has got the error.
+    // If the start failed, its caller has already received the error.
     await Promise.allSettled([this.#starting]);
     await this.#undo.run();
   }

@@ -18,7 +18,7 @@ import type { Connections } from '../../io/transport/connections.js';
 import { proxiesToRanges } from '../../io/transport/proxies-field.js';
 import { createProxyLayer } from '../../io/transport/proxy-layer.js';
 
-/** The MQTT devices of one node. */
+/** The gateway for the MQTT devices of one node. */
 export type MqttGateway = NodeGateway;
 
 /** Connects MQTT devices to a running node. Throws `invalid-options`, `insecure-address`, `not-started` or `stopped`. */
@@ -56,13 +56,13 @@ async function behindProxies(
   return new LayeredListener({ clock, logger, metrics, unread, port: 'mqtt', ...handshakes });
 }
 
-/** Checks the options of a gateway, and opens nothing. Throws `invalid-options` or `insecure-address`. */
+/** Validates the options of a gateway, without opening anything. Throws `invalid-options` or `insecure-address`. */
 export function readMqttGateway(
   given: MqttGatewayOptions,
 ): Omit<Resolved<typeof mqttGatewayFields>, 'listen'> & { readonly listen: Address } {
   const checked = read(mqttGatewayFields, given, { of: 'createMqttGateway' });
   const options = { ...checked, listen: toMqttAddress(checked.listen) };
-  // Checked here as well, so that the caller gets the error at once and not from `start`.
+  // Validate here too, so that the caller gets the error synchronously and not from `start`.
   resolveMqttOptions(options);
   if (options.proxyProtocol !== undefined && options.authenticate === undefined && !options.insecure) {
     const why = 'with proxyProtocol other machines reach the gateway; give authenticate, or insecure: true';
@@ -71,7 +71,7 @@ export function readMqttGateway(
   return options;
 }
 
-/** The address of an option `listen`. Throws `invalid-options`. */
+/** Parses the option `listen`. Throws `invalid-options`. */
 export function toMqttAddress(text: string): Address {
   const address = /^\d+$/.test(text) ? undefined : findAddress(text, 1883);
   if (address !== undefined) return address;

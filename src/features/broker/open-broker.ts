@@ -32,12 +32,12 @@ import { brokerMetrics } from './broker-metrics.js';
 import { runningBrokersOf } from './running-brokers.js';
 import { checkMayAcknowledge, onClientsRefused } from '../../state/sinks/api/missing-option.js';
 
-/** What a broker is made from. */
+/** The input of `openBroker`. */
 export interface BrokerPlan {
   readonly node: HostNode;
   readonly settings: BrokerSettings;
   readonly counters: BrokerCounters;
-  /** Registers a step of the stop. Later ones run first, also after a start that failed. */
+  /** Registers a cleanup step. The steps run in reverse order, also after a failed start. */
   readonly onStop: (stop: () => void | Promise<void>) => void;
 }
 
@@ -58,7 +58,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const { packetBytesMax } = settings.options;
   const files = new WatchedFiles(parts);
   onStop(() => files.stop());
-  // The files and the list are read before the broker is made.
+  // The access files and the deny list are read before the broker exists.
   let made: Broker | undefined;
   const gates = await openGates(plan, files, () => made);
   const gate = must(gates[0], 'a listener');
@@ -106,7 +106,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   onStop(uptimeOf(node).addOverloadCheck(() => broker.logins.waitMs > standingMs));
   onStop(followLabelChanges(parts, broker));
   onStop(parts.access.topics.changed.add(() => broker.forgetReaders()));
-  // The ports close first, so that clients and load balancers turn to another node.
+  // Close the ports first, so that clients and load balancers switch to another node.
   onStop(closePorts);
   onStop(disconnectIfRefused(node, broker));
   await broker.whenReady();
@@ -122,7 +122,10 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   return { gate, denials, files, listeners };
 }
 
-/** The stop that follows would serve the clients until their sessions have moved. */
+/**
+ * Disconnects all clients as soon as the node refuses clients. The normal stop that follows would serve them until
+ * their sessions have moved.
+ */
 function disconnectIfRefused(node: HostNode, { clients }: Broker): () => void {
   return onClientsRefused(node, (why) => {
     for (const client of clients) client.close(codes.stopping, why);
@@ -162,7 +165,7 @@ async function openDevices(
         publisherHeader: settings.options.publisherHeader,
       };
     },
-    // The broker has disconnected its clients by then.
+    // Nothing to do: the broker has disconnected its clients by then.
     stop: () => Promise.resolve(),
   };
   const gateway = await openGateway(node, { ...options, component }, (user) =>

@@ -19,7 +19,6 @@ import { watchCertificates } from '../../io/tls/certificates.js';
 import { clientCertificates } from '../../io/tls/tls-options.js';
 import { networkMetrics } from '../devices/api/gateway-metrics.js';
 
-/** What the listeners of a broker share. */
 export interface ListenerDeps {
   readonly parts: HostParts;
   readonly settings: BrokerSettings;
@@ -34,9 +33,9 @@ export interface OpenListener {
   readonly scheme: string;
   readonly address: Address;
   readonly url: string;
-  /** `host:port` for clients of other nodes; `undefined` if none is known. */
+  /** The `host:port` to which other nodes can redirect clients. Undefined if none is known. */
   readonly advertised: string | undefined;
-  /** Accepts no more clients, and keeps those that are connected. */
+  /** Stops accepting connections, and leaves the existing ones open. */
   readonly closePort: () => Promise<void>;
   readonly stop: () => Promise<void>;
 }
@@ -59,7 +58,7 @@ export async function openListener(listener: BrokerListener, deps: ListenerDeps)
       metrics,
       scheme,
     },
-    // The address was checked with the options of the broker.
+    // The address was already checked with the broker's options.
     { listen: listener.address, insecure: true, ...limits },
   );
   if (scheme === 'unix') await removeDeadSocket(listener.address, deviceConnections);
@@ -104,7 +103,8 @@ async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promi
   }
   if (!scheme.startsWith('ws')) return layers;
   const { createWebSocketLayer } = await import('../../io/transport/websocket-layer.js');
-  // Any page that a person opens can reach a loopback address.
+  // Any web page that the user opens can reach a loopback address, so a local-only listener accepts only local origins
+  // by default.
   const allowsOrigin = (origin: string): boolean =>
     origins?.includes(origin) ??
     (!listener.access.isLocalOnly || isLoopbackHost(findAddress(origin.replace(/^\w+:\/\//, ''), 0)?.host ?? ''));
@@ -120,7 +120,7 @@ async function createTlsLayer(tls: MqttTls, { files, parts }: ListenerDeps): Pro
   return secure.layer;
 }
 
-/** A killed process leaves its socket file behind. */
+/** Removes the Unix socket file that a killed process has left behind. */
 async function removeDeadSocket(address: Address, connections: Connections): Promise<void> {
   const [file] = await Promise.allSettled([lstat(address.host)]);
   if (file.status === 'rejected' || !file.value.isSocket()) return;

@@ -55,7 +55,7 @@ const rebalance = {
   ...defineWire(mqtt, 'rebalance', call<RebalanceRequest, RebalanceReport>()),
   findAble: findRebalancer,
 };
-/** Time for the last calls of a rebalancing, after its `waitMs`. */
+/** Extra timeout for the last calls of a rebalance, after its `waitMs`. */
 const reportMs = 10_000;
 
 /** The flags of `client rebalance`. */
@@ -87,7 +87,7 @@ const by = flag('--by <KIND>', kinds, having(unchecked<DenyTarget['by']>(anyText
 const target = { by: required(kinds, unchecked<DenyTarget['by']>(anyText)), value: required('what is refused') };
 const reason = flag('--reason <TEXT>', 'a note for the list');
 
-/** What people and tools can ask about MQTT sessions, retained messages and the deny list. */
+/** The operations and commands for MQTT sessions, retained messages and the deny list. */
 export const operations = [
   defineGroup('client', 'manage the MQTT clients of the cluster'),
   defineOperation({
@@ -269,13 +269,13 @@ export const operations = [
   }),
 ];
 
-/** What a broker offers to operators. */
+/** The contract of the broker's service. */
 export const brokerContract = contractOf(mqtt, operations);
 
-/** The service for the deny list, on each node with a broker. */
+/** The contract of the deny list's service, which runs on each node with a broker. */
 export const denyContract = contractOf(denyList, operations);
 
-/** Always the first broker, so that it can refuse a second run. */
+/** Always selects the first broker by name, so that it can refuse a concurrent run. */
 async function findRebalancer(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,
@@ -296,7 +296,7 @@ function listOptions({ options }: OperationRequest): ReturnType<typeof options> 
   return { timeoutMs: 30_000, ...options() };
 }
 
-/** A payload needs the right to subscribe to its topic. */
+/** Omits the payload of each message whose topic the caller has no permission to subscribe to. */
 async function* hidePayloads(messages: AsyncIterable<ShownRetained>, caller: RightHolder): AsyncIterable<RetainedRow> {
   for await (const message of messages) {
     const { topic, qos } = message;

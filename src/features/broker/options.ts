@@ -26,10 +26,10 @@ import { loginField } from './logins/login-options.js';
 import { quotaFields } from '../../cluster/access/quota-fields.js';
 import { proxiesField } from '../../io/transport/proxies-field.js';
 
-/** The longest time that MQTT can name. It stands for no end. */
+/** The longest interval that MQTT can encode. It means no limit. */
 const foreverMs = 0xffff_ffff * 1000;
 
-/** Limits of a broker. Limits of a session count for each client. */
+/** Limits of a broker. Session limits apply to each client. */
 export const brokerLimits = fields({
   /**
    * Maximum number of sessions that this node owns, including those of offline clients. Further clients are refused. 0
@@ -150,10 +150,10 @@ export const brokerLimits = fields({
   moveClientsMs: duration({ usual: '2s', most: '1m' }),
 });
 
-/** Limits of a broker. Limits of a session count for each client. */
+/** Limits of a broker. Session limits apply to each client. */
 export interface BrokerLimits extends Given<typeof brokerLimits> {}
 
-/** `BrokerLimits` with all defaults. */
+/** `BrokerLimits` with the defaults applied. */
 export type ResolvedBrokerLimits = Resolved<typeof brokerLimits>;
 
 /** One address on which a broker accepts clients. */
@@ -277,7 +277,7 @@ export const mqttBrokerFields = fields({
 /** How a node runs an MQTT broker. */
 export interface MqttBrokerOptions extends Given<typeof mqttBrokerFields> {}
 
-/** Limits of the listener of an MQTT gateway. They count for each connection unless they say otherwise. */
+/** Limits of the listener of an MQTT gateway. They apply to each connection unless stated otherwise. */
 export const mqttGatewayLimits = fields({
   /** Maximum number of open connections. At the limit, a new connection replaces an unauthenticated one or is closed. */
   clientsMax: count({ usual: 20_000 }),

@@ -6,22 +6,25 @@ import type { Subscription } from './machine/session.js';
 import type { BrokerContext } from './broker-context.js';
 import type { SessionEntry } from './session-entry.js';
 
-/** A read that fails at once, as in a broker that stops, makes no pause by itself. */
+/**
+ * Filters to process before yielding to the event loop. A read that fails immediately, as on a stopping broker, does
+ * not yield by itself.
+ */
 const filtersPerTurn = 200;
 
-/** Sends one client the retained messages of its new subscriptions, no faster than it takes them. */
+/** Sends the retained messages for a client's new subscriptions, with backpressure. */
 export class RetainedSender {
   readonly #context: BrokerContext;
   readonly #entry: SessionEntry;
   readonly #onIdle: () => void;
-  /** By their texts. The first one is being served. */
+  /** The subscriptions to serve, by filter string. The first one is in progress. */
   readonly #wanted = new Map<string, Subscription>();
   #isRunning = false;
   #wake: (() => void) | undefined;
-  /** After the connection has ended: how many more messages go to the queue of the session. */
+  /** Set when the connection has ended: the number of messages that may still be queued in the session. */
   #left: number | undefined;
 
-  /** `onIdle` is called when it has served all subscriptions. */
+  /** `onIdle` is called when all subscriptions have been served. */
   constructor(context: BrokerContext, entry: SessionEntry, onIdle: () => void) {
     this.#context = context;
     this.#entry = entry;
@@ -38,13 +41,16 @@ export class RetainedSender {
     this.#wanted.delete(text);
   }
 
-  /** The client may have space again. */
+  /** Resumes sending when the client may have capacity again. */
   proceed(): void {
     this.#wake?.();
     this.#wake = undefined;
   }
 
-  /** The connection has ended. A stored session gets the rest, up to half of its queue. */
+  /**
+   * Called when the connection has ended. A persistent session still gets the remaining messages, up to half of its
+   * queue.
+   */
   end(): void {
     this.#left = this.#entry.isStored ? Math.floor(this.#context.limits.queueMax / 2) : 0;
     this.proceed();
@@ -71,7 +77,7 @@ export class RetainedSender {
     const { text, filter, qos, id, mayRead } = subscription;
     const subscriptionIds = id === undefined ? undefined : [id];
     for await (const page of this.#context.readRetained(filter)) {
-      // A message is taken from its page only when it can be sent, because a newer one may come meanwhile.
+      // Take a message from the page only when it can be sent, because a newer one may replace it meanwhile.
       await this.#whenReady();
       for (const message of page) {
         if (this.#left === 0 || this.#wanted.get(text) !== subscription) return;

@@ -23,16 +23,15 @@ import type { LastTopic, UnheardTopics } from './unheard-topics.js';
 
 /** The client of a session. */
 export interface SessionClient {
-  /** What its connection costs its user. */
+  /** Accounts the connection's resources to its user. */
   readonly holding: Holding;
-  /** See `Subscription`. */
+  /** Whether the client may receive a message. See `Subscription`. */
   mayRead(topic: string, publisher?: string): boolean;
   close(code: number, why: string): void;
-  /** The session may have space for more messages. */
+  /** Called when the session may have capacity for more messages. */
   onDrain(): void;
 }
 
-/** What all sessions of a node share. */
 export interface SessionDeps {
   readonly clock: Clock;
   readonly limits: ResolvedBrokerLimits;
@@ -43,30 +42,45 @@ export interface SessionDeps {
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
   readonly unheard: UnheardTopics | undefined;
-  /** The acknowledgement of a stored QoS 2 message waits until its sinks have it too. */
+  /** True if the acknowledgement of a stored QoS 2 message also waits for its sinks. */
   readonly awaitsJobs: boolean;
   readonly pace: SenderPace | undefined;
-  /** `level` is that of the client's protocol. */
+  /** Publishes a client's message. `level` is the client's protocol level. */
   readonly publish: (message: Message, level: number) => Outcome;
-  /** Gives a message of a shared subscription to another member. */
+  /** Passes a message of a shared subscription to another member. */
   readonly share: (shared: string, message: Message, tried: readonly string[]) => void;
 }
 
-/** The session of one connection of this node. A clean session is here; a stored one is in its slot, and this class sends it the client's requests. */
+/**
+ * The session of one connection on this node. `BrokerSessions` creates it when the slot has accepted the connection,
+ * and calls `end` when the connection closes.
+ *
+ * It hides where the session's state is:
+ * - A clean session is a local `Session`. Its slot records only the connection, the will and the shared subscriptions.
+ * - A persistent session (`isStored`) is in its slot. This class sends its subscriptions, acknowledgements and QoS 2
+ *   messages there as commands, and a `RemoteSession` relays the slot's deliveries.
+ *
+ * In both cases, non-shared subscriptions are also registered with `BusRoutes`. If the slot cannot store a change of
+ * the subscriptions, the client is disconnected.
+ */
 export class SessionEntry implements OfConnection, LastTopic {
   readonly clientId: string;
   readonly connection: string;
   readonly session: Session | RemoteSession;
   readonly isPresent: boolean;
+  /** With `lastRevision` and `isUnheard`, the last result that `UnheardTopics` cached for this client. */
   lastTopic: string | undefined = undefined;
   lastRevision = -1;
   isUnheard = false;
   readonly #deps: SessionDeps;
   readonly #opening: OpenCommand;
   readonly #client: SessionClient;
+  /** State from which `findMessageId` derives ids. Only set for a strict persistent session. */
   #uses: PacketUses | undefined;
   #hasEnded = false;
+  /** Number of shared subscriptions. */
   #groupCount = 0;
+  /** New subscriptions whose `subscribed` event has not been published yet. */
   #unannounced: Subscription[] | undefined;
 
   constructor(
@@ -89,7 +103,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     for (const subscription of opened.subscriptions) this.restore(subscription);
   }
 
-  /** Takes a subscription that the slot has already. */
+  /** Restores a subscription that the slot already has. */
   restore(subscription: PlainSubscription): void {
     const client = this.#client;
     void this.#add({ ...subscription, mayRead: (topic, publisher) => client.mayRead(topic, publisher) });
@@ -99,7 +113,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     return this.session instanceof RemoteSession;
   }
 
-  /** Says whether it has a shared subscription. */
+  /** Whether the session has a shared subscription. */
   get hasGroups(): boolean {
     return this.#groupCount > 0;
   }
@@ -121,24 +135,27 @@ export class SessionEntry implements OfConnection, LastTopic {
       .then((answer) => this.#awaitSinks(answerToCode(answer)));
   }
 
-  /** The id of the QoS 2 message with this packet identifier, which its repetitions have too. Only a strict stored session gives one. */
+  /**
+   * Returns the id of the QoS 2 message with this packet identifier, which is the same for its retransmissions. Only a
+   * strict persistent session has such ids.
+   */
   findMessageId(qos: number, packetId: number): string | undefined {
     return qos === 2 && this.#uses !== undefined ? nameMessage(this.#uses, packetId) : undefined;
   }
 
-  /** See `HeldTopics.has`. */
+  /** Whether publishers on this topic are held back. See `HeldTopics.has`. */
   isHeld(topic: string, owner: string): boolean {
     return this.#deps.cluster.held.has(topic, owner);
   }
 
-  /** Stores a message of the client in its slot, which publishes it later. A number is a refusal. */
+  /** Stores a delayed message in the client's slot, which publishes it later. A synchronous result is a refusal. */
   delay(message: Message, delayMs: number, packetId: number): Outcome {
     const { cluster, busRoutes, clock, limits } = this.#deps;
     const { clientId, connection } = this;
     const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
     if (refusal !== undefined) return refusal;
     if (message.payload.length > Math.min(limits.delayedBytesMax / 2, delayedPayloadMax)) return codes.implementation;
-    // Its expiry counts from the time when it is published.
+    // The message expiry counts from the time of publication.
     const fields: MessageFields = message;
     const expiresAt = fields.expiresAt === undefined ? undefined : after(fields.expiresAt, delayMs);
     const inner = cluster.toBytes({ ...fields, expiresAt });
@@ -151,25 +168,29 @@ export class SessionEntry implements OfConnection, LastTopic {
         ? { kind: 'receive', clientId, connection, packetId, message: envelope }
         : { kind: 'retain', message: envelope, job: undefined },
     );
-    // MQTT 3.1.1 cannot refuse. There will be capacity again, so such a client gets no acknowledgement.
+    // MQTT 3.1.1 cannot refuse a message. The limit is temporary, so withhold the acknowledgement and let the client
+    // resend.
     const mustRepeat = this.#opening.connection.level < 5;
     return asked.then(answerToCode).then((code) => (code === codes.quota && mustRepeat ? codes.busy : code));
   }
 
-  /** Says whether a stored session may take a message of this topic. */
+  /** Whether a message on this topic may be queued for a persistent session. */
   mayBeQueued(topic: string): boolean {
     const { cluster, clock } = this.#deps;
     return cluster.findSlots(topic, clock.now()).length > 0;
   }
 
-  /** PUBREL. The outcome is the reason code of PUBCOMP. */
+  /** Handles PUBREL. The outcome is the reason code for PUBCOMP. */
   release(packetId: number): Outcome {
     const isKnown = this.session.closeIncoming(packetId);
     if (!this.isStored) return isKnown ? codes.success : codes.packetIdUnknown;
     return this.#releaseInSlot(packetId);
   }
 
-  /** Frees the packet identifier of a refused QoS 2 message in the slot, which would take the next message with it for a repetition. Resolves with `code` or `busy`. */
+  /**
+   * Frees the packet identifier of a refused QoS 2 message in the slot, which would otherwise treat the next message
+   * with it as a duplicate. Resolves with `code` or `busy`.
+   */
   async refuse(packetId: number, code: number): Promise<number> {
     return (await this.#releaseInSlot(packetId)) === codes.busy ? codes.busy : code;
   }
@@ -183,7 +204,10 @@ export class SessionEntry implements OfConnection, LastTopic {
     return released.then(answerToCode);
   }
 
-  /** Resolves when messages for the subscription can come from every node; `undefined` if that is so already. If it cannot be stored, the client is disconnected. */
+  /**
+   * Adds a subscription. Resolves when its messages can arrive from every node, or returns `undefined` if they already
+   * can. If it cannot be stored, the client is disconnected.
+   */
   subscribe(subscription: Subscription): Promise<unknown> | undefined {
     const onBus = this.#add(subscription);
     (this.#unannounced ??= []).push(subscription);
@@ -194,12 +218,15 @@ export class SessionEntry implements OfConnection, LastTopic {
     return this.#unannounced?.length ?? 0;
   }
 
-  /** Live subscribers are waiting for the outcome of its last message, so that must not linger. */
+  /** Stops the client's last message from lingering, because live subscribers are waiting for its outcome. */
   hurry(): void {
     this.#deps.pace?.hurry(this.session.clientId);
   }
 
-  /** Publishes `subscribed` for the first new subscriptions. Programs answer this event with messages, so it waits like the SUBACK. */
+  /**
+   * Publishes the `subscribed` event for up to `most` new subscriptions. Programs react to it by sending messages, so
+   * it must wait like the SUBACK.
+   */
   announce(most = Infinity): void {
     const subscriptions = this.#unannounced?.splice(0, most) ?? [];
     if (this.#unannounced?.length === 0) this.#unannounced = undefined;
@@ -208,7 +235,10 @@ export class SessionEntry implements OfConnection, LastTopic {
     }
   }
 
-  /** Like `subscribe`. */
+  /**
+   * Removes a subscription. Resolves when the slot has stored that, or returns `undefined` if there is nothing to
+   * store.
+   */
   unsubscribe(text: string): Promise<unknown> | undefined {
     const { clientId, connection } = this;
     const subscription = this.session.subscriptions.get(text);
@@ -219,7 +249,10 @@ export class SessionEntry implements OfConnection, LastTopic {
     return this.#confirm(this.#deps.cluster.ask(clientId, { kind: 'unsubscribe', clientId, connection, text }));
   }
 
-  /** Gives the client a message that its slot does not have. */
+  /**
+   * Delivers a message that the session's slot does not have yet. At QoS 1 or 2, a persistent session queues it in the
+   * slot first.
+   */
   give(message: Message, terms: DeliveryTerms): void {
     const { cluster, clock } = this.#deps;
     const { session, clientId } = this;
@@ -233,7 +266,10 @@ export class SessionEntry implements OfConnection, LastTopic {
     if (session.givenCount === 1) clock.afterTurn(() => void this.#awaitSpace(session));
   }
 
-  /** The slot has lost its record. A clean session is recorded again; a stored one must begin again, so that its client notices. */
+  /**
+   * Called when the slot has lost its record of this connection. A clean session is recorded again. The client of a
+   * persistent one is disconnected, so that it notices the loss.
+   */
   recordAgain(): void {
     if (this.isStored) {
       this.#client.close(codes.unspecified, 'its session cannot be reached');
@@ -245,7 +281,10 @@ export class SessionEntry implements OfConnection, LastTopic {
     }
   }
 
-  /** The connection has ended. */
+  /**
+   * Called when the connection has ended. Undelivered messages of shared subscriptions in a clean session go to other
+   * members.
+   */
   end(): void {
     const { session } = this;
     this.#hasEnded = true;
@@ -266,7 +305,10 @@ export class SessionEntry implements OfConnection, LastTopic {
     });
   }
 
-  /** Given messages count against the client until its queue is short. The slot may take them much faster than it can send them. */
+  /**
+   * Polls the slot until the client's queue is short, and only then stops counting the messages from `give` as pending.
+   * The slot can accept them much faster than it sends them.
+   */
   async #awaitSpace(session: RemoteSession): Promise<void> {
     const { cluster, clock, limits } = this.#deps;
     const { clientId } = this;
@@ -288,7 +330,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     session.subscriptions.set(subscription.text, subscription);
     if (isNew && subscription.group !== undefined) this.#groupCount += 1;
     if (isNew && !this.isStored) this.#deps.counters.subscriptions += 1;
-    // The slot counts the filters of a stored session.
+    // For a persistent session, the slot counts the filters, so only their memory is charged here.
     if (isNew) this.#client.holding.add('filters', this.isStored ? 0 : 1, findFilterCost(subscription.text));
     return subscription.group === undefined ? this.#deps.busRoutes.subscribe(session, subscription, isNew) : undefined;
   }
@@ -344,7 +386,10 @@ export class SessionEntry implements OfConnection, LastTopic {
 }
 
 const spaceCheckMs = 100;
-/** A queue without a limit of its length may still have one of its size. */
+/**
+ * Upper bound of the queue length that `#awaitSpace` treats as short. A queue without a length limit may still have a
+ * size limit.
+ */
 const givenMax = 1000;
-/** With its envelope it fits into one write of its slot. */
+/** Maximum payload of a delayed message, so that it fits into one write of its slot with its envelope. */
 const delayedPayloadMax = 7 * 1024 * 1024;

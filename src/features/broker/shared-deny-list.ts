@@ -13,7 +13,7 @@ import type { HostNode } from '../../host/host-node.js';
 import type { DenyReport } from './admin-rows.js';
 import { denyContract as contract } from './operations.js';
 
-/** Keeps the deny lists of all brokers equal, and stores this one. */
+/** Replicates the deny list between all brokers, and persists the local replica. */
 export class SharedDenyList {
   readonly #node: HostNode;
   readonly #list: DenyList;
@@ -40,7 +40,7 @@ export class SharedDenyList {
     });
   }
 
-  /** Reads the stored list and those of the other brokers. Returns the function that stops it. */
+  /** Loads the stored list, and merges those of the other brokers. Returns the function that stops the replication. */
   async start(): Promise<() => void> {
     const list = this.#list;
     this.#map.load();

@@ -3,7 +3,7 @@ import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import type { BrokerParts } from './broker-parts.js';
 import type { ClientMover } from './moving/client-mover.js';
 
-/** Moves the sessions to other nodes, then the clients. */
+/** Stops a broker: hands its sessions over to other nodes, and then disconnects its clients. */
 export async function stopBroker(
   { cluster, busRoutes, resends }: BrokerParts,
   clients: ReadonlySet<ConnectedClient>,
@@ -15,7 +15,7 @@ export async function stopBroker(
   if (writing !== undefined) await writing;
   if (cluster.peers.others.size > 0) await cluster.leave();
   await moveClients(cluster, clients, context, mover);
-  // If the slots do not get the last commands in time, they treat these clients as lost.
+  // Flush the outbox. If the slots do not get the last commands in time, they treat these clients as lost.
   const untilMs = clock.now() + lastCommandsMs;
   while (cluster.isReady && !cluster.outbox.isEmpty && clock.now() < untilMs) await sleep(clock, checkMs);
   await cluster.leave();
@@ -26,8 +26,9 @@ export async function stopBroker(
 }
 
 /**
- * Disconnects the clients that no `Evacuation` has moved, in steps, so that they do not all connect at the same moment. Nobody sends a QoS 0 message again, so a client
- * with a backlog stays until that is done, or until `backlogMs` after the last step.
+ * Disconnects the clients that no `Evacuation` has moved, in steps, so that they do not all reconnect together. QoS 0
+ * messages are never resent, so a client with a backlog stays until it is processed, or until `backlogMs` after the
+ * last step.
  */
 async function moveClients(
   { peers }: BrokerParts['cluster'],
@@ -64,6 +65,9 @@ const stepsMsMax = 10_000;
 const stepMs = 100;
 const stepClientsMin = 50;
 const lastCommandsMs = 1000;
-/** With `stepsMsMax` and `lastCommandsMs`, it stays below `moduleStopMsMax`. */
+/**
+ * Maximum wait for the backlogs of clients. Its sum with `stepsMsMax` and `lastCommandsMs` stays below
+ * `moduleStopMsMax`.
+ */
 const backlogMs = 2000;
 const checkMs = 10;

@@ -13,29 +13,32 @@ import { perClock } from '../../base/time/per-clock.js';
 import { SliceQueue } from '../../base/time/slices.js';
 import { sleep } from '../../base/time/waiting.js';
 
-/** A SUBSCRIBE, with the results for its first filters. */
+/** A SUBSCRIBE in progress, with the results of the filters that are processed so far. */
 interface OpenRequest {
   readonly packet: SubscribePacket;
   readonly granted: number[];
   readonly added: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[];
 }
 
-/** A filter of 30 levels takes about 0.1 ms. */
+/** Filters per chunk. A filter with 30 levels takes about 0.1 ms. */
 const pieceFiltersMax = 200;
 const pieceRefusalsMax = 10_000;
 const pieceLookupsMax = 5000;
-/** A connection that ends announces the rest in one step. So a very long request announces filters before its SUBACK, once they get messages. */
+/**
+ * Above this many unpublished `subscribed` events, a long request publishes some before its SUBACK, for filters that
+ * already receive messages. This bounds the work at a disconnect, which publishes the rest in one step.
+ */
 const unannouncedMax = 2000;
 
 const findPieceQueue = perClock((clock) => new SliceQueue(clock));
 
-/** All clients of a node together get one piece in a turn of the event loop. */
+/** Waits until the next chunk may run. All clients of a node share one chunk per turn of the event loop. */
 async function awaitPiece(clock: Clock): Promise<void> {
   await sleep(clock, 1);
   await findPieceQueue(clock).awaitTurn();
 }
 
-/** The filters of one SUBSCRIBE that are carried out, whether they differ or not. */
+/** Maximum number of filters that are processed in one SUBSCRIBE, including duplicates. */
 export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscriptionsMax: number }): number {
   return Math.max(subscriptionsMax, 1000);
 }
@@ -47,12 +50,15 @@ function findRefusalText(code: number): string {
   return findReasonText(code) ?? `0x${code.toString(16)}`;
 }
 
-/** Carries out SUBSCRIBE and UNSUBSCRIBE of one client, and sends it the retained messages in pieces. */
+/**
+ * Handles SUBSCRIBE and UNSUBSCRIBE for one client, and starts the delivery of retained messages. Long requests are
+ * processed in chunks.
+ */
 export class SubscriptionRequests {
-  /** A request has no answer yet, so the next packet must wait. */
+  /** True while a request has no response yet, so the next packet must wait. */
   isWaiting = false;
   readonly #deps: ClientPartDeps;
-  /** Only while retained messages are read or sent. Most devices subscribe once, and stay for days. */
+  /** Set only while retained messages are being read or sent, because most devices subscribe once and stay for days. */
   #retained: RetainedSender | undefined;
 
   constructor(deps: ClientPartDeps) {
@@ -69,7 +75,10 @@ export class SubscriptionRequests {
     return waits === 'stop' ? waits : this.#finish(waits, () => this.#answer(request));
   }
 
-  /** Other clients are served between the pieces of a long request, and before the first one, because reading it was long too. */
+  /**
+   * Processes a long SUBSCRIBE. It yields to other clients between chunks, and also before the first, because decoding
+   * the packet took long too.
+   */
   async #takeInPieces(request: OpenRequest): Promise<void> {
     const { context, entry } = this.#deps;
     const { clock } = context;
@@ -92,14 +101,14 @@ export class SubscriptionRequests {
     if (this.#deps.client.isOpen()) this.#deps.client.proceed();
   }
 
-  /** Carries out the next filters. Returns what must end before the answer. */
+  /** Processes the next chunk of filters. Returns the promises that SUBACK must wait for. */
   #takePiece({ packet: { filters, properties }, granted, added }: OpenRequest): readonly Promise<unknown>[] | 'stop' {
     const { entry, context, session, device, client } = this.#deps;
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
     const from = granted.length;
     const end = from < filtersMax ? Math.min(from + pieceFiltersMax, filtersMax) : from + pieceRefusalsMax;
-    // The slot counts the new filters of a stored session only later.
+    // New filters of a persistent session, which its slot counts only later.
     let uncounted = 0;
     for (const wanted of filters.slice(from, end)) {
       const subscription =
@@ -112,7 +121,7 @@ export class SubscriptionRequests {
       if (typeof subscription === 'number') {
         context.reports.add('filtersRefused', session.clientId, findRefusalText(subscription), wanted.filter);
         granted.push(subscription);
-        // A member that may no longer read would take messages from the others of its group.
+        // Remove a member that has lost its permission, or it would take messages from the rest of its group.
         const isMember = session.subscriptions.get(wanted.filter)?.group !== undefined;
         if (isMember && subscription === codes.notAuthorized) waits.push(...this.#endFilters([wanted.filter]));
         continue;
@@ -148,7 +157,10 @@ export class SubscriptionRequests {
     return filters.map((text) => (subscriptions.has(text) ? 0 : codes.noSubscription));
   }
 
-  /** All answers are found first, because a packet can have a filter twice. Reading the packet was long, so a pause comes before them. */
+  /**
+   * Processes a long UNSUBSCRIBE in chunks. All reason codes are computed first, because a filter can occur twice. It
+   * yields before that too, because decoding the packet took long.
+   */
   async #endInPieces(filters: readonly string[], answers: number[]): Promise<void> {
     const { context, client } = this.#deps;
     while (answers.length < filters.length && client.isOpen()) {
@@ -161,7 +173,7 @@ export class SubscriptionRequests {
     }
   }
 
-  /** Returns what must end before the answer. */
+  /** Removes subscriptions. Returns the promises that the response must wait for. */
   #endFilters(filters: readonly string[]): readonly Promise<unknown>[] {
     const { entry, device } = this.#deps;
     for (const text of filters) {
@@ -171,17 +183,20 @@ export class SubscriptionRequests {
     return filters.map((text) => entry.unsubscribe(text)).filter((wait) => wait !== undefined);
   }
 
-  /** Goes on with retained messages when the client can take more. */
+  /** Resumes sending retained messages when the client has capacity. */
   proceed(): void {
     this.#retained?.proceed();
   }
 
-  /** The connection has ended. */
+  /** Called when the connection has ended. */
   end(): void {
     this.#retained?.end();
   }
 
-  /** The next packet is read after the answer, so that a message of the client finds its new subscription. */
+  /**
+   * Responds once `waits` have resolved. Reading pauses until then, so that the client's next message already matches
+   * its new subscription.
+   */
   #finish(waits: readonly Promise<unknown>[], answer: () => void): 'more' | 'wait' {
     if (waits.length === 0) answer();
     else void this.#finishLater(waits, answer);
@@ -197,7 +212,7 @@ export class SubscriptionRequests {
     this.#deps.client.proceed();
   }
 
-  /** A subscription, or the reason code of a refusal. */
+  /** Validates and authorizes a filter. Returns its subscription, or the reason code of a refusal. */
   #toSubscription(
     wanted: SubscribeFilter,
     id: number | undefined,
@@ -214,7 +229,8 @@ export class SubscriptionRequests {
     const isKnown = session.subscriptions.has(wanted.filter);
     if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
     if (!isKnown && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;
-    // A bridge would send its own messages in a circle, and it must pass retained messages on as such.
+    // A bridge must not get its own messages back, which would loop, and it needs the retain flag to pass messages on
+    // as retained.
     const { qos, noLocal, retainAsPublished } =
       this.#deps.terms.isBridge && group === undefined ? { ...wanted, noLocal: true, retainAsPublished: true } : wanted;
     const granted = lesserQos(qos, context.limits.qosMax);

@@ -2,12 +2,14 @@ import { findOwnName, mqttRootOf, toOwnText } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { ShownClient, ShownRetained } from './admin-rows.js';
 
-/** A client id or a topic filter. An empty client id lists all clients. A further page takes `[text, after]`. */
+/**
+ * A client id or a topic filter. An empty client id lists all clients. Later pages are requested with `[text, after]`.
+ */
 export type ListQuery = string | readonly [text: string, after: string];
 
-/** The list of sessions for a tenant. */
+/** Scopes the list of sessions to a tenant. */
 export const clientsOfTenant: TenantCall<ListQuery, ShownClient> = {
-  // The list is sorted by id, so it begins at the first client of the tenant.
+  // The list is sorted by id, so qualifying `after` makes it begin at the tenant's first client.
   input: (query, tenant) => {
     const [clientId = '', after = ''] = [query].flat();
     return [clientId === '' ? '' : readName(tenant, clientId), readName(tenant, after)];
@@ -25,13 +27,13 @@ export const clientsOfTenant: TenantCall<ListQuery, ShownClient> = {
   },
 };
 
-/** `kick` and `endSession` for a tenant. */
+/** Scopes `kick` and `endSession` to a tenant. */
 export const kickOfTenant: TenantCall<string, boolean> = {
   input: (clientId, tenant) => readName(tenant, clientId),
   output: unchanged,
 };
 
-/** The list of retained messages for a tenant. */
+/** Scopes the list of retained messages to a tenant. */
 export const retainedOfTenant: TenantCall<ListQuery, ShownRetained> = {
   input: (query, tenant) => translate(query, (topic) => mqttRootOf(tenant) + topic),
   output: (message, tenant) => {
@@ -40,7 +42,7 @@ export const retainedOfTenant: TenantCall<ListQuery, ShownRetained> = {
   },
 };
 
-/** `removeRetained` for a tenant. */
+/** Scopes `removeRetained` to a tenant. */
 export const removeRetainedOfTenant: TenantCall<string, number> = {
   input: (filter, tenant) => mqttRootOf(tenant) + filter,
   output: unchanged,
