@@ -10,7 +10,7 @@ import { delayedKeyPrefix, findDelayedTopic } from './machine/slot/slot-delayed.
 import { brokerContract } from './operations.js';
 import { runningBrokersOf } from './running-brokers.js';
 
-/** The MQTT sessions of tenants, with their wills and queues, and their retained and delayed messages. */
+/** Finds the MQTT data of tenants: sessions with their wills and queues, and retained and delayed messages. */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     for (const broker of runningBrokersOf(host)) await searchSlots(host, broker, search);
@@ -51,7 +51,10 @@ async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantS
   }
 }
 
-/** The next broker would load these records. Only it can change them on all their replicas. */
+/**
+ * Searches the records on disk when no broker runs. The next broker would load them, and only a broker can change them
+ * on all their replicas.
+ */
 function searchFolder(host: FeatureHost, search: TenantSearch): Promise<void> {
   return shareTurns(host.parts.clock)(readStoredRecords(host, 'mqtt'), ([key, value]) => {
     if (key.startsWith(keyMarks.client)) {

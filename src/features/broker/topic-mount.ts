@@ -4,16 +4,16 @@ import type { ClientPacket, ConnectPacket, UserProperty } from '../../io/mqtt/ma
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
 
 /**
- * Translates between the topics of a client and those of the broker, for a tenant and for the `mountPoint` of a listener. It is the only
- * place: all other parts of the broker see whole topics.
+ * Translates between a client's topics and the broker's, by adding or removing the prefix of its tenant and the
+ * listener's `mountPoint`. All other parts of the broker see full topics.
  */
 export class TopicMount {
   readonly #tenant: string | undefined;
   readonly #root: string;
-  /** The option `delayed`. Without it `$delayed/…` is an ordinary topic, which must not leave the mount. */
+  /** The option `delayed`. If false, `$delayed/…` is an ordinary topic, and must get the prefix like any other. */
   readonly #delays: boolean;
 
-  /** `undefined` if there is nothing to translate. */
+  /** Creates a mount, or returns `undefined` if there is no prefix. */
   static find(tenant: string | undefined, mountPoint = '', delays = true): TopicMount | undefined {
     return tenant === undefined && mountPoint === '' ? undefined : new TopicMount(tenant, mountPoint, delays);
   }
@@ -24,7 +24,7 @@ export class TopicMount {
     this.#root = mqttRootOf(tenant) + mountPoint;
   }
 
-  /** Says whether the client has a name for a topic of the broker. */
+  /** Whether a broker topic lies below the mount, and so is visible to the client. */
   has(topic: string): boolean {
     return topic.length > this.#root.length && topic.startsWith(this.#root);
   }
@@ -34,16 +34,16 @@ export class TopicMount {
     return will === undefined ? connect : { ...connect, will: { ...will, topic: this.#root + will.topic } };
   }
 
-  /** A packet of the client with the topics of the broker. */
+  /** Adds the prefix to the topics or filters of a client's packet. */
   mount(packet: ClientPacket): ClientPacket {
-    // An empty topic stands for an alias, which was set with the whole topic.
+    // An empty topic refers to an alias, whose topic already has the prefix.
     if (packet.kind === 'publish' && packet.topic !== '') return { ...packet, topic: this.#toTopic(packet.topic) };
     if (packet.kind === 'unsubscribe') return { ...packet, filters: packet.filters.map((one) => this.#toFilter(one)) };
     if (packet.kind !== 'subscribe') return packet;
     return { ...packet, filters: packet.filters.map((one) => ({ ...one, filter: this.#toFilter(one.filter) })) };
   }
 
-  /** A message that `has` allows, as the client gets it. */
+  /** Removes the prefix from a message for the client. Its topic must satisfy `has`. */
   unmount({ topic, payload, qos, retain, properties }: Message): Message {
     const userProperties = properties?.userProperties?.map((one) => this.#toOwnProperty(one));
     return new Message({
@@ -55,19 +55,19 @@ export class TopicMount {
     });
   }
 
-  /** The request for a delay is no part of the topic. */
+  /** Adds the prefix to a topic, after a leading `$delayed/{seconds}/`. */
   #toTopic(topic: string): string {
     const delay = this.#delays && topic.charCodeAt(0) === 0x24 ? (/^\$delayed\/\d+\//.exec(topic)?.[0] ?? '') : '';
     return delay + this.#root + topic.slice(delay.length);
   }
 
-  /** A filter that is not valid stays so. */
+  /** Adds the prefix to a filter, after its share name. An invalid filter is returned unchanged. */
   #toFilter(text: string): string {
     const filter = parseFilter(text)?.filter;
     return filter === undefined ? text : text.slice(0, -filter.length) + this.#root + filter;
   }
 
-  /** The broker names the sender of a message for one client. */
+  /** Removes the tenant from the user property `sender`, which the broker adds to direct messages. */
   #toOwnProperty(property: UserProperty): UserProperty {
     const [name, value] = property;
     if (name !== 'sender' || this.#tenant === undefined) return property;

@@ -5,15 +5,14 @@ import type { DurablePublisher } from '../../state/sinks/api.js';
 import type { BusRoutes } from './bus-routes.js';
 import type { BrokerCluster } from './cluster/broker-cluster.js';
 
-/** What a connection remembers of the topic of its last message. */
+/** A connection's cached result for the topic of its last message. */
 export interface LastTopic {
   lastTopic: string | undefined;
-  /** The revision at which `isUnheard` was found; -1 if it was not. */
+  /** The revision at which `isUnheard` was computed, or -1 if it was not. */
   lastRevision: number;
   isUnheard: boolean;
 }
 
-/** What `UnheardTopics` needs. */
 export interface UnheardTopicsDeps {
   readonly clock: Clock;
   readonly audience: BusAudience;
@@ -22,7 +21,10 @@ export interface UnheardTopicsDeps {
   readonly cluster: BrokerCluster;
 }
 
-/** Finds the messages that need no routing, because nobody would get them. The report of a device mostly is one: its readers take the decoded event. */
+/**
+ * Detects messages that have no receiver, so that they can skip routing. That is common for device reports, whose
+ * consumers subscribe to the decoded event instead.
+ */
 export class UnheardTopics {
   readonly #deps: UnheardTopicsDeps;
 
@@ -30,9 +32,12 @@ export class UnheardTopics {
     this.#deps = deps;
   }
 
-  /** True if routing would have no effect, and give `noSubscribers`. Only a topic that comes twice in a row is worth the question. */
+  /**
+   * True if routing would have no effect and return `noSubscribers`. A topic is checked only when it occurs twice in a
+   * row, because otherwise the check does not pay off.
+   */
   has({ topic, retain, properties, expiresAt }: Message, last: LastTopic): boolean {
-    // Routing refuses properties that are too large.
+    // Messages with properties must be routed, because routing refuses properties that are too large.
     if (retain || properties !== undefined || expiresAt !== undefined) return false;
     if (topic !== last.lastTopic) {
       last.lastTopic = topic;
@@ -47,7 +52,7 @@ export class UnheardTopics {
       last.isUnheard = busRoutes.isUnheard(topic);
       last.lastRevision = revision;
     }
-    // A pause of this process puts all slots in doubt, so their answer is never kept.
+    // The result for slots is never cached, because a pause of this process makes all their routes uncertain.
     return (
       last.isUnheard &&
       cluster.findSlots(topic, clock.now()).length === 0 &&

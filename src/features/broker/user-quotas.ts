@@ -6,18 +6,21 @@ import { toTenantPayer } from '../../cluster/access/tenant.js';
 
 /** Where the quotas of a broker's users come from. */
 export interface QuotaSources {
-  /** Those of an account count in place of `usual`. */
+  /** Provides the quotas of accounts, which replace the defaults (`usual`). */
   readonly access?: Pick<FixedAccess, 'rightsOf'> & Partial<Pick<Access, 'findTenant'>>;
   readonly usual?: Quotas | undefined;
-  /** If not, a name proves nothing, and all clients are one owner. */
+  /** If false, user names are unverified, so all clients share one quota. */
   readonly verifiesUsers: boolean;
 }
 
-/** The quotas of a broker's users. They go by the name, because a stored session has nothing else. */
+/**
+ * The quotas of a broker's users. They are keyed by user name, because a persistent session stores nothing else about
+ * its login.
+ */
 export class UserQuotas implements SlotUsage {
   readonly usage: Usage;
   readonly #sources: QuotaSources;
-  /** By owner and client id, for owners with `connectionsMax`. */
+  /** Number of connections by owner and client id. Only tracked for owners with `connectionsMax`. */
   readonly #connected = new Map<string, number>();
 
   constructor(usage: Usage, sources: QuotaSources) {
@@ -25,7 +28,10 @@ export class UserQuotas implements SlotUsage {
     this.#sources = sources;
   }
 
-  /** With the quotas of this moment. A tenant pays also before it has started on this node, because slots may be loaded earlier. */
+  /**
+   * Returns who is charged for a client, with the current quotas. A tenant is charged even before it has started on
+   * this node, because slots may be loaded earlier.
+   */
   payerOf(user: string | undefined, tenant: string | undefined): Payer {
     const { access, usual = noQuotas, verifiesUsers } = this.#sources;
     const owner = verifiesUsers || tenant !== undefined ? (user ?? '') : '';
@@ -34,7 +40,10 @@ export class UserQuotas implements SlotUsage {
     return toTenantPayer(access?.findTenant?.(tenant) ?? { name: tenant }, user === undefined ? undefined : payer);
   }
 
-  /** Counts a connection until `end` is called, once. One that replaces the connection with its client id passes the quota, because the old one may be dead. */
+  /**
+   * Counts a connection until `end` is called, which must happen once. A connection that takes over its client id is
+   * exempt from the quota, because the old one may be dead.
+   */
   connect(payer: Payer, clientId: string): { readonly holding: Holding; end(): void } | UsageRefusal {
     const key = payer.quotas.connectionsMax === undefined ? undefined : `${payer.owner}\0${clientId}`;
     const replaces = key !== undefined && this.#connected.get(key) === 1;

@@ -12,28 +12,33 @@ import { readHeapLimit } from '../../io/nodejs/read-heap.js';
 import { eventToMessage, hasTooManyBytes, valueToPayload } from './api/event-message.js';
 import type { ClientReports } from './client-reports.js';
 
-/** For a subscription whose events wait here. In its own queue they would hold up all topics, and be dropped. */
+/**
+ * Options for a bus subscription whose events wait in `WaitingEvents`. In the subscription's own queue they would block
+ * all topics, and could be dropped.
+ */
 export const withoutQueue: SubscribeOptions = { concurrencyMax: Infinity };
 
-/** When ready payloads take this much, an edge can add no further one. At twice as much, `HeldWorks` does all at once. */
+/**
+ * Limit of the buffered payloads that are already encoded. At this size, further events from edges are refused. At
+ * twice this size, `HeldWorks` runs everything synchronously.
+ */
 const readyBytesMax = 33_554_432;
-/** About the memory of a waiting event without its payload. */
+/** Approximate memory of a waiting event, without its payload. */
 const eventBytes = 1024;
 const messagesPerSlice = 1024;
 
-/** What the waiting events need. */
 export interface WaitingEventsDeps {
   readonly clock: Clock;
   readonly reports: Pick<ClientReports, 'add'>;
 }
 
-/** An event that waits. Both subscriptions of a broker may get it, and then share this. */
+/** A waiting event. Both bus subscriptions of a broker may receive it, and then share this entry. */
 interface Waiting {
   readonly event: BusEvent;
   /** The MQTT topic. */
   readonly topic: string;
   readonly kind: Kind;
-  /** Missing for a long value. */
+  /** The encoded payload. Undefined for a large value, which is encoded later. */
   readonly payload: Uint8Array | undefined;
   readonly bytes: number;
   readonly arrivedAt: MonotonicMs;
@@ -41,25 +46,32 @@ interface Waiting {
   taken?: Taken;
 }
 
-/** Resolves when the broker has a message, or with the reason for its refusal, which is counted already. Rejects for a value without JSON. */
+/**
+ * Resolves when the broker has the message, or with the reason for its refusal, which is already counted. Rejects if
+ * the value cannot be serialized as JSON.
+ */
 export type Taken = Promise<ClusterError | undefined>;
 
 type Kind = 'long' | 'ready';
 type Take = (message: Message) => void;
 
 /**
- * Writes the JSON of the long values of edges in slices. Later events with the same publisher or topic wait behind such a value, and so do those behind
- * them. All others pass, and so do the messages of this broker's own clients.
+ * Converts bus events with large values from edges to MQTT messages, serializing their JSON in time slices. To preserve
+ * the order, a later event with the same publisher or topic as a waiting event waits too. All other events bypass this
+ * queue, as do the messages of this broker's own clients.
  */
 export class WaitingEvents {
   readonly #deps: WaitingEventsDeps;
   readonly #works: HeldWorks;
-  /** The last waiting event of each topic and of each publisher. */
+  /** The last waiting event of each topic. `#lastOfPublisher` is the same for each publisher. */
   readonly #lastOfTopic = new Map<string, Waiting>();
   readonly #lastOfPublisher = new Map<string, Waiting>();
   readonly #refusals = new WeakMap<BusEvent, Taken>();
   readonly #bytes = { long: 0, ready: 0 };
-  /** Messages until the next pause. New ones add to it, so the queue gets shorter also while a publisher is fast. */
+  /**
+   * Messages to convert before the next yield. Each new one increases it, so the queue shrinks even with a fast
+   * publisher.
+   */
   #messagesLeft = 0;
   #isStopped = false;
 
@@ -68,13 +80,13 @@ export class WaitingEvents {
     this.#works = new HeldWorks(new SliceQueue(deps.clock));
   }
 
-  /** Says whether an event must go through `add`. */
+  /** Whether an event must go through `add`. */
   mustWait(event: BusEvent): boolean {
     if (this.#works.isEmpty) return isLong(event);
     return this.#lastOfTopic.has(event.topic) || this.#lastOfPublisher.has(publisherOf(event)) || isLong(event);
   }
 
-  /** Gives `take` the message for the MQTT topic, when it is its turn. */
+  /** Queues an event, and later calls `take` with its MQTT message. */
   add(event: BusEvent, topic: string, take: Take): Taken {
     const last = this.#lastOfTopic.get(event.topic);
     if (last?.event === event && last.taken !== undefined) {
@@ -91,20 +103,23 @@ export class WaitingEvents {
     return refused;
   }
 
-  /** Resolves when the events that wait now are taken or refused; `undefined` if none waits. */
+  /**
+   * Resolves when the events that are now waiting have been converted or refused. Returns `undefined` if there are
+   * none.
+   */
   whenTaken(): Promise<void> | undefined {
     if (this.#works.isEmpty) return undefined;
     return new Promise((resolve) => this.#works.add(callAfterPause(resolve), 0));
   }
 
-  /** Refuses the events that wait. */
+  /** Refuses all waiting events. */
   stop(): void {
     this.#isStopped = true;
     this.#works.finish();
   }
 
   #hold(event: BusEvent, topic: string, kind: Kind, take: Take): Taken {
-    // A program may change its value after `publish`.
+    // Encode it now, because a program may mutate its value after `publish`.
     const payload = kind === 'ready' ? valueToPayload(event.value) : undefined;
     const bytes = eventBytes + (payload?.length ?? toHeapBytes(event.value));
     const arrivedAt = this.#deps.clock.now();
@@ -156,7 +171,10 @@ export class WaitingEvents {
     return found;
   }
 
-  /** The step before it reads the whole value, and the step after it copies the payload. */
+  /**
+   * Serializes a large value. It runs between two yields, because the size check reads the whole value and the next
+   * step copies the payload.
+   */
   *#write(event: BusEvent): Sliced<Uint8Array | ClusterError> {
     if (hasTooManyBytes(event.value, readHeapLimit())) return this.#refuse(event, 'too-large', tooManyBytes);
     const payload = yield* stringifyInSlices(event.value);
@@ -180,13 +198,13 @@ function isLong(event: BusEvent): boolean {
   );
 }
 
-/** The edge that has given the event to this cluster, or else its node. */
+/** Identifies the publisher of an event: the edge through which it entered this cluster, or else its source node. */
 function publisherOf({ headers, source }: BusEvent): string {
   const via = headers[viaHeader];
   return via === undefined ? source : ` ${via.slice(via.lastIndexOf(' ') + 1)}`;
 }
 
-/** Lets the works before it end their slice first. */
+/** Calls `run` after a yield, so that the tasks before it finish their slice first. */
 function* callAfterPause(run: () => void): Sliced<void> {
   yield;
   run();

@@ -19,10 +19,10 @@ export const authorizerFields = fields({
   cacheMax: count({ usual: 32, most: 10_000 }),
 });
 
-/** The option `authorizer` with all defaults. */
+/** The option `authorizer` with the defaults applied. */
 export type AuthorizerOptions = Resolved<typeof authorizerFields>;
 
-/** Patterns of names, by the user that they belong to. */
+/** Name patterns, by the user that owns them. */
 export const namesByUser = map(list(text(), { single: true }), {
   expected: "an object of users and their names, such as { boilers: ['boiler-*'] }",
 });

@@ -6,15 +6,15 @@ import type { SessionTest } from '../cluster/revoked-sessions.js';
 
 /** An ACL file in the format of mosquitto or EMQX. */
 export interface AclFile {
-  /** The key `undefined` has the rules of clients without a user. */
+  /** Rules by user. The key `undefined` has the rules for clients without a user. */
   readonly users: ReadonlyMap<string | undefined, readonly TopicRule[]>;
   /** Rules for every client, with `%c` and `%u`. */
   readonly patterns: readonly TopicRule[];
-  /** A file of EMQX has only these. */
+  /** The rules of an EMQX file, for which `users` and `patterns` are empty. */
   readonly emqx?: readonly EmqxRule[];
 }
 
-/** Reads an ACL file. Throws `invalid-options` with the line. */
+/** Parses an ACL file. Throws `invalid-options` with the line number. */
 export function readAclFile(text: string): AclFile {
   if (isEmqxAcl(text)) return { users: new Map(), patterns: [], emqx: readEmqxAcl(text) };
   let current: TopicRule[] = [];
@@ -29,14 +29,14 @@ export function readAclFile(text: string): AclFile {
       users.set(rest, current);
     } else throw lineError(number, '"user NAME", "topic ACCESS FILTER" or "pattern ACCESS FILTER"');
   }
-  // As in mosquitto, `deny` wins wherever it stands in its list.
+  // As in mosquitto, `deny` takes precedence regardless of its position in the list.
   for (const rules of [...users.values(), patterns]) {
     rules.sort((one, other) => Number(one.allows) - Number(other.allows));
   }
   return { users, patterns };
 }
 
-/** The rights of a client. They follow the file when it changes. */
+/** Returns the permissions of a client. They follow changes to the file. */
 export function aclFileToRights(file: () => AclFile, names: ClientNames): Required<BrokerRights> {
   let known: AclFile | undefined;
   let rules: readonly TopicRule[] = [];
@@ -48,7 +48,7 @@ export function aclFileToRights(file: () => AclFile, names: ClientNames): Requir
   });
 }
 
-/** Finds the sessions with a will that a change of the file refuses. */
+/** Returns a test for sessions whose will was allowed before a change of the file, and is not any more. */
 export function findLostWills(before: AclFile, after: AclFile): SessionTest {
   return (session) => {
     const will = session.willTopic();
@@ -56,7 +56,10 @@ export function findLostWills(before: AclFile, after: AclFile): SessionTest {
   };
 }
 
-/** Finds the sessions with a subscription that a change of the file refuses. One that has lost only some of its topics stays, and is not given those. */
+/**
+ * Returns a test for sessions with a subscription that a change of the file forbids. A subscription that has lost only
+ * some of its topics stays, and no longer gets those.
+ */
 export function findLostFilters(before: AclFile, after: AclFile): SessionTest {
   return (session) =>
     session
@@ -73,7 +76,7 @@ function isLost(
   return !ask(rulesToRights(() => rulesOf(after, names))) && ask(rulesToRights(() => rulesOf(before, names)));
 }
 
-/** Changes when the rules of a client change. */
+/** Serializes the rules that apply to a client, in order to detect changes. */
 export function rulesToText({ users, patterns, emqx }: AclFile, names: ClientNames): string {
   return JSON.stringify(emqx === undefined ? [users.get(names.user), patterns] : emqxRulesOf(emqx, names));
 }

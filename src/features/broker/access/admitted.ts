@@ -9,38 +9,37 @@ import type { AskedRights } from './asked-rights.js';
 export interface Admitted extends Pick<BrokerGrant, 'user' | 'untilMs'> {
   readonly kind: 'admitted';
   readonly principal: Principal;
-  /** Set if an authorizer gives the rights of the principal. */
+  /** Set if an authorizer decides the permissions of the principal. */
   readonly asked?: AskedRights;
 }
 
-/** What the gate says about a client. */
+/** The gate's decision about a client. */
 export type Verdict = Admitted | Extract<BrokerAdmission, { readonly kind: 'refused' }>;
 
-/** A hook of a program, or a built-in login. Such a login may have the whole principal already. */
+/** An application hook or a built-in login. A built-in login may return a complete principal. */
 export type Login = (attempt: ConnectAttempt) => LoginAnswer | Promise<LoginAnswer>;
 
-/** See `Login`. */
 export type LoginAnswer = BrokerLoginAnswer | Admitted;
 
-/** Few clients have a pass. */
+/** The device passes of principals. They are stored apart because few clients have one. */
 const passes = new WeakMap<Principal, LoginPass>();
 
-/** Keeps the pass of a login for the device gateway. */
+/** Attaches the pass of a login to its principal, for the device gateway. */
 export function keepPass(principal: Principal, pass: LoginPass | undefined): Principal {
   if (pass !== undefined) passes.set(principal, pass);
   return principal;
 }
 
-/** See `keepPass`. */
+/** Returns the pass that `keepPass` has attached. */
 export function findPass(principal: Principal): LoginPass | undefined {
   return passes.get(principal);
 }
 
-/** What the answer of a hook grants. A function that it leaves out allows everything. */
+/** Converts the result of a hook to grants. An omitted function allows everything. */
 export function admissionToGrants({ mayPublish, maySubscribe, mayRead, allows }: BrokerGrant): Grants {
   if ((mayPublish ?? maySubscribe ?? mayRead ?? allows) === undefined) return allGrants;
   const { speak, 'take-over': takeOver } = deviceGrants(allows, mayPublish ?? always);
-  // No spread, which would give each client a hidden class of its own.
+  // Avoid a spread, which would give each client's object its own hidden class.
   return {
     speak,
     'take-over': takeOver,
@@ -51,5 +50,5 @@ export function admissionToGrants({ mayPublish, maySubscribe, mayRead, allows }:
   };
 }
 
-/** Most clients share these, so that a connection costs little memory. */
+/** Grants that allow everything. Most clients share this object, which saves memory per connection. */
 const allGrants = admissionToGrants({ mayPublish: always });

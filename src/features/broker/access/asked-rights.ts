@@ -6,67 +6,68 @@ import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerRights } from '../access.js';
 import type { ClientNames } from './topic-rules.js';
 
-/** What a client wants to publish. */
+/** The parts of a PUBLISH that are authorized. */
 export interface PublishWish {
   readonly topic: string;
   readonly qos: Qos;
   readonly retain: boolean;
 }
 
-/** What a client wants to subscribe to. */
+/** The parts of a subscription that are authorized. */
 export interface FilterWish {
   readonly filter: string;
   readonly group: string | undefined;
   readonly qos: Qos;
 }
 
-/** What an authorizer is asked. */
+/** A request to an authorizer. */
 export interface Question extends PublishWish {
   readonly action: 'publish' | 'subscribe';
   readonly group?: string | undefined;
 }
 
-/** `ignore` leaves the question to the ACL file. */
+/** An authorizer's decision. `ignore` defers to the ACL file. */
 export type Ruling = 'allow' | 'deny' | 'ignore';
 
-/** A service that decides about topics. */
+/** An external service that authorizes topics and filters. */
 export interface Authorizer {
   readonly cacheMs: number;
   readonly cacheMax: number;
-  /** Resolves with `undefined` if the service has failed. It MUST NOT reject, and MUST have a deadline. */
+  /** Resolves with `undefined` if the service has failed. It MUST NOT reject, and MUST have a timeout. */
   ask(client: ClientNames, question: Question): Promise<Ruling | undefined>;
 }
 
-/** What `AskedRights` needs. */
 export interface AskedRightsDeps {
   readonly clock: Pick<Clock, 'now'>;
   readonly authorizer: Authorizer;
   readonly client: ClientNames;
-  /** The rights of the ACL file. Without them, what the service ignores is refused. */
+  /** The permissions from the ACL file. If undefined, `ignore` means deny. */
   readonly rest: BrokerRights | undefined;
 }
 
 /**
- * The rights of one connection, as an authorizer gives them. A principal answers at once, so the broker has a packet prepared here before it
- * carries it out. What was not prepared is refused.
+ * The permissions of one connection, as an external authorizer decides them. Permission checks are synchronous, so the
+ * broker first fetches the decisions for a packet with `preparePublish` or `prepareFilters`. Anything that was not
+ * prepared is denied.
  */
 export class AskedRights {
   readonly #deps: AskedRightsDeps;
   #cache: BoundedMap<string, { readonly ruling: Ruling; readonly until: MonotonicMs }> | undefined;
+  /** The decision for the PUBLISH that is handled next. */
   #prepared: { readonly topic: string; readonly ruling: Ruling } | undefined;
-  /** For the subscriptions of the session, and for the filters of the last request. */
+  /** Decisions for the session's subscriptions and for the filters of the last request. */
   #filters = new Map<string, { readonly filter: string; readonly ruling: Ruling }>();
   #count: ((bytes: number) => void) | undefined;
   #countedBytes = 0;
   #filterBytes = 0;
-  /** That of the longest key which the cache has had. */
+  /** Heap cost of the longest key that the cache has had. Each entry is charged this much. */
   #keyBytes = 0;
 
   constructor(deps: AskedRightsDeps) {
     this.#deps = deps;
   }
 
-  /** From now on, `count` gets the bytes of the heap by which the answers grow or shrink. */
+  /** From now on, reports each change in the heap size of the cached decisions to `count`. */
   countWith(count: (bytes: number) => void): void {
     this.#count = count;
     this.#recount();
@@ -94,7 +95,10 @@ export class AskedRights {
     };
   }
 
-  /** Returns `undefined` if the answer is known. The promise says whether the service has answered. */
+  /**
+   * Fetches the decision for a PUBLISH. Returns `undefined` if it is cached. Otherwise resolves with whether the
+   * service has responded.
+   */
   preparePublish({ topic, qos, retain }: PublishWish): Promise<boolean> | undefined {
     const { clock, authorizer, client } = this.#deps;
     const key = `${qos}${Number(retain)}${topic}`;
@@ -113,7 +117,10 @@ export class AskedRights {
     });
   }
 
-  /** Asks about `wanted`, and forgets the filters that are not in `held`. Says whether the service has answered. */
+  /**
+   * Fetches the decisions for `wanted`, and drops older ones that are not in `held`. Resolves with whether the service
+   * has responded.
+   */
   async prepareFilters(wanted: readonly FilterWish[], held: Iterable<FilterWish>): Promise<boolean> {
     const { authorizer, client } = this.#deps;
     const keys = new Set(Array.from(held, keyOf));
@@ -146,7 +153,7 @@ export class AskedRights {
   }
 }
 
-/** Of one client at a time. */
+/** Maximum number of concurrent authorizer requests per client. */
 const questionsMax = 8;
 
 function keyOf({ filter, group = '#' }: Pick<FilterWish, 'filter' | 'group'>): string {

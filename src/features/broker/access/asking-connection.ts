@@ -8,20 +8,19 @@ import type { AskedRights, FilterWish } from './asked-rights.js';
 import type { MessageThrottle } from './message-throttle.js';
 import type { TopicMount } from '../topic-mount.js';
 
-/** What an `AskingConnection` needs. */
 export interface AskingDeps {
   readonly connection: PacketConnection;
   readonly asked: AskedRights | undefined;
   readonly throttle: MessageThrottle | undefined;
   readonly level: MqttLevel;
   readonly topicAliasMax: number;
-  /** The filters of one SUBSCRIBE that the broker carries out. */
+  /** Maximum number of filters that the broker processes in one SUBSCRIBE. */
   readonly filtersMax: number;
-  /** The topic whose right a message needs. It differs for a delayed one. */
+  /** Returns the topic to authorize for a message. For a delayed message, it is the topic of the later publication. */
   readonly toRealTopic: (topic: string) => string;
-  /** Counts the bytes of the heap by which it grows or shrinks. */
+  /** Receives each change in the heap size of the buffered state. */
   readonly count: (bytes: number) => void;
-  /** Called for each message that still waits when the connection is given up. */
+  /** Called for each buffered message that is dropped when the connection ends. */
   readonly onDropped: () => void;
   readonly mount?: TopicMount | undefined;
 }
@@ -30,9 +29,9 @@ export interface AskingDeps {
 export interface AskingClient {
   readonly handlers: PacketHandlers;
   readonly subscriptions: () => Iterable<FilterWish>;
-  /** The authorizer was asked about filters, so the client may read other topics than before. */
+  /** Called after filters were authorized, which may change the topics that the client can read. */
   readonly onRulings: () => void;
-  /** The authorizer has not answered. It MUST end the connection. */
+  /** Called if the authorizer has failed. It MUST end the connection. */
   readonly onFailure: () => void;
 }
 
@@ -44,8 +43,19 @@ interface HeldPacket {
 }
 
 /**
- * Holds the packets of a client back, in their order, until the rate of its login allows them and the authorizer has answered. It reads on meanwhile, up to
- * a limit: pings need an answer, and a connection reports its end only behind its unread bytes.
+ * Sits between a connection and its `BrokerClient` if the login has a rate limit, a tenant or an authorizer. It buffers
+ * packets and passes them on in order, each once the throttle admits it and the authorizer has responded.
+ *
+ * It keeps reading meanwhile, up to a limit, because pings need a response and a socket reports its close only after
+ * all its bytes are read. Buffered packets are still passed on after that close (`finish`), unless they would wait too
+ * long.
+ *
+ * States:
+ * - `ready`: packets are passed on.
+ * - `throttled`: the first packet waits for the rate limit or its tenant's time slice.
+ * - `asking`: the first packet waits for the authorizer.
+ * - `waiting`: the client takes no packet until it calls `proceed`.
+ * - `over`: stopped for good, and the buffer is dropped.
  */
 export class AskingConnection implements PacketConnection {
   readonly remote: string;
@@ -60,14 +70,14 @@ export class AskingConnection implements PacketConnection {
   };
   #heldBytes = 0;
   #client: AskingClient | undefined;
-  /** `waiting`: the client takes no packet before `proceed`. */
   #state: 'ready' | 'throttled' | 'asking' | 'waiting' | 'over' = 'ready';
+  /** The callback of `finish`. Set from the close of the connection until the buffer is empty. */
   #onDone: (() => void) | undefined;
 
   constructor(deps: AskingDeps) {
     this.#deps = deps;
     ({ remote: this.remote, scheme: this.scheme, certificate: this.certificate } = deps.connection);
-    // The client has the same aliases, and decides whether there is capacity for them.
+    // Always accept an alias here. The client tracks the same aliases, and enforces the memory limit.
     const keep = (bytes: number): boolean => {
       deps.count(bytes);
       return true;
@@ -91,7 +101,7 @@ export class AskingConnection implements PacketConnection {
     this.#client = client;
   }
 
-  /** Takes a packet, or the start of one that is too large. */
+  /** Accepts a packet, or the start of an oversized one. */
   take(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
     if (this.#state === 'over') return 'stop';
     const { asked, throttle } = this.#deps;
@@ -100,7 +110,7 @@ export class AskingConnection implements PacketConnection {
       this.send(pong);
       return 'more';
     }
-    // Reading cannot pause behind a packet that is too large.
+    // Reading cannot be paused after an oversized packet, so a full buffer ends the connection.
     if (isLarge && this.#state === 'throttled' && this.#heldBytes >= heldBytesMax) {
       this.#client?.handlers.onFault('too-large');
       return 'stop';
@@ -114,20 +124,23 @@ export class AskingConnection implements PacketConnection {
     return this.#hasCapacity ? 'more' : 'wait';
   }
 
-  /** The connection has ended. Calls `onDone` when the client has got all that it sent before. */
+  /** Called when the connection has closed. Calls `onDone` once the buffered packets are passed on or dropped. */
   finish(onDone: () => void): void {
     this.#onDone = onDone;
-    // The listener no longer counts this connection, so only the heap guard limits how many of them keep their bytes.
+    // The listener no longer counts this connection, so only the heap guard limits the buffers of closed connections.
     if (this.#held.length > 0 && this.#deps.throttle !== undefined) this.#deps.count(this.#heldBytes);
     this.#settle();
   }
 
-  /** Passes on the packets that wait only for the turn of their tenant. A broker that stops has nobody left to hold up, so it needs no limit. */
+  /**
+   * Passes on packets that wait only for their tenant's time slice. A stopping broker needs no limit on them, because
+   * it has nobody left to be fair to.
+   */
   skipTurns(cause: 'takeover' | 'stop'): void {
     this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
   }
 
-  /** Ends a closed connection that still waits for the rate, because its client has connected again. */
+  /** Flushes a closed connection whose client has reconnected. Packets that still wait for the throttle are dropped. */
   endWait(): void {
     this.skipTurns('takeover');
     if (this.#state === 'throttled') this.dropBacklog();
@@ -178,7 +191,7 @@ export class AskingConnection implements PacketConnection {
     this.#settle();
   }
 
-  /** Returns false if the packet must wait for the rate. */
+  /** Charges a packet to the throttle. Returns false if it must wait. */
   #count(bytes: Uint8Array): boolean {
     if (this.#deps.throttle?.admit(bytes, this.#onDue) !== false) return true;
     this.#state = 'throttled';
@@ -194,7 +207,7 @@ export class AskingConnection implements PacketConnection {
     return answer;
   }
 
-  /** Drops all packets but a DISCONNECT, which decides about the will. */
+  /** Drops all buffered packets except a final DISCONNECT, which decides whether the will is published. */
   #giveUp(): void {
     const last = this.#held.at(-1);
     if (last?.bytes[0] === 0xe0) this.#give(last.bytes, last.isLarge);
@@ -243,7 +256,7 @@ export class AskingConnection implements PacketConnection {
     else client.onFailure();
   }
 
-  /** The client itself finds what is wrong with a packet. */
+  /** Fetches the authorizer's decisions for a packet. An invalid packet needs none: the client rejects it. */
   #prepare(bytes: Uint8Array, client: AskingClient): Promise<boolean> | undefined {
     const { asked, level, filtersMax, mount } = this.#deps;
     if (asked === undefined) return undefined;
@@ -255,7 +268,8 @@ export class AskingConnection implements PacketConnection {
         const parsed = parseFilter(filter);
         return parsed === undefined ? [] : { filter: parsed.filter, group: parsed.group, qos };
       });
-      // Without a question nothing would give the event loop a turn between many such packets.
+      // Stay synchronous without a request. Otherwise many such packets would run as microtasks and starve the event
+      // loop.
       if (wanted.length === 0) return undefined;
       return asked.prepareFilters(wanted, client.subscriptions()).finally(client.onRulings);
     }
@@ -270,7 +284,7 @@ export class AskingConnection implements PacketConnection {
   }
 }
 
-/** The heap of a packet that waits, without its bytes. */
+/** Heap cost of a buffered packet, without its bytes. */
 const heldCost = 256;
 const heldMax = 1000;
 const heldBytesMax = 262_144;

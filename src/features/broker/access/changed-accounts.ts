@@ -4,13 +4,16 @@ import type { Clock } from '../../../base/clock.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { hashText } from '../../../base/hash.js';
 
-/** An account whose stored sessions need a check, with a hash of its present rights. */
+/** An account whose persistent sessions must be checked, with a hash of its current permissions. */
 export type ChangedAccount = readonly [user: string, rightsHash: number];
 
 const accountsMax = 10_000;
 const keepMs = 600_000;
 
-/** The accounts that have lately lost a right. A broker that starts sees no change, but it may get their sessions before another one has checked them. */
+/**
+ * Tracks the accounts that have recently lost a permission. A newly started broker has not seen those changes, but may
+ * take over their sessions before another broker has checked them.
+ */
 export class ChangedAccounts {
   readonly #access: Access;
   readonly #clock: Pick<Clock, 'now'>;
@@ -25,7 +28,7 @@ export class ChangedAccounts {
     this.#changedAt.set(user, this.#clock.now());
   }
 
-  /** Says whether this node has seen a change of the account itself. */
+  /** Whether this node has itself seen a recent change of the account. */
   has(user: string): boolean {
     return this.#clock.now() - (this.#changedAt.get(user) ?? -Infinity) < keepMs;
   }
@@ -34,7 +37,10 @@ export class ChangedAccounts {
     return [...this.#changedAt].filter(([user]) => this.has(user)).map(([user]) => [user, this.#hashOf(user)]);
   }
 
-  /** `undefined` if this node knows other rights. They may be outdated, and must not end a session. */
+  /**
+   * Returns the account's permissions, or `undefined` if this node has a different version. That version may be
+   * outdated, and must not end a session.
+   */
   findRights([user, rightsHash]: ChangedAccount): SessionRights | undefined {
     const isKnown = this.#access.accounts.has(user) && this.#hashOf(user) === rightsHash;
     return isKnown ? this.#access.principalOf(user, 'translates-tenants') : undefined;

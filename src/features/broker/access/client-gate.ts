@@ -27,45 +27,53 @@ import { majorityMs } from '../../../base/time/cautious-time.js';
 import type { GuessLimit } from '../../../cluster/access/guess-limit.js';
 import { guardLogin, type Held } from '../../devices/api/limit-guesses.js';
 
-/** What the access control of a broker needs. */
 export interface ClientGateDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly counters: BrokerCounters;
-  /** Without it, wrong secrets have no limit. */
+  /** Limits failed login attempts. If undefined, they are unlimited. */
   readonly guesses?: GuessLimit;
-  /** Says whether a user name may be a token, which no log may show. */
+  /** Whether a user name may be a token, which must not appear in a log. */
   readonly mayBeToken?: ((user: string) => boolean) | undefined;
-  /** Each login finds the secret by the user name, so wrong secrets need no count for each client id. */
+  /** True if every login finds the secret by user name, so failed attempts need not be counted per client id. */
   readonly findsSecretsByUser?: boolean;
-  /** Asked in order. Without logins and methods every client is admitted. */
+  /** The logins, tried in order. Without logins and `authMethods`, every client is admitted. */
   readonly logins?: readonly Login[];
-  /** Those of the logins that are code of the program. */
+  /** The subset of `logins` that is application code. */
   readonly hooks?: ReadonlySet<unknown>;
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
-  /** The rights of a client, where its login names none. */
+  /** The permissions of a client whose login specifies none. */
   readonly defaultRights?: ((names: ClientNames) => BrokerRights) | undefined;
-  /** Asked before `defaultRights`. */
+  /** Consulted before `defaultRights`. */
   readonly authorizer?: Authorizer | undefined;
-  /** Its clients count as clients without a user, because others must prove their names. */
+  /** If true, clients of this listener count as having no user, because other listeners verify user names. */
   readonly ignoresNames?: boolean;
   readonly clientIds?: NamesByUser | undefined;
   readonly sharedGroups?: NamesByUser | undefined;
-  /** Says whether a tenant exists. A user of another login can have an `@` too. */
+  /** Whether a tenant exists. An `@` alone does not show that, because other user names can contain one too. */
   readonly isTenant?: (name: string) => boolean;
-  /** The gate of another listener. Both have one deny list, and count reconnects together. */
+  /** The gate of another listener, with which this one shares the deny list and the reconnect counts. */
   readonly sibling?: ClientGate | undefined;
   readonly connectsPerMinuteMax?: number;
-  /** By user. The logins report their changes there. */
+  /** The logins report changes of their users here. */
   readonly revocations?: Revocations;
 }
 
 type NamesByUser = Readonly<Record<string, readonly string[]>>;
 
-/** Decides who may connect to a listener and with which rights: first the delay for reconnects, then the deny list, then the logins. */
+/**
+ * Authenticates the clients of one listener, and determines their permissions. The handshake first calls `throttle`,
+ * which delays clients that reconnect in a loop, and then `authenticate` or `beginExchange`.
+ *
+ * These check the deny list, and then run the logins under the limit for failed attempts. A login is asynchronous, so
+ * the deny list is checked again afterwards, and a client whose user was revoked meanwhile must retry.
+ *
+ * Permissions come from the login if it specifies them, otherwise from the authorizer, and otherwise from the ACL file
+ * (`defaultRights`).
+ */
 export class ClientGate {
   readonly denyList: DenyList;
-  /** By user. */
+  /** Revocations, by user. */
   readonly revocations: Revocations;
   /** False if a client can claim any user name. */
   readonly verifiesUsers: boolean;
@@ -91,12 +99,12 @@ export class ClientGate {
     this.#log = new LimitedLog(logger, clock);
   }
 
-  /** Says whether a user may take messages from the other members of a group. */
+  /** Whether a user may join the group of a shared subscription, and so take messages from its other members. */
   mayJoin(user: string | undefined, group: string | undefined): boolean {
     return group === undefined || this.#groups.allows(user, group === '' ? '$queue' : group);
   }
 
-  /** Calls `proceed` at once, or later if the client connects too often. */
+  /** Calls `proceed` synchronously, or after a delay if the client connects too often. */
   throttle({ clientId, user, remote }: ConnectAttempt, proceed: () => void): void {
     const { clock, counters } = this.#deps;
     const delayMs = this.#delays.take(toClusterName(findClaimedTenant(user), clientId), remote, clock.now());
@@ -110,7 +118,7 @@ export class ClientGate {
     clock.setTimer(after(clock.now(), delayMs), proceed);
   }
 
-  /** Never throws or rejects. */
+  /** Checks the deny list and the logins. Never throws or rejects. */
   authenticate(attempt: ConnectAttempt): Verdict | Promise<Verdict> {
     if (this.#isDenied(attempt)) return banned;
     if (this.verifiesUsers && attempt.password !== undefined) {
@@ -119,7 +127,7 @@ export class ClientGate {
     return this.verifiesUsers ? this.#askLogins(attempt) : this.#complete(admitted, attempt, this.revocations.count);
   }
 
-  /** Begins an exchange of enhanced authentication; `undefined` for an unknown method. */
+  /** Begins an exchange of enhanced authentication. Returns `undefined` for an unknown method. */
   beginExchange(method: string, attempt: ConnectAttempt): AskStep | undefined {
     const { authMethods = {} } = this.#deps;
     const begin = Object.hasOwn(authMethods, method) ? authMethods[method] : undefined;
@@ -128,7 +136,7 @@ export class ClientGate {
     const since = this.revocations.count;
     return async (data) => {
       if (this.#isDenied(attempt)) return banned;
-      // The secret lies in the exchange, so the password says nothing about a repetition.
+      // The secret is in the exchange, so the password cannot identify a repeated attempt.
       const step = await this.#guard({ ...attempt, password: undefined }, () =>
         askExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
       );
@@ -171,7 +179,7 @@ export class ClientGate {
     if (admission.kind === 'refused') return admission;
     const { clientId, remote, user: claimed } = attempt;
     const { user = claimed, untilMs } = admission;
-    // The login may have found another user, and the list may have changed meanwhile.
+    // Check the deny list again: the login may have returned another user, and the list may have changed meanwhile.
     const tenant = 'principal' in admission ? admission.principal.scope.tenant?.name : undefined;
     if (this.denyList.denies({ clientId: toClusterName(tenant, clientId), user, remote })) return banned;
     if (untilMs !== undefined && untilMs <= majorityMs(this.#deps.clock)) return unknown;
@@ -181,14 +189,17 @@ export class ClientGate {
       'principal' in admission
         ? admission.principal
         : this.#toPrincipal({ ...asked?.rights, ...admission }, names, since);
-    // Its login has changed during the check. The next attempt is checked against the new one.
+    // The login was changed during the check. The client's next attempt is checked against the new one.
     if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
-    // Most logins add nothing, and the spread below is slow when thousands connect at once.
+    // Fast path: most logins add nothing, and the spread below is slow when thousands of clients connect together.
     if ((admission.user ?? untilMs ?? asked) === undefined) return { kind: 'admitted', principal };
     return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs, asked }) };
   }
 
-  /** The rights that a login gives replace those of the authorizer. */
+  /**
+   * Creates the authorizer's state for a client, unless its login specifies both the publish and the subscribe
+   * permissions.
+   */
   #findAsked({ mayPublish, maySubscribe }: BrokerGrant, client: ClientNames): AskedRights | undefined {
     const { authorizer, clock, defaultRights } = this.#deps;
     if (authorizer === undefined || (mayPublish !== undefined && maySubscribe !== undefined)) return undefined;
@@ -211,7 +222,10 @@ export class ClientGate {
   }
 }
 
-/** It does not ask whether that tenant exists, because the answer to a stranger would show it. */
+/**
+ * Returns the tenant that a user name claims. It does not check that the tenant exists, because the response would
+ * reveal that to an unauthenticated client.
+ */
 function findClaimedTenant(user = ''): string | undefined {
   const tenant = findTenant(user) ?? readLoginName(user).tenant;
   return tenant !== undefined && tenantName.pattern.test(tenant) ? tenant : undefined;
@@ -221,14 +235,17 @@ const admitted: BrokerAdmission = { kind: 'admitted' };
 const banned: Verdict = { kind: 'refused', reason: 'banned' };
 const unknown: Verdict = { kind: 'refused', reason: 'bad-credentials' };
 
-/** Slows down clients that connect in a loop. A client is its id together with its host, so nobody can slow down a client from elsewhere. */
+/**
+ * Delays clients that reconnect in a loop. It counts by client id and host, so nobody can slow down a client from
+ * another host.
+ */
 class ReconnectDelays {
   readonly #perMinuteMax: number;
-  /** Attempts of this minute. The key is a hash, because client ids can be long. */
+  /** Attempts in the current minute. The key is a hash, because client ids can be long. */
   readonly #counts = new Map<number, number>();
   #since = Number.NEGATIVE_INFINITY;
 
-  /** 0 slows nobody down. */
+  /** A `perMinuteMax` of 0 disables the delays. */
   constructor(perMinuteMax: number) {
     this.#perMinuteMax = perMinuteMax;
   }
@@ -248,5 +265,5 @@ class ReconnectDelays {
 }
 
 const clientsMax = 200_000;
-/** The longest is shorter than the time that common clients wait for CONNACK. */
+/** Backoff for reconnects. The maximum is shorter than the CONNACK timeout of common clients. */
 const delays: Backoff = { backoffMs: 100, backoffMaxMs: 3000 };

@@ -22,24 +22,27 @@ export interface DenyRule extends DenyTarget {
   readonly reason?: string;
 }
 
-/** A rule as nodes exchange and store it. The later change wins. A removed rule has `untilMs: 0`. */
+/** A rule as nodes exchange and store it. The last write wins. A removed rule is a tombstone with `untilMs: 0`. */
 export interface DenyRecord extends DenyRule {
   readonly changedMs: number;
 }
 
-/** What the list knows of a client. Its id is the one in the cluster, which names its tenant. */
+/** The attributes of a client that the list matches. Its id is the cluster-wide one, which includes its tenant. */
 export interface DeniedClient extends ClientNames {
   readonly remote: string;
 }
 
-/** The end of a client that is put on the list. Its slot ends the session if the list bans it. */
+/** The revocation for a client that is put on the list. Its slot ends the session if the list bans it. */
 export const denied: Revocation = { why: 'it is on the deny list', keepsSessions: true };
 
-/** The clients that may not connect. Lists that got the same records are equal, in whatever order the records came. */
+/**
+ * The clients that may not connect, as a last-write-wins map. Lists that have merged the same records are equal,
+ * regardless of their order.
+ */
 export class DenyList {
   readonly #clock: Pick<Clock, 'wallMs'>;
   readonly #records = new Map<string, DenyRecord>();
-  /** Patterns and ranges, by key. They are tried one by one. */
+  /** Matchers for patterns and IP ranges, by key. They are tried one by one. */
   readonly #tests = new Map<string, (client: DeniedClient, ip: bigint | undefined) => boolean>();
   #digest = 0;
 
@@ -47,17 +50,17 @@ export class DenyList {
     this.#clock = clock;
   }
 
-  /** All records, with those of rules that have ended. */
+  /** All records, including expired rules and tombstones. */
   get records(): readonly DenyRecord[] {
     return [...this.#records.values()];
   }
 
-  /** The rules that count now. */
+  /** The rules that are active now. */
   get rules(): readonly DenyRule[] {
     return this.records.filter((record) => this.#isActive(record)).map(({ changedMs: _changedMs, ...rule }) => rule);
   }
 
-  /** Equal for equal lists. */
+  /** An order-independent hash of all records, for comparing lists. */
   get digest(): number {
     return this.#digest;
   }
@@ -70,7 +73,9 @@ export class DenyList {
     return this.#records.size > 0 && this.#matches(client, (record) => this.#isActive(record));
   }
 
-  /** For a client whose tenant is not known yet: only the entries that mean it in every case. */
+  /**
+   * Like `denies`, for a client whose tenant is not known yet. Only entries for its exact user or its address apply.
+   */
   deniesBeforeLogin({ user, remote }: Omit<DeniedClient, 'clientId'>): boolean {
     if (this.#records.size === 0) return false;
     if (user !== undefined && this.has({ by: 'user', value: user })) return true;
@@ -80,7 +85,10 @@ export class DenyList {
     );
   }
 
-  /** Says whether an entry without an end names the client or its user. An address says nothing about a session: a whole fleet can have one. */
+  /**
+   * Whether a permanent entry matches the client id or the user. Address entries do not ban a session, because a whole
+   * fleet can share one address.
+   */
   bans(client: DeniedClient): boolean {
     return this.#matches(
       client,
@@ -88,11 +96,11 @@ export class DenyList {
     );
   }
 
-  /** Makes the record of a change on this node. Throws `invalid-options` or `overloaded`. */
+  /** Creates the record for a local change. Throws `invalid-options` or `overloaded`. */
   createRecord(rule: DenyRule): DenyRecord {
     const record = readDenyRecord({ ...rule, changedMs: Math.floor(this.#clock.wallMs()) });
     const earlier = this.#records.get(denyKey(record));
-    // The clock of another node may be ahead.
+    // The new record must win even if the earlier one came from a node whose clock is ahead.
     if (earlier !== undefined) return { ...record, changedMs: Math.max(record.changedMs, earlier.changedMs + 1) };
     if (this.#records.size < recordsMax && (this.#tests.size < testsMax || findTest(record) === undefined)) {
       return record;
@@ -103,7 +111,7 @@ export class DenyList {
     );
   }
 
-  /** Takes a record. Returns false if the list has it already, or has a later one. */
+  /** Merges a record. Returns false if it changes nothing, as when the list has it or a later one. */
   merge(record: DenyRecord): boolean {
     const key = denyKey(record);
     const earlier = this.#records.get(key);
@@ -117,7 +125,7 @@ export class DenyList {
     return true;
   }
 
-  /** Forgets rules that ended long ago, and returns their keys. */
+  /** Removes rules that ended long ago, and returns their keys. */
   sweep(): readonly string[] {
     const keys: string[] = [];
     for (const key of this.#tests.keys()) if (!this.#mayCount(this.#records.get(key))) this.#tests.delete(key);
@@ -141,7 +149,7 @@ export class DenyList {
     return false;
   }
 
-  /** Adds a record to the digest, or takes it out again. */
+  /** Adds a record to the digest, or removes it again, by XOR. */
   #toggle(record: DenyRecord): void {
     this.#digest ^= hashText(JSON.stringify(record));
   }
@@ -150,7 +158,10 @@ export class DenyList {
     return record !== undefined && (record.untilMs === undefined || record.untilMs > majorityMs(this.#clock));
   }
 
-  /** A rule that has only ended by a clock in doubt counts again when that clock returns. */
+  /**
+   * Whether a rule may still become active. One that has expired only by a suspect clock applies again when that clock
+   * is corrected.
+   */
   #mayCount(record: DenyRecord | undefined): boolean {
     return record !== undefined && (record.untilMs === undefined || record.untilMs > cautiousMs(this.#clock));
   }
@@ -163,17 +174,17 @@ export class DenyList {
 
 const recordsMax = 100_000;
 const testsMax = 1000;
-/** A node that is away for longer can bring a removed rule back. */
+/** How long ended rules are retained. A node that is offline for longer can bring a removed rule back. */
 const rememberMs = 30 * 86_400_000;
 const kinds = ['client', 'user', 'address', 'client-pattern', 'user-pattern'] as const;
 
-/** One key for all spellings of a target. */
+/** Returns the canonical key of a target, which is the same for all notations of an address. */
 export function denyKey({ by, value }: DenyTarget): string {
   const range = by === 'address' ? findIpRange(value) : undefined;
   return range === undefined ? `${by} ${value}` : `address ${range.prefix}/${range.freeBits}`;
 }
 
-/** Checks a record from outside. Throws `invalid-options`. */
+/** Validates an untrusted record. Throws `invalid-options`. */
 export function readDenyRecord(given: unknown): DenyRecord {
   const [value, untilMs, reason, changedMs] = ['value', 'untilMs', 'reason', 'changedMs'].map((name) =>
     readField(given, name),
@@ -217,7 +228,7 @@ function isLater(record: DenyRecord, other: DenyRecord): boolean {
 
 function findTest({ by, value }: DenyTarget): ((client: DeniedClient, ip: bigint | undefined) => boolean) | undefined {
   const parts = value.split('*');
-  // A pattern reaches the clients of a tenant only if it names that tenant.
+  // A pattern matches the clients of a tenant only if it names that tenant.
   const named = findTenant(value) ?? (by === 'user-pattern' ? readLoginName(value).tenant : undefined);
   const reaches = (clientId: string): boolean => (findTenant(clientId) ?? named) === named;
   if (by === 'client-pattern') return ({ clientId }) => reaches(clientId) && matchesParts(parts, clientId);
@@ -228,7 +239,10 @@ function findTest({ by, value }: DenyTarget): ((client: DeniedClient, ip: bigint
   return range === undefined || range.freeBits === 0n ? undefined : (_client, ip) => isInRange(ip, range);
 }
 
-/** Matches the texts between the stars of a pattern in one pass. With a regular expression a client id could take very long. */
+/**
+ * Matches a wildcard pattern, split at its stars, in one pass. With a regular expression, a crafted client id could
+ * take very long.
+ */
 function matchesParts([first = '', ...rest]: readonly string[], text: string): boolean {
   const last = rest.pop();
   if (last === undefined || !text.startsWith(first)) return text === first;

@@ -8,29 +8,32 @@ import { type ClientNames, fillRule, findLevels, type TopicRule } from './topic-
 /** One entry of the file `acl.conf` of EMQX. */
 export interface EmqxRule {
   readonly isFor: (client: ClientNames) => boolean;
-  /** One for each topic. */
+  /** One rule for each topic of the entry. */
   readonly rules: readonly TopicRule[];
 }
 
-/** Says whether an ACL file is that of EMQX. No line of mosquitto begins like its comments or its rules. */
+/** Whether an ACL file has EMQX's format. No line of a mosquitto file begins like an EMQX comment or rule. */
 export function isEmqxAcl(text: string): boolean {
   const [[, first = ''] = []] = readLines(text);
   return /^[%{]/.test(first);
 }
 
-/** Reads the file `acl.conf` of EMQX 4 or 5. Throws `invalid-options` with the line, also for a condition that this broker cannot check. */
+/**
+ * Parses the `acl.conf` of EMQX 4 or 5. Throws `invalid-options` with the line number, also for a condition that this
+ * broker cannot check.
+ */
 export function readEmqxAcl(text: string): readonly EmqxRule[] {
   return readTerms(text).map(readRule);
 }
 
-/** The rules for one client, in their order. */
+/** Returns the rules that apply to a client, in file order. */
 export function emqxRulesOf(file: readonly EmqxRule[], client: ClientNames): readonly TopicRule[] {
   return file
     .flatMap(({ isFor, rules }) => (isFor(client) ? rules : []))
     .flatMap((rule) => (rule.match === 'whole' ? fillRule(rule, placeholders, client) : rule));
 }
 
-/** EMQX 4 writes `%c` and `%u`. */
+/** Placeholders for the client id and the user. EMQX 4 writes them as `%c` and `%u`. */
 const placeholders = /(\$\{clientid\}|%c)|\$\{username\}|%u/g;
 
 const actions: ReadonlyMap<string | undefined, TopicRule['action']> = new Map([
@@ -66,7 +69,7 @@ function readTopic(term: Term, allows: boolean, action: TopicRule['action']): To
   const filter = tag === 'eq' ? written : written.replace(/^eq /, '');
   const isExact = tag === 'eq' || filter !== written;
   const levels = findLevels(filter);
-  // The group would be dropped, and the rule would then count for more subscriptions than it names.
+  // Reject a group, which would be dropped, so that the rule would match more subscriptions than it names.
   if (levels?.join('/') !== filter) throw fault(term, 'a topic filter without a group');
   if (!isExact && filter.replaceAll(placeholders, '').includes('${')) {
     throw fault(term, `no other placeholder than \${username} and \${clientid}`);

@@ -1,12 +1,12 @@
 import { lineError } from './file-lines.js';
 
-/** A value as Erlang writes it, with the line in which it begins. Numbers count as atoms, and binaries as texts. */
+/** An Erlang term, with the line on which it begins. Numbers are treated as atoms, and binaries as strings (`text`). */
 export type Term = { readonly line: number } & (
   | { readonly kind: 'atom' | 'text'; readonly text: string }
   | { readonly kind: 'tuple' | 'list'; readonly items: readonly Term[] }
 );
 
-/** Reads a file of terms, each of which ends with a period. Throws `invalid-options` with the line. */
+/** Parses a file of terms, each of which ends with a period. Throws `invalid-options` with the line number. */
 export function readTerms(text: string): readonly Term[] {
   const tokens = new Tokens(text);
   const terms: Term[] = [];
@@ -47,7 +47,7 @@ function readItems(tokens: Tokens, end: string, depth: number): readonly Term[] 
   return items;
 }
 
-/** Texts that follow each other are one text. */
+/** Reads a string. Adjacent string literals are concatenated. */
 function readText(tokens: Tokens): string {
   let text = '';
   while (tokens.next.startsWith('"')) text += tokens.takeQuoted();
@@ -55,10 +55,10 @@ function readText(tokens: Tokens): string {
 }
 
 class Tokens {
-  /** Empty at the end. */
+  /** The next token. Empty at the end of the file. */
   next = '';
   line = 1;
-  /** The line of the token before. What is missing belongs there. */
+  /** The line of the previous token, at which a missing token is reported. */
   #lastLine = 1;
   readonly #matches: Iterator<RegExpExecArray, undefined>;
 
@@ -97,7 +97,10 @@ class Tokens {
   }
 }
 
-/** Erlang reads `\d` as a control character and `\.` as a period, which no author of a pattern means. So only the plain escapes pass. */
+/**
+ * Accepts only escaped backslashes and quotes. Erlang reads `\d` as a control character and `\.` as a period, which the
+ * author of a regular expression would not intend.
+ */
 function unescape(text: string, line: number): string {
   return text.replaceAll(/\\(.)/gu, (escape, character: string) => {
     if (`\\"'`.includes(character)) return character;

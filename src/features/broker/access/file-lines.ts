@@ -8,7 +8,7 @@ export function* readLines(text: string): Generator<readonly [number, string]> {
   }
 }
 
-/** The error for a line that cannot be read. */
+/** Creates the error for a line that cannot be parsed. */
 export function lineError(number: number, expected: string): ClusterError {
   return new ClusterError('invalid-options', `line ${number}: expected ${expected}`);
 }

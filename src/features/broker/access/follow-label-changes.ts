@@ -8,21 +8,22 @@ import type { ConnectedClient, GroupMember } from '../broker-context.js';
 
 type CheckedClient = Pick<ConnectedClient, 'member' | 'close'>;
 
-/** What a change of labels needs of a broker. */
+/** The parts of a broker that a change of device labels affects. */
 interface LabelReaders {
   readonly clients: ReadonlySet<CheckedClient>;
   forgetReaders(): void;
 }
 
-/** The changes in this time share one pass over the clients. */
+/** Delay before a pass over the clients, so that nearby changes share one pass. */
 const groupsCheckMs = 100;
-/** A step is the check of one client or one filter. */
+/** Steps per time slice. Checking one client or one filter is one step. */
 const stepsPerSlice = 200;
 const stepsPerClose = 20;
 
 /**
- * Lets each change of labels count from the next message on. The member of a group that may no longer read its device would take messages from the others,
- * so it loses that filter. It is disconnected, because MQTT has no other way to tell it.
+ * Applies each change of device labels from the next message on. A member of a shared subscription that may no longer
+ * read its device would take messages from the others, so it loses that filter. It is also disconnected, because MQTT
+ * has no other way to notify it.
  */
 export function followLabelChanges(
   { access, clock }: { readonly access: Pick<Access, 'labels'>; readonly clock: Clock },
@@ -39,13 +40,13 @@ export function followLabelChanges(
   };
 }
 
-/** Goes through the clients in slices, one pass at a time. */
+/** Checks the shared subscriptions of all clients in time slices, one pass at a time. */
 class GroupsCheck {
   readonly #clock: Clock;
   readonly #broker: LabelReaders;
   readonly #slices: SliceQueue;
   readonly #isFull = countSteps(stepsPerSlice);
-  /** Set until the pass has ended. */
+  /** Cancels the scheduled pass. It stays set until the pass has ended. */
   #cancel: CancelTimer | undefined;
   #changes = 0;
   #isStopped = false;
@@ -86,7 +87,7 @@ class GroupsCheck {
         hasLost = true;
         waits.push(unsubscribe(one.text) ?? Promise.resolve());
       }
-      // Many requests without a wait for their answers would fill the outbox of the node.
+      // Wait in between, because many outstanding requests would fill the node's outbox.
       if (waits.length >= stepsPerSlice) await Promise.all(waits.splice(0));
       if (this.#isFull()) await this.#slices.awaitTurn();
       if (this.#isStopped) return;

@@ -7,13 +7,15 @@ import type { AuthorizerOptions } from './access-options.js';
 import type { Authorizer, Ruling } from './asked-rights.js';
 import { brokerMetrics } from '../broker-metrics.js';
 
-/** Asks a service about topics and filters. Request and answer have the fields that services for EMQX use. */
+/**
+ * Creates an authorizer that calls an HTTP service. Request and response have the fields that services for EMQX use.
+ */
 export async function openHttpAuthorizer(options: AuthorizerOptions, deps: LoginDeps): Promise<Authorizer> {
   const { url, timeoutMs, cacheMs, cacheMax } = options;
   const { logger, clock, metrics } = deps.parts;
   const headers = { 'content-type': 'application/json', ...options.headers };
   const tls = await watchLoginTls(options.tls ?? {}, deps);
-  // Asking twice does no harm.
+  // The requests are idempotent, so they may be resent.
   const http = new HttpClient({ answerBytesMax: 65_536, socketsMax: 256, resends: true });
   deps.onStop(() => http.close());
   const log = new LimitedLog(logger, clock);
@@ -41,7 +43,10 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
   return { cacheMs, cacheMax, ask };
 }
 
-/** EMQX takes a failure as `ignore`. Then an outage of the service would give clients what the service denies. */
+/**
+ * Parses a response, and throws for a failure. EMQX treats a failure as `ignore`, but then an outage would allow what
+ * the service denies.
+ */
 function readRuling({ status, text }: HttpAnswer): Ruling {
   if (status === 204) return 'allow';
   if (status === 401 || status === 403) return 'deny';

@@ -4,7 +4,6 @@ import { after, type CancelTimer } from '../../../base/clock.js';
 import { pingresp } from '../../../io/mqtt/machine/write-packet.js';
 import type { BrokerContext } from '../broker-context.js';
 
-/** What the throttle of a client needs. */
 export interface ThrottleDeps {
   readonly context: Pick<BrokerContext, 'clock' | 'reports' | 'traffic'>;
   readonly holding: Holding;
@@ -12,24 +11,32 @@ export interface ThrottleDeps {
   readonly tenant: string | undefined;
 }
 
-/** A shorter wait for the turn of a tenant is part of every burst. */
+/** Minimum wait for a tenant's time slice that is reported as throttling. Shorter waits occur in every burst. */
 const reportedWaitMs = 200;
 const behindText = 'its tenant sends more than its rules, streams and bridges take; its rules may lack steps';
+/** Number of short pauses that are combined into one. */
 const joinedPausesMax = 16;
-/** A pause of this length is never put off. */
+/** A pause of at least this length is never combined with later ones. */
 const joinedPauseMs = 100;
-/** Half of the shortest keep-alive period. */
+/** Minimum interval between pings that bypass the throttle. It is half of the shortest keep-alive period. */
 const freePingMs = 500;
-/** Nothing slows down clients that publish and close at once, so their messages need a limit. */
+/**
+ * Maximum wait for the messages of a closed connection. Backpressure cannot slow down clients that publish and close
+ * immediately, so they need this limit.
+ */
 const closedWaitMsMax = 30_000;
 
-/** Says when `messagesPerSecondMax` and the turn of its tenant let the next packet of a client pass. A packet waits before it is carried out, because a new connection would escape a pause after it. */
+/**
+ * Decides when a client's next packet may pass, according to `messagesPerSecondMax` and the time slice of its tenant. A
+ * packet waits before it is processed, because a client could escape a pause afterwards by reconnecting.
+ */
 export class MessageThrottle {
   readonly #deps: ThrottleDeps;
-  /** Only a wait for the turn has `pass`. */
+  /** The current wait. `pass` is set only when waiting for the tenant's time slice. */
   #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly pass?: () => void } | undefined;
-  /** Up to so many deliveries in a turn, packets pass although their tenant has used up its turn. */
+  /** Up to this many deliveries in a time slice, packets pass even though their tenant has used it up. */
   #skippedDeliveriesMax = 0;
+  /** Number of short pauses that were skipped since the last real one. */
   #pausesOwed = 0;
   #pingAtMs = -Infinity;
 
@@ -37,25 +44,25 @@ export class MessageThrottle {
     this.#deps = deps;
   }
 
-  /** `undefined` for a login that has neither that quota nor a tenant. */
+  /** Creates a throttle, or returns `undefined` if the login has neither `messagesPerSecondMax` nor a tenant. */
   static find(deps: ThrottleDeps): MessageThrottle | undefined {
     const { quotas, part } = deps.holding.payer;
     const perSecond = quotas.messagesPerSecondMax ?? part?.quotas.messagesPerSecondMax;
     return perSecond === undefined && deps.tenant === undefined ? undefined : new MessageThrottle(deps);
   }
 
-  /** The packet would wait too long for a connection that has closed. */
+  /** Whether the current wait is too long for a connection that has closed. */
   get isFarBehind(): boolean {
     return this.#pause !== undefined && this.#pause.untilMs - this.#deps.context.clock.now() > closedWaitMsMax;
   }
 
-  /** The heap has capacity for more packets that wait. */
+  /** Whether the heap has capacity for more buffered packets. */
   get hasCapacity(): boolean {
     const { usage, payer } = this.#deps.holding;
     return usage.hasCapacityToKeep(payer.owner);
   }
 
-  /** The answer to a ping that keeps the connection alive. It must not wait, or the client gives up. */
+  /** Returns PINGRESP for a keep-alive ping. It must bypass the throttle, or the client would time out. */
   answerPing(packet: Uint8Array): Uint8Array | undefined {
     const { clock, traffic } = this.#deps.context;
     if (packet[0] !== 0xc0 || packet.length !== 2 || clock.now() - this.#pingAtMs < freePingMs) return undefined;
@@ -65,22 +72,26 @@ export class MessageThrottle {
     return pingresp;
   }
 
-  /** Counts a packet. Returns false if it must wait for `onDue`. */
+  /** Charges a packet. Returns false if it must wait for `onDue`. */
   admit(packet: Uint8Array, onDue: () => void): boolean {
     const { holding, tenant } = this.#deps;
     const type = (packet[0] ?? 0) >> 4;
-    // A tenant could also hold up the others by subscriptions and pings. Acknowledgements (4 to 7) and DISCONNECT are free.
+    // A tenant's subscriptions and pings count too, because they could also delay others. Acknowledgements (4 to 7) and
+    // DISCONNECT are free.
     const isCounted = type === 3 || (tenant !== undefined && type > 7 && type !== 14);
     const waitMs = isCounted ? holding.usage.spendMessage(holding.payer) : 0;
     if (waitMs === 0) return type !== 3 || this.#takeTurn(onDue);
-    // A timer and a turn for each message would cost more than the message, so short pauses are joined.
+    // A timer for each message would cost more than the message, so short pauses are combined.
     this.#pausesOwed = waitMs < joinedPauseMs ? (this.#pausesOwed + 1) % joinedPausesMax : 0;
     if (this.#pausesOwed > 0) return type !== 3 || this.#takeTurn(onDue);
     this.#wait(waitMs, onDue);
     return false;
   }
 
-  /** Lets packets pass until this turn has `deliveriesMax`. For a connection that is about to end, whose packets would be lost. */
+  /**
+   * Lets packets pass until the time slice has `deliveriesMax` deliveries. Used for a connection that is about to end,
+   * whose packets would otherwise be lost.
+   */
   skipTurns(deliveriesMax: number): void {
     const { context, tenant } = this.#deps;
     this.#skippedDeliveriesMax = deliveriesMax;
@@ -90,7 +101,7 @@ export class MessageThrottle {
     this.#pause.pass();
   }
 
-  /** Ends the wait, and gives its part of the rate back. */
+  /** Cancels the current wait, and refunds its message to the rate limit. */
   cancelWait(): void {
     if (this.#pause === undefined) return;
     const { holding } = this.#deps;
@@ -110,13 +121,13 @@ export class MessageThrottle {
     this.#pause = { untilMs, cancel };
   }
 
-  /** Returns false if the packet must wait for `onDue`. */
+  /** Counts a message against the tenant's time slice. Returns false if it must wait for `onDue`. */
   #takeTurn(onDue: () => void): boolean {
     const { context, tenant, clientId } = this.#deps;
     if (tenant === undefined) return true;
     const turns = tenantTurnsOf(context.clock);
     if (!turns.isUsedUp(tenant) || turns.countOf(tenant) < this.#skippedDeliveriesMax) {
-      // A message without receivers counts too, or all that have waited would pass in one turn.
+      // Count a message even if it has no receivers. Otherwise all waiting messages would pass in one time slice.
       turns.count(tenant, 1);
       return true;
     }

@@ -17,13 +17,16 @@ import { ClientGate, type ClientGateDeps } from './client-gate.js';
 import { openHttpAuthorizer } from './http-authorizer.js';
 import type { WatchedAcls } from './watched-acls.js';
 
-/** What the gates of a broker are made from. */
+/** The input of `openGates`. */
 export interface GatePlan extends Pick<LoginDeps, 'node' | 'onStop'> {
   readonly settings: BrokerSettings;
   readonly counters: BrokerCounters;
 }
 
-/** Makes the gate of each listener, in their order. A login, file or service that several of them use is opened once. Rejects with `invalid-options`. */
+/**
+ * Creates one gate per listener, in the same order. A login, file or service that several of them use is opened once.
+ * Rejects with `invalid-options`.
+ */
 export async function openGates(
   { node, settings, counters, onStop }: GatePlan,
   files: WatchedFiles,
@@ -53,14 +56,14 @@ export async function openGates(
     const { aclFile, authorizer, authMethods, ignoresNames } = access;
     const kinds = access.logins.flatMap((login) => (typeof login === 'function' ? [] : login.kind));
     for (const login of access.logins) {
-      // The rights of a token depend on the other logins of the listener.
+      // A token login is not shared, because its permissions depend on the listener's other logins.
       const isOwn = typeof login !== 'function' && tokenKinds.includes(login.kind);
       if (isOwn || !logins.has(login)) logins.set(login, await openLogin(login, deps, kinds));
     }
     if (authorizer !== undefined && !authorizers.has(authorizer)) {
       authorizers.set(authorizer, await openHttpAuthorizer(authorizer, deps));
     }
-    // Its regular expressions need a large library.
+    // Imported lazily, because its regular expressions need a large library.
     if (aclFile !== undefined) {
       acls ??= new (await import('./watched-acls.js')).WatchedAcls({ files, findBroker, gates });
     }
@@ -88,7 +91,10 @@ function findsSecretByUser(login: ResolvedLogin): boolean {
   return typeof login !== 'function' && ['accounts', 'password-file', 'certificate', 'anonymous'].includes(login.kind);
 }
 
-/** A device gives its token as its user name, also with a password or at the wrong listener. So only the names of known users are no secrets. */
+/**
+ * Creates the test for user names that must not be logged. A device sends its token as its user name, even with a
+ * password or at the wrong listener, so only the names of known users are safe.
+ */
 function createTokenTest(
   listeners: BrokerSettings['listeners'],
   access: Pick<Access, 'accounts'>,
@@ -109,7 +115,10 @@ function warnOfLoginsWithoutRules(listeners: BrokerSettings['listeners'], logger
   });
 }
 
-/** Nothing for a login that has rules of its own. The function of a program is the program's business. */
+/**
+ * Names a login that has no topic rules of its own, for the warning. A hook is the application's responsibility, and is
+ * never named.
+ */
 function describeWithoutRules(login: ResolvedLogin): readonly string[] {
   if (typeof login === 'function') return [];
   const { kind } = login;

@@ -1,8 +1,9 @@
 import { findTenant, readLoginName, toOwnName } from '../../../base/tenant-names.js';
 
 /**
- * Says who may use a client id, or the name of a shared subscription. A name that matches a pattern of some users belongs to those users. Other
- * names are free, unless the key `*` has patterns for them. Each tenant has names of its own, so an owner keeps only users of its own tenant away.
+ * Decides who may use a client id or the group name of a shared subscription. A name that matches a user's pattern is
+ * reserved for the users with such a pattern. Other names are free, unless the key `*` restricts them to its patterns.
+ * Each tenant has its own namespace, so a reservation excludes only users of the same tenant.
  */
 export class OwnedNames {
   readonly #byUser: ReadonlyMap<string, readonly string[]>;
@@ -37,18 +38,18 @@ const placeholder = `\${username}`;
 function matchesSome(patterns: readonly string[] | undefined, user: string | undefined, name: string): boolean {
   return (patterns ?? []).some((pattern) => {
     if (pattern.includes(placeholder) && (user ?? '') === '') return false;
-    // The user is put in last, so that a star in it is no wildcard.
+    // Substitute the user after splitting, so that a `*` in the user name is not a wildcard.
     const matches = (spelling: string): boolean =>
       matchesPieces(
         pattern.split('*').map((piece) => piece.split(placeholder).join(spelling)),
         name,
       );
-    // The device of a tenant has a short name too.
+    // A tenant's device also matches by its name without the tenant.
     return matches(user ?? '') || matches(toOwnName(user ?? ''));
   });
 }
 
-/** Any text may stand between two pieces. */
+/** Matches a name against a wildcard pattern that was split at its stars. */
 export function matchesPieces([first = '', ...rest]: readonly string[], name: string): boolean {
   const last = rest.pop();
   if (last === undefined) return name === first;
