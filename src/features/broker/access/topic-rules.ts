@@ -8,25 +8,25 @@ export interface TopicRule {
   readonly action: 'publish' | 'subscribe' | 'all';
   readonly levels: readonly string[];
   /**
-   * The filters that it decides about, for rules of EMQX. `whole`: those whose topics it has all. `exact`: only the same filter. `any`: all, also
-   * those that begin with `$`.
+   * How an EMQX rule matches a subscription's filter. `whole`: the rule must cover all its topics. `exact`: the filters
+   * must be equal. `any`: the rule matches everything, including topics that begin with `$`.
    */
   readonly match?: 'whole' | 'exact' | 'any';
 }
 
-/** The names that can stand in a rule. */
+/** The attributes of a client that a rule can refer to. */
 export interface ClientNames {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly remote?: string;
 }
 
-/** The levels of a valid filter; `undefined` for any other text. */
+/** Splits a filter into its levels. Returns `undefined` if it is invalid. */
 export function findLevels(filter: string): readonly string[] | undefined {
   return parseFilter(filter)?.filter.split('/');
 }
 
-/** The rights that rules give. The first rule that matches decides, and without a match the answer is no. */
+/** Converts rules to permissions. The first matching rule decides, and the default is to deny. */
 export function rulesToRights(rules: () => readonly TopicRule[]): Required<BrokerRights> {
   const decide = (use: Use, topic: string): boolean => {
     const action = use === 'publish' ? use : 'subscribe';
@@ -48,18 +48,22 @@ type Use = 'publish' | 'subscribe' | 'share' | 'read';
 function applies({ allows, match, levels: own }: TopicRule, use: Use, levels: readonly string[]): boolean {
   if (match === 'any') return true;
   if (match === 'exact') {
-    // A client gets the topics of a filter that it was allowed.
+    // A client that was allowed to subscribe to this exact filter may read its topics.
     if (allows && use === 'read') return levelsCover(own, levels);
     return own.length === levels.length && own.every((level, index) => level === levels[index]);
   }
-  // A filter is granted if some of its topics are allowed. `mayRead` then holds back the others. A shared one needs all of them.
+  // A filter is granted if some of its topics are allowed, and `mayRead` withholds the others. A shared subscription
+  // needs all of them.
   const needsAll = use === 'share' ? allows : !allows || match === 'whole';
   return needsAll ? levelsCover(own, levels) : levelsOverlap(own, levels);
 }
 
 /**
- * Puts the names of a client into a rule. `placeholder` has one group, which matches only for the client id. A name with `+`, `#` or `/` would reach
- * the topics of other clients: then a rule that allows is left out, and a rule that denies counts for every name.
+ * Substitutes the client id and the user into a rule. `placeholder` has one capture group, which matches only for the
+ * client id.
+ *
+ * A name that contains `+`, `#` or `/`, or begins with `$`, could match the topics of other clients. For such a name,
+ * an allow rule is dropped, and a deny rule is widened to all names.
  */
 export function fillRule(rule: TopicRule, placeholder: RegExp, { clientId, user }: ClientNames): readonly TopicRule[] {
   const nameFor = (group: string | undefined): string => (group === undefined ? (user ?? '') : clientId);
@@ -73,7 +77,10 @@ export function fillRule(rule: TopicRule, placeholder: RegExp, { clientId, user 
   return [{ ...rule, levels }];
 }
 
-/** Reads the rules of a token, a service or a table: `[{ permission, action, topic }]` or `{ pub, sub, all }`. Throws for anything else. */
+/**
+ * Parses the ACL from a token, a service or a table: `[{ permission, action, topic }]` or `{ pub, sub, all }`. Throws
+ * for an invalid rule, or for too many.
+ */
 export function aclToRights(acl: unknown, names: ClientNames): BrokerRights {
   const rows: readonly unknown[] = Array.isArray(acl) ? acl : listsToRows(acl);
   if (rows.length > rulesMax) throw new RangeError(`a client has at most ${rulesMax} rules`);
@@ -91,7 +98,7 @@ function listsToRows(acl: unknown): readonly unknown[] {
 
 function rowToRule(row: unknown): TopicRule {
   const [permission, action, topic] = ['permission', 'action', 'topic'].map((name) => readField(row, name));
-  // Ignoring a condition of EMQX would allow more than the rule says.
+  // Reject EMQX's `qos` and `retain` conditions, because ignoring them would allow more than the rule says.
   const isPlain = (readField(row, 'qos') ?? readField(row, 'retain') ?? undefined) === undefined;
   const levels = isPlain && typeof topic === 'string' && !topic.startsWith('eq ') ? findLevels(topic) : undefined;
   const isAction = action === 'publish' || action === 'subscribe' || action === 'all';

@@ -6,19 +6,21 @@ import { type AclFile, aclFileToRights, findLostFilters, findLostWills, readAclF
 import type { ClientGate } from './client-gate.js';
 import type { ClientNames } from './topic-rules.js';
 
-/** What the ACL files of a broker act on. */
 export interface AclDeps {
   readonly files: WatchedFiles;
-  /** The files are read before the broker is made. */
+  /** Returns `undefined` at first, because the files are read before the broker exists. */
   readonly findBroker: () => Broker | undefined;
-  /** All gates of the broker, each with its file if that alone decides there. */
+  /** All gates of the broker, each with the path of its ACL file if it has one and no authorizer. */
   readonly gates: ReadonlyMap<ClientGate, string | undefined>;
 }
 
-/** Gives a client the rights of an ACL file. */
+/** Returns a client's permissions according to one ACL file. */
 export type AclRights = (client: ClientNames) => Required<BrokerRights>;
 
-/** The ACL files of a broker. Clients whose rules have changed connect again, because subscriptions and wills were granted by the earlier rules. */
+/**
+ * Loads the ACL files of a broker and watches them for changes. Clients whose rules have changed are disconnected,
+ * because their subscriptions and wills were granted under the old rules.
+ */
 export class WatchedAcls {
   readonly #deps: AclDeps;
   readonly #byPath = new Map<string | undefined, AclRights>();
@@ -27,7 +29,7 @@ export class WatchedAcls {
     this.#deps = deps;
   }
 
-  /** Reads a file, once for all listeners. Rejects with `invalid-options`. */
+  /** Loads a file, once for all listeners that use it. Rejects with `invalid-options`. */
   async open(path: string): Promise<AclRights> {
     const known = this.#byPath.get(path);
     if (known !== undefined) return known;
@@ -54,7 +56,10 @@ export class WatchedAcls {
     return rights;
   }
 
-  /** A stored session does not name its listener, and it holds acknowledged messages. So it stays while it could be that of another one. */
+  /**
+   * Whether any listener allows all filters of a session. A persistent session does not record its listener, and it
+   * holds acknowledged messages, so it is retained as long as it could belong to another one.
+   */
   #fitsSomeListener(session: Parameters<SessionTest>[0]): boolean {
     return [...this.#deps.gates.values()].some((path) => {
       const rights = this.#byPath.get(path)?.(session);

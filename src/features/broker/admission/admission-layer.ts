@@ -5,15 +5,21 @@ import type { Layer } from '../../../io/transport/layered-listener.js';
 import { handshakeRotationMs, handshakesReadMax } from '../../../io/transport/throttled-handshakes.js';
 import type { LoginQueue, PendingLogin } from './login-queue.js';
 
-/** Fewer handshakes begin than TLS continues. Otherwise they pile up there and take turns, until all of them time out half done. */
+/**
+ * Handshakes started per rotation. It is below the number that the TLS layer advances, because otherwise they would
+ * pile up there and share its time until all of them time out.
+ */
 const passesPerRotation = handshakesReadMax - 2;
 const crowdedCheckMs = 20;
-/** One TLS record. A waiting connection that sends more is not read any further. */
+/** The size of one TLS record. Reading pauses if a waiting connection sends more. */
 const helloBytesMax = 16_384;
 
 /**
- * Holds connections back before their TLS handshakes while TLS or the logins are behind, so that no handshake is spent on a client that would time
- * out. A handshake takes no place among the logins, because a small device needs seconds for it. The listener closes a connection that waits too long.
+ * Delays connections before their TLS handshake while the TLS layer or the login queue is overloaded, so that no
+ * handshake is wasted on a client that would time out.
+ *
+ * A handshake does not count against the concurrency limit of logins, because a small device needs seconds for it. The
+ * listener closes a connection that waits too long.
  */
 export function createAdmissionLayer(
   clock: Clock,
@@ -33,7 +39,8 @@ export function createAdmissionLayer(
       plan();
       return pass(arrival);
     }
-    // Only a stream that is read reports its end. And a connection that says nothing needs no turn.
+    // Read while waiting, because a stream reports its end only if it is read. A connection is queued at its first
+    // bytes, so a silent one is never scheduled.
     const { stream, remote } = arrival;
     const hello = new ByteWriter();
     const hear = (chunk: Uint8Array): void => {

@@ -1,10 +1,13 @@
 import { OverloadQueue } from '../../../base/collections/overload-queue.js';
 import { remoteToSource } from '../../../base/ip-range.js';
 
-/** Further waiting clients of one address go to the second queue. */
+/** Number of waiting clients per address in the first queue. Further ones go to the second. */
 const fewPerSource = 4;
 
-/** Clients that wait for admission. Two adaptive LIFO queues take turns, so that an address with very many clients cannot keep the others out. */
+/**
+ * Clients that wait for admission. It alternates between two adaptive LIFO queues, so that one address with very many
+ * clients cannot starve the others.
+ */
 export class ClientQueue<Client extends { readonly remote: string }> {
   readonly #ofFew = new OverloadQueue<Client>();
   readonly #ofMany = new OverloadQueue<Client>();
@@ -24,7 +27,7 @@ export class ClientQueue<Client extends { readonly remote: string }> {
     (this.#count(client, 1) > fewPerSource ? this.#ofMany : this.#ofFew).add(client, nowMs);
   }
 
-  /** Says whether the client was in the queue. */
+  /** Removes a client, and returns whether it was in the queue. */
   delete(client: Client): boolean {
     const wasThere = this.#ofFew.delete(client) || this.#ofMany.delete(client);
     if (wasThere) this.#count(client, -1);

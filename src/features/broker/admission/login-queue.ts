@@ -5,47 +5,63 @@ import type { Concern } from '../../../host/concerns.js';
 import { limitMin, LoginLimit } from '../machine/login-limit.js';
 import { ClientQueue } from './client-queue.js';
 
-/** A client whose CONNECT has arrived. A silent connection is none, so it takes no place. */
+/** A client whose CONNECT has arrived. Silent connections never enter the queue. */
 export interface PendingLogin {
   readonly remote: string;
   readonly begin: () => void;
 }
 
-/** Keeps a turn of the event loop short. */
+/** Maximum number of logins started in one turn of the event loop, to keep it short. */
 const beginsPerTurn = 64;
-/** While the oldest login is overdue, it loses its place this often. The next login then shows whether it is stuck, or all are slow. */
+/**
+ * Interval at which the oldest overdue login loses its permit. The login that replaces it shows whether it is stuck, or
+ * all logins are slow.
+ */
 const probeMs = 250;
-/** After this time without a waiting login, the measurements of the last overload are out of date. */
+/** After this time without a waiting login, the limit learned in the last overload is reset. */
 const forgetMs = 10_000;
-/** Messages that wait longer than this show a backlog, which each new client would add to. */
+/** Messages that wait longer than this indicate a backlog, to which each new client would add. */
 const messageWaitMsMax = 1500;
-/** It takes about this many late messages to show it. */
+/** Approximate number of late messages that it takes to detect a backlog. */
 const messageSample = 32;
 
-/** Admission control: begins only as many logins as the cluster finishes in time. See docs/decisions/0130-admission-control.md. */
+/**
+ * Admission control: starts only as many logins as the cluster can finish in time. See
+ * docs/decisions/0130-admission-control.md.
+ *
+ * A login waits in `#waiting` until it gets a permit, and then holds that in `#running` until `end`. `LoginLimit`
+ * adapts the number of permits to the measured durations. While the messages of connected clients are late, the number
+ * drops to `limitMin`. An overdue login can lose its permit and continue without one, so that stuck logins do not block
+ * the rest.
+ */
 export class LoginQueue {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #alarm: Alarm;
-  /** When each began, the oldest first. */
+  /** The logins that hold a permit, with their start times, oldest first. */
   readonly #running = new Map<PendingLogin, number>();
   readonly #waiting = new ClientQueue<PendingLogin>();
-  /** That one, and those before the TLS handshakes. */
+  /** `#waiting`, followed by the queues for TLS handshakes. */
   readonly #queues = [this.#waiting];
   #limit = new LoginLimit();
+  /** When a login last left `#waiting`. Infinite if none has since the limit was reset. */
   #waitedMs = Infinity;
-  /** The start of the newest login that has succeeded in time. */
+  /** Start time of the newest login that succeeded without becoming overdue. */
   #quickMs = -Infinity;
+  /** When an overdue login last lost its permit as a probe. */
   #probedMs = -Infinity;
   #lastDurationMs = 0;
-  /** A moving average, so that one slow message changes little. */
+  /** Moving average of the wait of messages, so that one slow message has little effect. */
   #messageWaitMs = 0;
+  /** Until this time, messages count as late, and only `limitMin` logins run. */
   #backlogUntilMs = -Infinity;
-  /** The messages since the last outcome, and when the first of them came. */
+  /**
+   * Number of messages that have arrived since the last outcome. `#unansweredSinceMs` is when the first of them did.
+   */
   #unansweredCount = 0;
   #unansweredSinceMs = 0;
 
-  /** The owner closes a connection that is not admitted within `timeoutMs`. */
+  /** `timeoutMs` is the time after which the listener closes a connection that has not been admitted. */
   constructor(clock: Clock, timeoutMs = Infinity) {
     this.#timeoutMs = timeoutMs;
     this.#clock = clock;
@@ -56,31 +72,34 @@ export class LoginQueue {
     return this.#queues.reduce((sum, { size }) => sum + size, 0);
   }
 
-  /** For how long the oldest login has waited. */
+  /** How long the oldest waiting login has waited. */
   get waitMs(): number {
     const now = this.#clock.now();
     return now - Math.min(...this.#queues.map(({ oldest }) => oldest?.sinceMs ?? now));
   }
 
-  /** For how long the oldest login with a place has run. */
+  /** How long the oldest login with a permit has been running. */
   get runMs(): number {
     const [beganMs] = this.#running.values();
     return beganMs === undefined ? 0 : this.#clock.now() - beganMs;
   }
 
-  /** Enough logins wait to fill all places again, so work that only prepares more of them can wait too. */
+  /** True if enough logins wait to use all permits again, so work that would only add more of them can wait. */
   get isCrowded(): boolean {
     return this.#waiting.size >= this.#limit.limit;
   }
 
-  /** A queue for the TLS handshakes of a listener, whose clients count as waiting too. */
+  /** Creates a queue for the TLS handshakes of a listener. Its clients count as waiting too. */
   createHandshakeQueue(): ClientQueue<PendingLogin> {
     const queue = new ClientQueue<PendingLogin>();
     this.#queues.push(queue);
     return queue;
   }
 
-  /** Begins the login now or later. The caller MUST call `cancel` when the connection closes, and `end` when the work is over. */
+  /**
+   * Starts the login now or later. The caller MUST call `cancel` when the connection closes, and `end` when the work is
+   * finished.
+   */
   add(login: PendingLogin): void {
     const now = this.#clock.now();
     if (this.#waiting.size === 0) {
@@ -91,12 +110,15 @@ export class LoginQueue {
     this.#plan();
   }
 
-  /** The client has gone. A login that has begun keeps its place, because the check of its password goes on. */
+  /** Removes a waiting login. A running one keeps its permit, because its password check continues. */
   cancel(login: PendingLogin): void {
     if (this.#waiting.delete(login)) this.#waitedMs = this.#clock.now();
   }
 
-  /** Frees the place of a login. Only an admitted one has done all the work, so only its duration counts. Idempotent. */
+  /**
+   * Releases the permit of a login. Only an admitted login has done all the work, so only its duration is measured.
+   * Idempotent.
+   */
   end(login: PendingLogin, isAdmitted: boolean): void {
     const beganMs = this.#running.get(login);
     if (beganMs === undefined) return;
@@ -109,7 +131,10 @@ export class LoginQueue {
     this.#plan();
   }
 
-  /** The message of a connected client begins to wait. In a stall no message ends, so only this shows the backlog. */
+  /**
+   * Records that a connected client's message has begun to wait. During a stall no message finishes, so only arrivals
+   * reveal the backlog.
+   */
   noteArrival(nowMs: number): void {
     if (this.#unansweredCount === 0) this.#unansweredSinceMs = nowMs;
     this.#unansweredCount += 1;
@@ -117,7 +142,10 @@ export class LoginQueue {
     if (isStalled) this.#backlogUntilMs = nowMs + messageWaitMsMax / 2;
   }
 
-  /** The message of a connected client has its outcome. Connected clients come first, so only a few logins run while their messages are late. */
+  /**
+   * Records the outcome of a connected client's message. Connected clients have priority, so only a few logins run
+   * while their messages are late.
+   */
   noteOutcome(cameAtMs: number): void {
     const now = this.#clock.now();
     this.#messageWaitMs += (now - cameAtMs - this.#messageWaitMs) / messageSample;
@@ -125,7 +153,7 @@ export class LoginQueue {
     if (this.#messageWaitMs > messageWaitMsMax) this.#backlogUntilMs = now + messageWaitMsMax / 2;
   }
 
-  /** The warning for `status` and the console, while logins queue up. */
+  /** Returns the warning for `status` and the console while logins are queuing up. */
   findConcerns(): readonly Concern[] {
     if (this.waitMs <= standingMs) return [];
     const message = `${this.waitingCount} clients wait to log in, the oldest for ${Math.round(this.waitMs / 1000)} s.`;
@@ -150,7 +178,10 @@ export class LoginQueue {
     this.#alarm.set(Math.max(oldestMs + this.#limit.overdueMs, this.#probedMs + probeMs));
   }
 
-  /** A login that would time out before its end never begins. Its work would be lost, and would delay the others. */
+  /**
+   * Drops waiting logins that would time out before they finish. Their work would be wasted, and would delay the
+   * others.
+   */
   #skipHopeless(now: number): void {
     const waitMsMax = Math.max(this.#timeoutMs - this.#lastDurationMs, this.#timeoutMs / 2);
     const queue = this.#waiting;
@@ -160,7 +191,8 @@ export class LoginQueue {
   #proceed(): void {
     if (this.#waiting.size === 0) return;
     const now = this.#clock.now();
-    // An overdue login that a later one has overtaken is stuck, as when the node of its session has failed. It goes on without a place.
+    // An overdue login that a later one has overtaken is stuck, for example because the node of its session has failed.
+    // It continues without a permit.
     for (const [login, beganMs] of this.#running) {
       if (now < beganMs + this.#limit.overdueMs) break;
       if (beganMs >= this.#quickMs) {

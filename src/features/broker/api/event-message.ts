@@ -13,11 +13,16 @@ import type { BusEvent, PublishOptions } from '../../../cluster/bus/api.js';
 import { traceTopicHeader } from '../../../io/metrics/tracing.js';
 import { isSystemHeader, retainerHeader } from '../../../cluster/access/system-names.js';
 
-/** The group by which one broker takes each message of a program. Messages of clients leave it out: their own broker has them. */
+/**
+ * The bus group through which exactly one broker receives each message of a program. Messages of clients exclude this
+ * group, because their own broker already has them.
+ */
 export const intakeGroup = 'mqtt-intake';
 const exceptGroups = [intakeGroup];
 
-/** The options of the event that carries a message, or `undefined` if its properties exceed the limits of headers. */
+/**
+ * Returns the publish options of the event for a message, or `undefined` if its properties exceed the header limits.
+ */
 export function messageToOptions(message: Message, now: MonotonicMs): PublishOptions | undefined {
   const { qos, retain, properties, expiresAt } = message;
   if (properties === undefined && expiresAt === undefined) {
@@ -30,27 +35,30 @@ export function messageToOptions(message: Message, now: MonotonicMs): PublishOpt
   return { headers: { ...headers, 'mqtt-expiry-ms': String(ttlMs) }, ttlMs, exceptGroups };
 }
 
-/** The options for a message that any node may publish, also a second time: a will, or a QoS 2 message of a stored session. */
+/**
+ * Adds the id and the publisher to a message that any node may publish, possibly twice: a will, or a QoS 2 message of a
+ * persistent session.
+ */
 export function withMessageId(options: PublishOptions, id: string, publisher: string): PublishOptions {
   const headers = { ...options.headers, 'mqtt-id': id, 'mqtt-publisher': publisher };
   return isWithinLimits(headers) ? { ...options, headers } : options;
 }
 
-/** A client id as the header `mqtt-publisher` has it. */
+/** Converts a client id to the value of the header `mqtt-publisher`. */
 export function toPublisher(clientId: string): string {
   return toOwnName(clientId).slice(0, publisherLengthMax);
 }
 
-/** A longer id would leave no space for other headers. */
+/** Maximum length of `mqtt-publisher`. A longer id would leave no space for other headers. */
 const publisherLengthMax = 256;
 
-/** Adds the header `mqtt-publisher`, if the message has a client and the event has space. */
+/** Adds the header `mqtt-publisher`, if the message is from a client and the header fits. */
 export function withPublisher(options: PublishOptions, { publisher }: Message): PublishOptions {
   const headers = { ...options.headers, 'mqtt-publisher': toPublisher(publisher) };
   return publisher !== '' && isWithinLimits(headers) ? { ...options, headers } : options;
 }
 
-/** By quality of service, without and with the retain flag. */
+/** Preallocated options, indexed by QoS, plus 3 with the retain flag. */
 const sharedOptions: readonly PublishOptions[] = [
   { exceptGroups },
   { headers: { 'mqtt-qos': '1' }, exceptGroups },
@@ -60,7 +68,7 @@ const sharedOptions: readonly PublishOptions[] = [
   { headers: { 'mqtt-qos': '2', 'mqtt-retain': '1' }, exceptGroups },
 ];
 
-/** The headers that carry the properties of a message. */
+/** Converts the properties of a message to event headers. */
 export function propertiesToHeaders(properties: MessageProperties): Record<string, string> {
   const { payloadFormat, contentType, responseTopic, correlationData, userProperties = [] } = properties;
   const headers: Record<string, string> = Object.fromEntries(userProperties.filter(([name]) => !isOurs(name)));
@@ -72,12 +80,18 @@ export function propertiesToHeaders(properties: MessageProperties): Record<strin
   return headers;
 }
 
-/** Such a user property becomes no header. MQTT subscribers still get it. */
+/**
+ * Whether a name is reserved for scalebus. A user property with such a name does not become a header, but MQTT
+ * subscribers still get it.
+ */
 function isOurs(name: string): boolean {
   return name.startsWith('mqtt-') || isSystemHeader(name, 'client');
 }
 
-/** False if an object would lose the order or a repeated name, or mix them up with our headers. */
+/**
+ * Whether plain headers can represent the user properties. False if that would lose their order or a repeated name, or
+ * collide with a reserved header.
+ */
 function isObjectEnough(properties: readonly UserProperty[]): boolean {
   const names = new Set(properties.map(([name]) => name));
   if (names.size !== properties.length) return false;
@@ -91,7 +105,7 @@ function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {
   return all.length <= headersMax && bytes <= headersBytesMax;
 }
 
-/** The message of an event that a program or another node published. `payload` stands for its value. */
+/** Converts an event from a program or another node to a message. `payload`, if given, is its already encoded value. */
 export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs, payload?: Uint8Array): Message {
   const { headers, value } = event;
   const qos = textToQos(headers['mqtt-qos']);
@@ -99,7 +113,7 @@ export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs,
   const expiry = Number(headers['mqtt-expiry-ms'] ?? Number.NaN);
   return new Message({
     topic,
-    // Nobody keeps a message at QoS 0 without the retain flag, so its bytes need no copy.
+    // A QoS 0 message without the retain flag is never stored, so its bytes need no copy.
     payload: payload ?? (qos === 0 && !retain && value instanceof Uint8Array ? value : valueToPayload(value)),
     qos,
     retain,
@@ -110,20 +124,23 @@ export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs,
   });
 }
 
-/** The longest expiry of MQTT. */
+/** The longest expiry that MQTT can encode. */
 const expiryMaxMs = 0xffff_ffff * 1000;
 
-/** Bytes stay as they are, a text becomes UTF-8, nothing becomes an empty payload, and anything else JSON. */
+/**
+ * Encodes an event's value as a payload. Bytes stay as they are, a string becomes UTF-8, `undefined` becomes empty, and
+ * anything else becomes JSON.
+ */
 export function valueToPayload(value: unknown): Uint8Array {
-  // A copy, because the bytes may be a small part of a large buffer.
+  // Copy, because the bytes may be a small view of a large buffer.
   if (value instanceof Uint8Array) return new Uint8Array(value);
   if (typeof value === 'string') return textToBytes(value);
   return value === undefined ? emptyBytes : textToBytes(stringify(value));
 }
 
 /**
- * Says whether a value is an object or list whose JSON would not fit into the heap. `valueToPayload` writes each byte in it as a number of its own,
- * which takes up to 64 bytes of memory meanwhile.
+ * Whether an object or array contains so many bytes that serializing it would not fit into the heap. `valueToPayload`
+ * writes each byte as a JSON number, which temporarily takes up to 64 bytes of memory.
  */
 export function hasTooManyBytes(value: unknown, heapLimitBytes: number): boolean {
   return !(value instanceof Uint8Array) && 64 * countBytes(value, 0) > shareOfHeap('bytesAsJson', heapLimitBytes);
@@ -149,12 +166,12 @@ function hasProperties(headers: Readonly<Record<string, string>>): boolean {
   return false;
 }
 
-/** The properties that headers carry. */
+/** Converts event headers to the properties of a message. */
 export function headersToProperties(headers: Readonly<Record<string, string>>): MessageProperties | undefined {
   const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = {};
   const user: UserProperty[] = [];
   for (const [name, value] of Object.entries(headers)) {
-    // It may name a topic that this client must not see.
+    // The trace header may name a topic that the client must not see.
     if (name === traceTopicHeader) continue;
     if (!name.startsWith('mqtt-')) user.push([name, value]);
     else if (name === 'mqtt-payload-format' && (value === '0' || value === '1')) found.payloadFormat = Number(value);
@@ -167,14 +184,14 @@ export function headersToProperties(headers: Readonly<Record<string, string>>): 
   return Object.keys(found).length === 0 ? undefined : found;
 }
 
-/** A program may have written anything there. */
+/** Parses the header `mqtt-user-properties`. It is validated, because a program can set it to anything. */
 function textToPairs(text: string | undefined): readonly UserProperty[] | undefined {
   if (text === undefined) return undefined;
   try {
     const parsed: unknown = JSON.parse(text);
     return Array.isArray(parsed) && parsed.every(isPair) ? parsed : undefined;
   } catch {
-    // Not JSON: the plain headers count.
+    // Not JSON, so the plain headers are used.
     return undefined;
   }
 }

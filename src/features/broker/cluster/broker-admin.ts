@@ -10,7 +10,10 @@ import { type RetainedReader, unansweredError } from './retained-reader.js';
 import { answerToCode } from './slot-outbox.js';
 import { readSorted } from './sorted-lists.js';
 
-/** What an operator can do with the clients and retained messages of the whole cluster. Each method may fail with `unavailable`. */
+/**
+ * Administrative operations on the clients and retained messages of the whole cluster. Each method may fail with
+ * `unavailable`.
+ */
 export class BrokerAdmin {
   readonly #cluster: BrokerCluster;
   readonly #retained: RetainedReader;
@@ -20,7 +23,7 @@ export class BrokerAdmin {
     this.#retained = retained;
   }
 
-  /** All sessions that follow the id `after`, sorted by id, or the one of a client id. */
+  /** Yields the sessions after the id `after`, sorted by id. With `clientId`, yields only that one. */
   async *clients(clientId?: string, after = ''): AsyncGenerator<ClientSummary, void> {
     if (clientId !== undefined) {
       const { items } = toClients(await this.#cluster.ask(clientId, { kind: 'list', clientId }));
@@ -33,7 +36,10 @@ export class BrokerAdmin {
     }
   }
 
-  /** What the brokers have dropped or refused for a client, oldest first. A broker that does not answer is left out. */
+  /**
+   * Collects what the brokers have dropped or refused for a client, oldest first. A broker that does not respond is
+   * skipped.
+   */
   async reports(clientId: string): Promise<readonly (ClientReport & { readonly node: string })[]> {
     const { peers } = this.#cluster;
     const asked = [peers.self, ...peers.others.keys()].map(async (node) => {
@@ -43,7 +49,7 @@ export class BrokerAdmin {
     return (await Promise.all(asked)).flat().toSorted((one, other) => one.lastAt - other.lastAt);
   }
 
-  /** Only the node of its connection knows what a clean session contains. */
+  /** Adds the subscriptions and queue sizes of clean sessions, which only the node of each connection knows. */
   async #describe(all: readonly ClientSummary[]): Promise<readonly ClientSummary[]> {
     const clean = all.filter(({ isStored }) => !isStored);
     const asked = Array.from(new Set(clean.map(({ connection }) => connection.node)), async (node) => {
@@ -62,12 +68,15 @@ export class BrokerAdmin {
     return code === codes.success;
   }
 
-  /** The messages of a filter, or those that follow the topic `after` in that list. */
+  /** Yields the retained messages that match a filter, in order, starting after the topic `after`. */
   async *retained(filter: string, after = ''): AsyncGenerator<Message, void> {
     yield* this.#retained.readInOrder(checkFilter(filter), after);
   }
 
-  /** Yields how many messages each step has removed. Subscribers get no message. */
+  /**
+   * Deletes the retained messages that match a filter, and yields the count for each page. Subscribers are not
+   * notified.
+   */
   async *removeRetained(filter: string): AsyncGenerator<number, void> {
     const cluster = this.#cluster;
     if (filter.startsWith('$SYS/') && !filter.startsWith('$SYS/broker/connection/')) {

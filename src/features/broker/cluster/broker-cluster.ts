@@ -42,7 +42,6 @@ import { RevokedSessions } from './revoked-sessions.js';
 import type { SessionKeeping } from './session-keeping.js';
 import { SlotOutbox } from './slot-outbox.js';
 
-/** What a broker needs of its node to take part in a cluster. */
 export interface BrokerClusterDeps {
   readonly users: SlotHost['users'];
   readonly clock: Clock;
@@ -61,20 +60,31 @@ export interface BrokerClusterDeps {
 /** A notice about one connection. */
 export type ConnectionNotice = Extract<Notice, { readonly connection: string }>;
 
-/** What the cluster asks of the rest of the broker. */
+/** Callbacks from `BrokerCluster` into the rest of the broker. */
 export interface ClusterHandlers {
   readonly chooseMember: SlotHost['chooseMember'];
   runJob(job: JobRecord): Promise<void>;
   onNotice(notice: ConnectionNotice): void;
   connectionsOf(slot: number): readonly OfConnection[];
-  /** The slot does not know the client of this connection. */
+  /** Called when the slot has no record of this connection's client. */
   onUnknown(connection: string): void;
   describe(client: ClientSummary): ClientSummary;
-  /** See `ClientEvents.whenArrived`. */
+  /** Resolves when this node's `offline` events have arrived. See `ClientEvents.whenArrived`. */
   whenEventsArrived(): Promise<unknown>;
 }
 
-/** One broker's part in the cluster: the slots that it owns, the way to all slots, and what it knows of their routes. */
+/**
+ * One broker's view of the cluster. Sessions and retained messages are partitioned into slots, and each slot is owned
+ * by one broker. This class runs the slots of this node, sends commands to any slot through `outbox`, and serves the
+ * requests of other brokers.
+ *
+ * It also caches the route of each slot, which says what messages that slot needs. A `check` command fetches the route,
+ * and lets the slot compare its records with this node's connections. A slot is checked at startup, when it moves, when
+ * the set of brokers changes, and after a pause of this process.
+ *
+ * Until the check is confirmed, the route is not trusted and the slot gets every message. At most one check per slot is
+ * in flight. The broker is ready once every slot has returned a route.
+ */
 export class BrokerCluster {
   readonly #ready = new Pending();
   readonly routes: SlotRoutes = new SlotRoutes();
@@ -88,19 +98,22 @@ export class BrokerCluster {
   readonly receipts: EffectWaits;
   readonly retainedWrites: RetainedWrites;
   readonly allSlots: readonly number[];
-  /** Resolves when each slot has answered once. Before that, members of shared subscriptions may be unknown. */
+  /** Resolves when each slot has responded once. Before that, members of shared subscriptions may be unknown. */
   readonly ready: Promise<void> = this.#ready.promise;
   readonly #deps: BrokerClusterDeps;
   readonly #handlers: ClusterHandlers;
+  /** Random id of this broker instance, which prefixes the ids that it generates. */
   readonly #source: string;
   readonly #slots: OwnedSlots;
-  /** Slots with a check on its way; true if another check must follow. */
+  /** The slots with a check in flight. The value is true if another check must follow. */
   readonly #checks = new Map<number, boolean>();
+  /** The last route that was broadcast for each slot, so that callers share one broadcast. */
   readonly #spread = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
   readonly #ticker: Ticker;
   #tickedAt: number;
-  /** Since this tick no client can get its session. */
+  /** Time of the first tick of the current stall, in which no client can get its session. */
   #stalledAt: number | undefined;
+  /** True if the ticker is idle and waits `restMs`, so that the next tick stands for several. */
   #hasRested = false;
   #count = 0;
 
@@ -169,7 +182,7 @@ export class BrokerCluster {
     return this.routes.size === this.allSlots.length;
   }
 
-  /** No client has been able to get its session for `outageMs`. */
+  /** True if no client has been able to get its session for `outageMs`. */
   get isCutOff(): boolean {
     return this.#stalledAt !== undefined && this.#tickedAt - this.#stalledAt >= outageMs;
   }
@@ -180,7 +193,7 @@ export class BrokerCluster {
     this.#tick();
   }
 
-  /** The other nodes with a broker have changed. */
+  /** Updates the set of other broker nodes. */
   setBrokers(others: ReadonlyMap<string, string | undefined>): void {
     const added = [...others.keys()].filter((node) => !this.peers.others.has(node));
     const isSame = added.length === 0 && others.size === this.peers.others.size;
@@ -204,19 +217,19 @@ export class BrokerCluster {
     return this.outbox.ask([this.slotOf(key)], command);
   }
 
-  /** A text that is unique in the cluster. */
+  /** Returns an id that is unique in the cluster. */
   nextId(): string {
     this.#count += 1;
     return `${this.#source}-${this.#count.toString(36)}`;
   }
 
-  /** The slots that must get a message at QoS 1 or 2. */
+  /** Returns the slots that must get a QoS 1 or 2 message on this topic. */
   findSlots(topic: string, now: number): readonly number[] {
     if (now - this.#tickedAt > pauseMs) this.#onPause(now);
     return this.routes.findSlots(topic);
   }
 
-  /** Resolves when every broker knows the route. */
+  /** Broadcasts a route, and resolves when every broker knows it. */
   spread(route: SlotRoute): Promise<void> {
     const last = this.#spread.get(route.slot);
     if (last?.stamp === route.stamp) return last.known;
@@ -234,7 +247,10 @@ export class BrokerCluster {
     return messageToBytes(message, message.expiresAt === undefined ? 0 : clock.wallMs() - clock.now());
   }
 
-  /** Reports bytes that are no message as `what`, with the client that they were meant for. */
+  /**
+   * Decodes a stored message. Invalid bytes are reported as an unreadable `what`, for the client that they were meant
+   * for.
+   */
   toMessage(bytes: Uint8Array, what: string, clientId = ''): Message | undefined {
     const { clock, reports } = this.#deps;
     const message = bytesToMessage(bytes, majorityMs(clock) - clock.now());
@@ -242,12 +258,12 @@ export class BrokerCluster {
     return message;
   }
 
-  /** Hands the slots of this node over. It can still reach all slots. */
+  /** Hands the slots of this node over to other brokers. This node can still reach all slots afterwards. */
   leave(): Promise<void> {
     return this.#slots.role.leave();
   }
 
-  /** After `leave`. */
+  /** Stops the timers and queues. Call it after `leave`. */
   stop(): void {
     this.#ticker.stop();
     this.missing.stop();
@@ -310,7 +326,10 @@ export class BrokerCluster {
     this.notices.tick();
   }
 
-  /** Single slots that have stopped do not count: they are missing on all nodes alike, and the other clients are served. */
+  /**
+   * Whether no client can get a session. Single unavailable slots do not count: they affect all nodes alike, and the
+   * other clients are still served.
+   */
   #isStalled(): boolean {
     const lacksSecondCopy = this.#deps.keeping.strict && this.#slots.role.isStrict && this.peers.others.size === 0;
     return !this.isReady || lacksSecondCopy || this.#checks.size === this.allSlots.length;
@@ -322,7 +341,10 @@ export class BrokerCluster {
     return this.#hasRested ? restMs : undefined;
   }
 
-  /** The others may have removed this node meanwhile, and changed routes without it. */
+  /**
+   * Checks all slots after a pause of this process. The other nodes may have removed it meanwhile, and changed routes
+   * without it.
+   */
   #onPause(now: number): void {
     this.#tickedAt = now;
     this.#checkAll();
@@ -358,7 +380,7 @@ export class BrokerCluster {
     for (const slot of this.allSlots) this.#check(slot);
   }
 
-  /** Asks a slot for its route, and lets it compare its records with the connections here. */
+  /** Fetches the route of a slot, and lets the slot compare its records with this node's connections. */
   #check(slot: number): void {
     this.routes.doubt(slot);
     this.outbox.onMoved(slot);
@@ -380,5 +402,5 @@ export class BrokerCluster {
 
 const tickMs = 100;
 const restMs = 500;
-/** No node is removed from the cluster after a shorter pause. */
+/** A gap between ticks above this counts as a pause. A shorter one never gets a node removed from the cluster. */
 const pauseMs = 2000;

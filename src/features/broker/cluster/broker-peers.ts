@@ -16,23 +16,23 @@ import {
   type StreamSink,
 } from '../../../cluster/link/api.js';
 
-/** The part of the links that a broker uses. */
+/** The subset of `Links` that a broker uses. */
 export type BrokerLinks = Pick<Links, 'self' | 'findLink' | 'serve'>;
 
-/** Answers a request of a node. It MUST NOT reject. */
+/** Handles a request from a node. It MUST NOT reject. */
 export type ServePeer = (request: PeerRequest, node: string) => Promise<PeerReply>;
 
-/** Requests between the brokers of a cluster, this one included. */
+/** Sends and receives requests between the brokers of a cluster, including this one. */
 export class BrokerPeers {
   readonly self: string;
-  /** The other nodes that run a broker, each with the address for its clients. */
+  /** The other broker nodes, each with the address that it advertises to clients. */
   others: ReadonlyMap<string, string | undefined> = new Map();
   readonly #links: BrokerLinks;
   readonly #clock: Clock;
   readonly #serve: ServePeer;
   readonly #onAsk: () => void;
   readonly #open = new LiveList<OpenRequest>();
-  /** One timer for all open requests, because a timer for each costs more than a small request. */
+  /** One timer for all open requests, because a timer per request costs more than a small request. */
   #cancelTimer: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
   #isStopped = false;
@@ -64,7 +64,10 @@ export class BrokerPeers {
     return node === this.self || this.others.has(node);
   }
 
-  /** Resolves with `undefined` if no reply came; the request may have run then. An older broker has no answers to a question that it does not know. */
+  /**
+   * Sends a request. Resolves with `undefined` if no reply came, in which case the request may still have run. An older
+   * broker that does not know the kind of query gives an empty reply.
+   */
   ask(node: string, request: PeerRequest): Promise<PeerReply | undefined> {
     if (node === this.self) return this.#serve(request, node);
     this.#onAsk();
@@ -81,12 +84,18 @@ export class BrokerPeers {
     });
   }
 
-  /** A running timer is never later than the deadline of a request that was made after it. */
+  /**
+   * Starts the timer unless it is running. All requests have the same timeout, so a running timer is never too late for
+   * a newer one.
+   */
   #watch({ deadlineAt }: OpenRequest): void {
     this.#cancelTimer ??= this.#clock.setTimer(deadlineAt, () => this.#endLateRequests());
   }
 
-  /** Before the stop it stays for the next request. Afterwards it would keep the process alive. */
+  /**
+   * Cancels the idle timer after `stop`, when it would keep the process alive. Until then, it is left running for the
+   * next request.
+   */
   #dropUnusedTimer(): void {
     if (!this.#isStopped || this.#open.size > 0) return;
     this.#cancelTimer?.();
@@ -165,15 +174,15 @@ function isUnknownQuestion(kind: PeerRequest['kind'], fault: StreamFault): boole
   );
 }
 
-/** A request ends with the message that reaches this size. */
+/** A request is complete once its commands or notices reach this size. */
 export const requestBytes = 1_048_576;
 
-/** What a command or a notice counts without its message. */
+/** Nominal size of a command or a notice, without its message. */
 export const itemBytes = 256;
 
-/** What a command or a notice counts for the limits. */
+/** Estimates the size of a command or a notice, for the limits of requests and queues. */
 export function sizeOf(item: { readonly kind: string; readonly message?: Uint8Array | undefined }): number {
-  // A page of retained messages is large in the reply.
+  // A `read` counts as large, because its reply has a page of retained messages.
   return (item.kind === 'read' ? 32_768 : itemBytes) + (item.message?.length ?? 0);
 }
 

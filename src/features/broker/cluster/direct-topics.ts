@@ -7,7 +7,6 @@ import { findBusTopic, mqttPatterns } from '../../../io/mqtt/machine/topic-map.j
 import type { ClientReports } from '../client-reports.js';
 import type { SlotRoutes } from '../machine/slot/slot-routes.js';
 
-/** What the direct topics need. */
 export interface DirectTopicsDeps {
   readonly bus: Pick<EventBus, 'explain'>;
   readonly clock: Clock;
@@ -16,17 +15,20 @@ export interface DirectTopicsDeps {
   readonly p2p: boolean;
 }
 
-/** Finds the messages for one client. `{parent}/p2p/{clientId}` looks like an ordinary topic, so it is reported when subscribers miss such a message. */
+/**
+ * Recognizes direct messages, which go to a single client. `{parent}/p2p/{clientId}` looks like an ordinary topic, so a
+ * direct message is reported if subscribers miss it.
+ */
 export class DirectTopics {
   readonly #deps: DirectTopicsDeps;
-  /** Asking the bus costs more than the message. */
+  /** Caches whether a topic has subscribers, because querying the bus costs more than the message. */
   readonly #known = new BoundedMap<string, { readonly isWanted: boolean; readonly until: number }>(10_000);
 
   constructor(deps: DirectTopicsDeps) {
     this.#deps = deps;
   }
 
-  /** The client that alone gets the message; `undefined` for an ordinary one. */
+  /** Returns the only client that gets the message, or `undefined` for an ordinary message. */
   findRecipient({ topic, retain, publisher }: Message): string | undefined {
     const recipient = findRecipient(topic, this.#deps.p2p);
     if (recipient !== undefined && !/^(?:\$tenant\/[^/]+\/)?\$p2p\//.test(topic) && (retain || this.#isWanted(topic))) {
@@ -50,7 +52,7 @@ export class DirectTopics {
     const busTopic = findBusTopic(topic);
     if (busTopic === undefined) return false;
     const { subscriptions, nodes } = bus.explain(busTopic);
-    // Every broker takes the messages of programs in a group. Of other nodes only its pattern is known.
+    // Ignore the intake group, which every broker has. For other nodes, it can only be recognized by its pattern.
     return (
       subscriptions.some(({ group }) => group === undefined) ||
       nodes.some(({ because }) => because.some((pattern) => !mqttPatterns.includes(pattern)))

@@ -5,18 +5,18 @@ import type { BrokerPeers } from './broker-peers.js';
 import { answerToCode } from './slot-outbox.js';
 
 /**
- * What the slot of a client id does after its answer. `wills`: it closes the earlier connection and publishes its will, which a new connection waits for
- * (MQTT 5, 3.1.4). `receipts`: it publishes the client's QoS 2 messages, which a PUBREC may wait for.
+ * Work that the slot of a client id finishes after its response:
+ * - `wills`: closing the previous connection and publishing its will. A new connection waits for that (MQTT 5, 3.1.4).
+ * - `receipts`: publishing the client's QoS 2 messages. A PUBREC may wait for that.
  */
 export type Effect = 'wills' | 'receipts';
 
-/** What the waits need. */
 export interface EffectWaitsDeps {
   readonly effect: Effect;
   readonly clock: Clock;
   readonly peers: BrokerPeers;
   readonly findOwner: (clientId: string) => string | undefined;
-  /** True if this node owns the client id, and the effect is done. */
+  /** True if this node owns the client id and the effect is done. */
   readonly isDoneHere: (clientId: string) => boolean;
 }
 
@@ -28,8 +28,8 @@ interface Wait {
 }
 
 /**
- * Waits for an effect of a slot. It asks the owner of the slot again and again.
- * The owner cannot hold back its answer instead: the commands of the effect may be queued behind that request.
+ * Waits for an effect of a slot by polling its owner. The owner cannot delay its response instead, because the commands
+ * of the effect may be queued behind that request.
  */
 export class EffectWaits {
   readonly #deps: EffectWaitsDeps;
@@ -39,7 +39,10 @@ export class EffectWaits {
     this.#deps = deps;
   }
 
-  /** Calls `onEnd` once: when the effect is done, after `waitMsMax`, or when the returned function is called. Returns `undefined` if it has called it already. */
+  /**
+   * Calls `onEnd` exactly once: when the effect is done, after `waitMsMax`, or when the returned function is called.
+   * Returns `undefined` if it has called `onEnd` synchronously.
+   */
   wait(clientId: string, onEnd: (isDone: boolean) => void): (() => void) | undefined {
     const { clock, isDoneHere } = this.#deps;
     if (isDoneHere(clientId)) {
@@ -82,7 +85,7 @@ export class EffectWaits {
     if (clock.now() >= wait.deadlineAt) end(wait, false);
     if (wait.onEnd === undefined) return;
     wait.pauses += 1;
-    // An effect that is not done yet is no overload, so it spends no budget.
+    // An unfinished effect is not a sign of overload, so this retry spends no budget.
     const pauseMs = retryPauseMs(clock, { budget: 'effects', pause: backoff }, undefined, wait.pauses);
     clock.setTimer(after(clock.now(), pauseMs), () => this.#plan(wait));
   }
@@ -94,7 +97,7 @@ function end(wait: Wait, isDone: boolean): void {
   onEnd?.(isDone);
 }
 
-/** The longest wait. It is longer than the others need to replace a silent node. */
+/** Maximum wait for an effect. It is longer than the cluster needs to replace an unresponsive node. */
 export const waitMsMax = 30_000;
 
 const backoff = { backoffMs: 1, backoffMaxMs: 100 };

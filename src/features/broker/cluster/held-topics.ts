@@ -8,9 +8,9 @@ import type { HeldRequest } from '../machine/slot/commands.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import type { BrokerPeers } from './broker-peers.js';
 
+/** The backpressure that one broker announces: the filters and the quota owners that it applies to. */
 type Hold = Omit<HeldRequest, 'kind'>;
 
-/** What the holds need. */
 export interface HeldTopicsDeps {
   readonly isStoreFull?: (slot: BrokerSlot) => boolean;
   readonly clock: Clock;
@@ -19,24 +19,27 @@ export interface HeldTopicsDeps {
   readonly limits: SessionLimits;
   /** See `MissingNodes.isCrowded`. */
   readonly isCrowded: () => boolean;
-  /** Replication is on. */
+  /** Whether replication is on. */
   readonly isStrict: () => boolean;
   readonly slots: () => Iterable<BrokerSlot>;
 }
 
 const noHold: Hold = { isCrowded: false, filters: [], owners: undefined };
 const renewMs = 1000;
-/** A hold ends by itself if its node falls silent. */
+/** Lease of a hold, so that it expires if its node stops renewing it. */
 const leaseMs = 5000;
 const filtersMax = 256;
 
 /**
- * Tells all brokers for which messages the slots of this node have no capacity. They then acknowledge none of these. The slot could refuse a message
- * itself, but other nodes would have stored it by then, and would get it again with each repetition.
+ * Cluster-wide backpressure. Each broker announces the messages for which its slots have no capacity, and all brokers
+ * then stop acknowledging those. The slot could refuse a message itself, but other nodes would have stored it by then,
+ * and would get it again with each retry.
  */
 export class HeldTopics {
   readonly #deps: HeldTopicsDeps;
+  /** The active holds by node, including this node's. */
   readonly #holds = new Map<string, Hold & { readonly untilMs: number }>();
+  /** The hold that this node announced last. */
   #own = noHold;
   #state: QueueState = 'light';
   #renewAtMs = 0;
@@ -47,17 +50,20 @@ export class HeldTopics {
     this.#deps = deps;
   }
 
-  /** True while no node holds messages back, and the heap of this one has capacity. */
+  /** True while no node has a hold, and the heap of this one has capacity. */
   get isIdle(): boolean {
     return this.#own === noHold && this.#holds.size === 0 && this.#state === 'light';
   }
 
-  /** A slot that lacks sessions can keep no more messages. */
+  /** True if a slot with missing sessions, on any node, cannot retain more messages for them. */
   get isCrowded(): boolean {
     return this.#holds.size > 0 && [...this.#holds.values()].some(({ isCrowded }) => isCrowded);
   }
 
-  /** True if a session that wants this topic has no capacity in the heap of its node, and the clients of this owner must wait for it. */
+  /**
+   * True if a session that subscribes to this topic is out of capacity on its node, and the clients of this quota owner
+   * must wait for it.
+   */
   has(topic: string, owner: string): boolean {
     if (this.#holds.size === 0) return false;
     const recipient = findRecipient(topic, false);
@@ -73,7 +79,10 @@ export class HeldTopics {
     else this.#holds.set(node, { isCrowded, filters, owners, untilMs: this.#deps.clock.now() + leaseMs });
   }
 
-  /** Call it after the slots have taken messages, and from time to time. It costs little while there is capacity. */
+  /**
+   * Updates this node's hold. Call it after the slots have accepted messages, and periodically. It is cheap while there
+   * is capacity.
+   */
   review(): void {
     const { clock, users } = this.#deps;
     const isCrowded = this.#deps.isCrowded();
@@ -130,14 +139,14 @@ export class HeldTopics {
   }
 }
 
-/** A client id may have the characters of a wildcard. */
+/** Returns the topic that represents direct messages to a client. Wildcards and slashes in its id are replaced. */
 function recipientToTopic(clientId: string): string {
   return `${mqttRootOf(findTenant(clientId))}$p2p/${clientId.replaceAll(/[#+/]/g, '_')}`;
 }
 
 /**
- * Cuts levels off until the filters are few enough. The result matches at least the same topics, except for some that begin with `$`.
- * The root of a tenant stays, so that its queues hold up no other tenant.
+ * Truncates the filters until there are few enough. The result matches at least the same topics, except for some that
+ * begin with `$`. The root of a tenant is preserved, so that its queues do not block other tenants.
  */
 function shorten(filters: ReadonlySet<string>, levels = 3): ReadonlySet<string> {
   if (filters.size <= filtersMax || levels < 0) return filters;

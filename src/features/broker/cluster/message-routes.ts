@@ -17,7 +17,6 @@ import type { Resends } from './resends.js';
 import type { SharedRoutes } from './shared-routes.js';
 import { answerToCode } from './slot-outbox.js';
 
-/** What the routes need. */
 export interface MessageRoutesDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
@@ -32,7 +31,10 @@ export interface MessageRoutesDeps {
   readonly direct: DirectTopics;
 }
 
-/** Sends a new message on each of its ways: the bus, the slots with stored subscribers, the slot that retains it, shared subscriptions, or one client. */
+/**
+ * Sends a new message to all its destinations: the bus, the slots with persistent subscribers, the slot that retains
+ * it, and shared subscriptions. A direct message goes only to its client.
+ */
 export class MessageRoutes {
   readonly #deps: MessageRoutesDeps;
 
@@ -40,7 +42,7 @@ export class MessageRoutes {
     this.#deps = deps;
   }
 
-  /** A message of a client. At QoS 0 the outcome is a promise only if the client should slow down. */
+  /** Routes a client's message. At QoS 0, the outcome is a promise only if the client should slow down. */
   publish(message: Message): Outcome {
     const outcome = this.#route(message, undefined, undefined);
     return message.qos > 0 || typeof outcome === 'number' || this.#deps.cluster.outbox.isCrowded
@@ -48,7 +50,7 @@ export class MessageRoutes {
       : codes.success;
   }
 
-  /** A message that a program has published on the bus. */
+  /** Routes a message that a program has published on the bus. */
   async takeFromBus(message: Message): Promise<void> {
     const recipient = this.#deps.direct.findRecipient(message);
     const code = await (recipient === undefined
@@ -71,7 +73,10 @@ export class MessageRoutes {
     if (job.kind === 'publish') this.#report('a will or a QoS 2 message did not reach all of its sinks', begun, code);
   }
 
-  /** The result does not keep the message. Thousands of wills can begin in one turn, each with thousands of properties. */
+  /**
+   * Starts a job. The result does not reference the message, because thousands of wills can start in one turn of the
+   * event loop, each with thousands of properties.
+   */
   #beginJob(job: Exclude<JobRecord['job'], { kind: 'offline' }>, serial: Serial): BegunJob | undefined {
     const { cluster, shared, counters } = this.#deps;
     const message = cluster.toMessage(job.message, 'a will or another message that waits to be published');
@@ -93,17 +98,20 @@ export class MessageRoutes {
   #route(message: Message, job: Serial | undefined, willId: string | undefined): Outcome {
     const recipient = this.#deps.direct.findRecipient(message);
     if (recipient !== undefined) return this.#toClient(recipient, message, job);
-    // A will is not repeated: it must not follow the next connection of its client.
+    // A will is not retried, because it must not arrive after the next connection of its client.
     const onBus =
       job === undefined || willId !== undefined
         ? this.#deps.busRoutes.publish(message, willId)
         : this.#repeat(message, job);
     if (typeof onBus === 'number' && onBus >= 0x80) return onBus;
-    // Nobody sends a job again, so its record must stay until the slots have the message.
+    // No client resends a job, so its outcome must wait until the slots have the message.
     return joinOutcomes(onBus, this.#toSlots(message, job), job === undefined);
   }
 
-  /** The client has its acknowledgement already, so the broker sends the message again. */
+  /**
+   * Publishes the message of a job with retries. The client already has its acknowledgement, so the broker must do the
+   * resending.
+   */
   #repeat(message: Message, job: Serial): Outcome {
     const { resends, busRoutes } = this.#deps;
     return resends.repeat(message, () => busRoutes.publish(message, serialToText(job), jobWaitMs));
@@ -124,7 +132,10 @@ export class MessageRoutes {
     return outcome;
   }
 
-  /** A slot keeps messages for its missing sessions only until they are back. Their shared subscriptions are known here when it confirms. */
+  /**
+   * Routes a message to shared subscriptions that became known while it was being stored. A slot retains messages for
+   * missing sessions only until they are back, and their shared subscriptions are known here when it confirms.
+   */
   async #toLateGroups(message: Message, served: readonly SharedGroup[], stored: Promise<number>): Promise<number> {
     const { cluster, shared } = this.#deps;
     let outcome: Outcome = await stored;
@@ -147,7 +158,7 @@ export class MessageRoutes {
     const own = job && { source: `${job.source} retain`, number: job.number };
     const retained = cluster.ask(message.topic, { kind: 'retain', message: bytes, job: own });
     cluster.retainedWrites.add(cluster.slotOf(message.topic), retained);
-    // Being retained does not mean that somebody has subscribed.
+    // Retaining a message does not mean that it has a subscriber.
     return joinOutcomes(
       queued,
       retained.then((answer) => Math.max(answerToCode(answer), codes.noSubscribers)),
@@ -167,7 +178,10 @@ export class MessageRoutes {
   }
 }
 
-/** A job that gave up its place in the queue of a sink would be overtaken by later ones. */
+/**
+ * How long a job waits for a sink. It is long because a job that left the sink's queue would be overtaken by later
+ * ones.
+ */
 const jobWaitMs = 3_600_000;
 const none: readonly never[] = [];
 

@@ -9,7 +9,6 @@ import type { BrokerPeers } from './broker-peers.js';
 import type { OtherNodes } from './other-nodes.js';
 import type { SessionKeeping } from './session-keeping.js';
 
-/** What the watch over missing nodes needs. */
 export interface MissingNodesDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
@@ -20,21 +19,30 @@ export interface MissingNodesDeps {
   readonly otherNodes: OtherNodes;
 }
 
-/** Knows which brokers have gone and come back, and tells the operator while slots of this node lack their records. */
+/**
+ * Tracks which brokers have left and returned, and warns the operator while slots of this node may be missing records
+ * that are only on absent nodes.
+ */
 export class MissingNodes {
-  /** A slot of this node can keep no more messages, and still waits. Messages of clients at QoS 1 and 2 MUST get no acknowledgement. */
+  /**
+   * True if a slot of this node still waits for missing nodes and cannot retain more messages. Clients' messages at QoS
+   * 1 and 2 MUST NOT be acknowledged then.
+   */
   isCrowded = false;
   readonly #deps: MissingNodesDeps;
   readonly #startedAt: number;
+  /** When each present broker joined. */
   readonly #cameAt = new Map<string, number>();
+  /** When each recently departed broker left. */
   readonly #wentAt = new Map<string, number>();
   #raised: { readonly message: string; readonly clear: () => void } | undefined;
   #hasLost = false;
+  /** The nodes that an operator has declared lost. */
   #lost: ReadonlySet<string> = new Set();
-  /** The lost nodes that the operator has been told of. */
+  /** The lost nodes for which a warning has been raised. */
   readonly #givenUp = new Set<string>();
   readonly #unwatch: Unlisten;
-  /** This node began the cluster without any record. Decided when it takes its first slot. */
+  /** True if this node started the cluster without any records. Determined when it takes its first slot. */
   #beganEmpty: boolean | undefined;
 
   constructor(deps: MissingNodesDeps) {
@@ -52,14 +60,17 @@ export class MissingNodes {
     return this.#lost.has(node);
   }
 
-  /** See `SlotHost.mayLackReplicas`. A broker that is alone cannot tell what a single other one has accepted without it. */
+  /**
+   * Whether `awayCount` absent nodes could hold all replicas of a slot. For a broker that is alone, one is enough: it
+   * cannot know what that node has accepted without it.
+   */
   mayLackReplicas(awayCount: number): boolean {
     const { keeping, peers } = this.#deps;
     // A third replica may lag behind.
     return awayCount >= Math.min(keeping.copies, 2, peers.others.size + 1);
   }
 
-  /** Call it after each change of the other brokers. */
+  /** Must be called after each change of the other brokers. */
   onBrokers(): void {
     const { clock, peers } = this.#deps;
     const now = clock.now();
@@ -72,16 +83,19 @@ export class MissingNodes {
     }
   }
 
-  /** How long a broker has been in the cluster without a break; 0 if it is away. */
+  /** How long a broker has been in the cluster without interruption. Returns 0 if it is absent. */
   findPresentMs(node: string): number {
     const now = this.#deps.clock.now();
     if (node === unmet) return this.#findMetMs(now);
     return now - (node === this.#deps.peers.self ? this.#startedAt : (this.#cameAt.get(node) ?? now));
   }
 
-  /** The nodes that may have more records of a slot that this node has just taken; `undefined` if there are none. */
+  /**
+   * Returns the nodes that may have more records of a slot that this node has just taken, or `undefined` if there are
+   * none.
+   */
   findAbsence(role: PlacedRole, slot: number): Absence | undefined {
-    // A strict slot has an owner only with all its records.
+    // A strict slot gets an owner only with all its records.
     if (role.isStrict) return undefined;
     const { clock, limits } = this.#deps;
     const runMs = clock.now() - this.#startedAt;
@@ -97,7 +111,7 @@ export class MissingNodes {
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
   }
 
-  /** Takes the slots of this node whose gaps are not closed. */
+  /** Updates `isCrowded` and the warnings, given the slots of this node that have open gaps. */
   report(slots: readonly SlotGaps[]): void {
     this.isCrowded = slots.some(({ isCrowded }) => isCrowded);
     const awaited = new Set(slots.flatMap((slot) => slot.nodes));
@@ -112,7 +126,7 @@ export class MissingNodes {
       this.#raised = concern && { message: concern.message, clear: this.#raise(concern) };
     }
     const hasLost = lacksReplicas && slots.some(({ hasOverflowed }) => hasOverflowed);
-    // A loss is never cleared: it stays true when the nodes are back.
+    // A warning about a loss is never cleared, because it stays true when the nodes return.
     if (hasLost && !this.#hasLost) {
       const message = `${cause}; if so, they lack the acknowledged messages beyond missingQueueMax`;
       this.#raise({ subject, kind: 'lost', message, remedy: 'bring these nodes back; raise missingQueueMax' });
@@ -133,7 +147,7 @@ export class MissingNodes {
     });
   }
 
-  /** The time since the last broker came, if all seeds are there. */
+  /** Returns the time since the last broker joined, or 0 while seeds are missing. */
   #findMetMs(now: number): number {
     return this.#deps.otherNodes.lacksSeeds() ? 0 : now - Math.max(this.#startedAt, ...this.#cameAt.values());
   }
@@ -158,7 +172,7 @@ export class MissingNodes {
       const remedy = this.#deps.peers.others.size === 0 ? alone : 'start these nodes';
       return { subject, kind: 'stopped', message, remedy };
     }
-    // If replicas may be away, a full gap is reported as a loss.
+    // If all replicas may be absent, a full gap is reported as a loss instead.
     if (lacksReplicas && !slots.some(({ isKeeping }) => isKeeping)) return undefined;
     const message = `${cause}; messages are kept for them up to missingQueueMax, and their clients get new sessions`;
     return { subject, kind: 'at-risk', message, remedy: 'bring these nodes back' };
@@ -170,5 +184,5 @@ function isEmpty(role: PlacedRole): boolean {
 }
 
 const subject = 'MQTT sessions';
-/** The slots of a node that has gone have a new owner within this time. */
+/** The slots of a departed node have a new owner within this time. */
 const takeoverMs = 30_000;

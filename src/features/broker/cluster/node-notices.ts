@@ -3,25 +3,26 @@ import type { DirectNotice, Notice, NoticesRequest } from '../machine/slot/comma
 import type { Serial } from '../machine/slot/records.js';
 import { type BrokerPeers, requestBytes, sizeOf } from './broker-peers.js';
 
-/** What the notices need. */
 export interface NodeNoticesDeps {
   readonly clock: Clock;
   readonly peers: BrokerPeers;
   readonly source: string;
   readonly onNotice: (notice: Notice) => void;
-  /** A message that no slot stores was dropped, because too much waits for its node. */
+  /** Called when a message that no slot stores is dropped, because the queue for its node is full. */
   readonly onDropped: (notice: DirectNotice) => void;
 }
 
 interface NodeQueue {
   readonly waiting: { readonly notice: Notice; readonly onEnd: ((hasArrived: boolean) => void) | undefined }[];
-  /** The first notices, until the node has answered. */
+  /** The request with the first waiting notices. It is resent unchanged until the node responds. */
   request: NoticesRequest | undefined;
   isSending: boolean;
   bytes: number;
 }
 
-/** Brings notices to the brokers: once and in order, as long as the broker is there. */
+/**
+ * Delivers notices from slots to brokers exactly once and in order, as long as the receiving broker is in the cluster.
+ */
 export class NodeNotices {
   readonly #deps: NodeNoticesDeps;
   readonly #queues = new Map<string, NodeQueue>();
@@ -32,7 +33,7 @@ export class NodeNotices {
     this.#deps = deps;
   }
 
-  /** A notice for this node arrives inside the call. */
+  /** Queues a notice for a node. A notice for this node is delivered synchronously. */
   send(node: string, notice: Notice, onEnd?: (hasArrived: boolean) => void): void {
     const { peers, onNotice, onDropped } = this.#deps;
     if (!peers.others.has(node)) {
@@ -44,7 +45,7 @@ export class NodeNotices {
     if (queue === undefined) {
       this.#queues.set(node, (queue = { waiting: [], request: undefined, isSending: false, bytes: 0 }));
     }
-    // The other notices are limited by the sessions and their Receive Maximum.
+    // Only `direct` notices need a limit. The others are bounded by the sessions and their Receive Maximum.
     if (notice.kind === 'direct' && queue.bytes >= waitingBytesMax) {
       if (onEnd === undefined) onDropped(notice);
       else onEnd(false);
@@ -54,7 +55,7 @@ export class NodeNotices {
     if (queue.waiting.push({ notice, onEnd }) === 1) this.#plan(node, queue);
   }
 
-  /** Resolves when each broker has the notice or is gone. */
+  /** Resolves when each broker has the notice or has left. */
   async sendToAll(notice: Notice): Promise<void> {
     const { self, others } = this.#deps.peers;
     await Promise.all(
@@ -69,7 +70,7 @@ export class NodeNotices {
     for (const notice of notices) this.#deps.onNotice(notice);
   }
 
-  /** Retries what has failed, and gives up on brokers that are gone. */
+  /** Retries failed requests, and drops the queues of brokers that have left. */
   tick(): void {
     const { others } = this.#deps.peers;
     for (const node of this.#received.keys()) if (!others.has(node)) this.#received.delete(node);

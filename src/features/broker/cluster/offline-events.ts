@@ -4,15 +4,16 @@ import { nextTurn } from '../../../base/time/waiting.js';
 import type { BrokerPeers } from './broker-peers.js';
 
 /**
- * The event `offline` comes from the node of the old connection, and `online` from the node of the new one. So the owner of the client id asks the first node
- * whether its events have arrived. It asks only if the client comes back at once, so an end alone costs no question.
+ * Orders a client's `offline` event before its next `online` event. They come from the nodes of the old and the new
+ * connection, so the owner of the client id checks with the old node that its events have arrived. It does so only if
+ * the client reconnects immediately, so a plain disconnect costs no request.
  */
 export class OfflineEvents {
   readonly #clock: Clock;
   readonly #peers: BrokerPeers;
-  /** By client id. */
+  /** The node and the time of the last disconnect, by client id. */
   readonly #closed = new BoundedMap<string, { readonly node: string; readonly at: number }>(closedMax);
-  /** The next question to each node. All clients of a turn share it. */
+  /** The next request to each node. All clients in one turn of the event loop share it. */
   readonly #next = new Map<string, Promise<unknown>>();
 
   constructor(clock: Clock, peers: BrokerPeers) {
@@ -20,19 +21,22 @@ export class OfflineEvents {
     this.#peers = peers;
   }
 
-  /** A node has reported the end of a connection. */
+  /** Records that a node has reported the end of a connection. */
   onClose(clientId: string, node: string): void {
     if (this.#peers.others.size > 0) this.#closed.set(clientId, { node, at: this.#clock.now() });
   }
 
-  /** A node opens a connection. Returns what it must wait for. The events of one node keep their order anyway. */
+  /**
+   * Returns what a new connection on `node` must wait for, if anything. The events of a single node are already
+   * ordered.
+   */
   onOpen(clientId: string, node: string): Promise<unknown> | undefined {
     const closed = this.#closed.get(clientId);
     if (closed === undefined || closed.node === node || this.#clock.now() - closed.at >= offlineMsMax) return undefined;
     return this.whenArrived(closed.node);
   }
 
-  /** Resolves when the events that a node has published so far have arrived, or when it gives no answer. */
+  /** Resolves when the events that a node has published so far have arrived, or when it fails to respond. */
   whenArrived(node: string): Promise<unknown> | undefined {
     if (this.#peers.others.size === 0) return undefined;
     const next = this.#next.get(node) ?? nextTurn(this.#clock).then(() => this.#ask(node));
@@ -46,8 +50,11 @@ export class OfflineEvents {
   }
 }
 
-/** How long a new connection waits until the old one is closed and announced. Short, because clients often move away from a node that has just died. */
+/**
+ * Maximum time that a new connection waits for the old one to be closed and announced. It is short because clients
+ * often move away from a node that has just died.
+ */
 export const offlineMsMax = 1000;
 
-/** More connections than the slots of one node close in `offlineMsMax`. */
+/** Number of disconnects to remember. It is more than the slots of one node see in `offlineMsMax`. */
 const closedMax = 20_000;

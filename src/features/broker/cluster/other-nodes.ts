@@ -5,15 +5,15 @@ import { countNamedNodes } from '../../../host/named-nodes.js';
 import { watchLostNodes } from '../../../state/registry/api/lost-nodes.js';
 import { registry } from '../../../state/registry/feature.js';
 
-/** What the node of a broker knows of nodes that are away. */
+/** What a broker's node knows about absent nodes. */
 export interface OtherNodes {
-  /** True if this node has a data folder, and sees fewer members than its options name. */
+  /** True if this node has a data directory, and sees fewer members than its options name. */
   lacksSeeds(): boolean;
-  /** Tells the names of all nodes that an operator has declared lost, at each change. */
+  /** Calls `changed` on each change with all nodes that an operator has declared lost. */
   watchLost(changed: (lost: ReadonlySet<string>) => void): Unlisten;
 }
 
-/** See `OtherNodes`. It starts no registry in a cluster that has none. */
+/** Creates the `OtherNodes` of a node. It does not start a registry in a cluster that has none. */
 export function otherNodesOf(node: HostNode): OtherNodes {
   const expected = node.parts.storage === undefined ? 1 : countNamedNodes(hostOf(node).options, node.address);
   return {

@@ -1,9 +1,15 @@
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 
-/** The reason code for the acknowledgement of a message, now or later. It never rejects. `codes.busy`: the message is not safe, so the client must send it again. */
+/**
+ * The reason code for the acknowledgement of a message, or a promise of it that never rejects. `codes.busy` means that
+ * the message is not safely stored, so the client must resend it.
+ */
 export type Outcome = number | Promise<number>;
 
-/** The outcome of a message that goes two ways. `comesAgain`: after `busy` its sender repeats it, so `busy` on the left way does not wait for the right one. */
+/**
+ * Combines the outcomes of two destinations of a message. With `comesAgain`, the sender resends after `busy`, so a
+ * `busy` on the left does not wait for the right.
+ */
 export function joinOutcomes(left: Outcome, right: Outcome, comesAgain = false): Outcome {
   if (right === codes.noSubscribers) return left;
   if (left === codes.noSubscribers) return right;
