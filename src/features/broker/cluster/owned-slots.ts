@@ -26,7 +26,6 @@ import type { RevokedSessions } from './revoked-sessions.js';
 import { type ServedPart, serveInParts } from './serve-in-parts.js';
 import type { SessionKeeping } from './session-keeping.js';
 
-/** What the slots of a node need. */
 export interface OwnedSlotsDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
@@ -39,60 +38,99 @@ export interface OwnedSlotsDeps {
   readonly offline: OfflineEvents;
   readonly missing: MissingNodes;
   readonly revoked: RevokedSessions;
-  /** Resolves when the job is done. Jobs MUST begin in the order of the calls. */
+  /** Runs a job, and resolves when it is done. Jobs MUST begin in the order of the calls. */
   readonly runJob: (job: JobRecord) => Promise<void>;
-  /** A slot has come or gone, so the next tick has work. */
+  /** Called when this node gains or loses a slot, so the next tick has work. */
   readonly onMoved?: () => void;
-  /** Commands have changed slots. */
+  /** Called after commands have been applied to slots. */
   readonly onServed?: () => void;
 }
 
+/** A loaded slot of this node, with the state of its writes, jobs and deadlines. */
 interface Owned {
   readonly index: number;
   readonly slot: BrokerSlot;
-  /** `onEnd` is called when the record of the job is deleted, or when this node cannot delete it any more. */
+  /**
+   * Jobs that are done, and whose records the next commit deletes. `onEnd` is called when the record is deleted, or
+   * when this node can no longer delete it.
+   */
   readonly finishedJobs: { readonly job: JobRecord; readonly onEnd: () => void }[];
-  /** By client id: how many effects of ended connections are on their way. */
+  /**
+   * Number of pending effects of ended connections (wills and offline events), by client id. The client's next
+   * connection waits for them.
+   */
   readonly endings: Map<string, number>;
-  /** False until the stored jobs have begun. */
+  /** False until the first write is confirmed, which starts the stored jobs. */
   hasBegun: boolean;
-  /** By client id: how many of its QoS 2 messages are being published. */
+  /** Number of QoS 2 messages that are being published, by the client id of their sender. */
   readonly receipts: Map<string, number>;
-  /** The last write, until it is confirmed. */
+  /** The last write, while it is unconfirmed. Resolves with false if it fails. */
   writing: Promise<boolean> | undefined;
-  /** The last route that was written, and the last one that every broker knows. */
+  /** The last route that was written. */
   route: SlotRoute | undefined;
+  /** The last route that was announced to every broker. */
   knownRoute: SlotRoute | undefined;
-  /** Resolves when every broker knows the members that a merge has brought. */
+  /** Resolves when every broker knows the members of shared subscriptions that a merge has restored. */
   membersKnown: Promise<void> | undefined;
-  /** The version of the revocations that it was checked against. */
+  /** The `version` of the revocations that the slot was last checked against. */
   checked: number;
-  /** The wall time of its next deadline; 0 if the next tick must find that out. */
+  /** Wall time of the slot's next deadline, or 0 if the next tick must compute it. */
   dueMs: number;
-  /** Every tick visits it, because it has a gap or members of shared subscriptions, which depend on other nodes and slots. */
+  /**
+   * True if every tick must visit the slot. Gaps and members of shared subscriptions depend on other nodes and slots,
+   * so they have no deadline.
+   */
   isPolled: boolean;
 }
 
-/** Runs the slots that this node owns: stores their changes through placement, and carries out their effects after the confirmation. */
+/**
+ * Driver of the `BrokerSlot` state machines that this node owns. Placement assigns the slots, brokers send commands
+ * through `serve`, and `tick` handles deadlines.
+ *
+ * A slot is in one of these states:
+ * - arrived: placement has its records, but they are not read yet.
+ * - loading: its records are being read over several turns of the event loop.
+ * - loaded: its records are read, and it waits for the lease.
+ * - owned: it serves commands while this node holds the lease.
+ *
+ * A failed write returns the slot to arrived, so it is rebuilt from its stored records.
+ *
+ * Invariants:
+ * - The responses, notices and jobs of a change are dispatched only after placement has confirmed its write.
+ * - The effects of a slot are dispatched in the order of its commits.
+ * - The record of a job is deleted only after the job is done, so the next owner repeats unfinished jobs.
+ */
 export class OwnedSlots {
   readonly role: PlacedRole;
-  /** The wall time before which no tick has work, as the last one has found. */
+  /** Wall time before which no tick has work, as computed by the last tick. */
   dueMs = 0;
   readonly #deps: OwnedSlotsDeps;
   readonly #owned = new Map<number, Owned>();
   /** Owned slots whose records are not read yet. */
   readonly #arrived = new Set<number>();
-  /** Slots with many records that are being read, each with the function that gives it up. The node does not answer for them yet. */
+  /**
+   * Slots that are too large to load in one turn, each with a function that cancels the load. They are not served yet.
+   */
   readonly #loading = new Map<number, () => void>();
-  /** Those of them that are complete, and wait for the lease: without it the node may not write. */
+  /** Slots in `#loading` that are fully read and wait for the lease, without which this node may not write. */
   readonly #loaded = new Map<number, BrokerSlot>();
+  /** Runs the loads that take several turns. */
   readonly #slices: SliceQueue;
-  /** For long requests, which must not wait until a slot is read. */
+  /**
+   * Schedules the later parts of long requests. It is separate from `#slices`, so that requests do not wait for a slot
+   * to load.
+   */
   readonly #turns: SliceQueue;
-  /** All slots share it, because many of them arrive in one turn. */
+  /** Limits the load steps per turn. All slots share it, because many can arrive in the same turn. */
   readonly #loadBudget: TurnBudget;
+  /**
+   * For each node that the slots refer to and that is not a broker now, the monotonic time at which a tick first
+   * noticed that.
+   */
   #missingSince = new Map<string, number>();
+  /** Index of the slot that was swept last. Sweeps go round robin. */
   #sweepAt = 0;
+  /** Monotonic time at which a tick next visits every slot, due or not. */
   #visitAllAt = Number.NEGATIVE_INFINITY;
 
   constructor(deps: OwnedSlotsDeps) {
@@ -118,7 +156,7 @@ export class OwnedSlots {
       },
       released: (index, reason) => {
         this.#unload(index);
-        // The other owner of a partition may go on unchanged, and then announces nothing.
+        // After a partition, the slot's other owner may continue unchanged and announce nothing, so this node must.
         if (reason === 'lost') void notices.sendToAll({ kind: 'moved', slot: index });
       },
     });
@@ -157,21 +195,27 @@ export class OwnedSlots {
     return { answers, served, confirmed: confirm() };
   }
 
+  /** Adds the slot's route to the response to a `subscribe`, if some broker may not know that route yet. */
   #addRoute(answer: Answer, index: number): Answer {
     const owned = this.#owned.get(index);
     return owned?.route !== owned?.knownRoute && answer.kind === 'done' ? { ...answer, route: owned?.route } : answer;
   }
 
-  /** Returns the wait for the confirmed slots. The end of a large session has made this turn long already, so the next one commits it. */
+  /**
+   * Commits the slots, and returns a function that waits for the indexes of the confirmed ones. A very large change,
+   * such as the end of a large session, has already made this turn long, so it is committed in a later turn.
+   */
   #commitSoon(served: readonly Owned[], { commands }: CommandsRequest): () => Promise<number[]> {
     const isLong = served.some(({ slot }) => slot.journal.changeCount > sameTurnChangesMax);
-    // The answer to `subscribe` needs the route that a commit makes.
+    // The response to `subscribe` needs the route, which only a commit updates.
     if (isLong && commands.every(({ command }) => command.kind !== 'subscribe')) return () => this.#commitLater(served);
     for (const owned of served) this.#commit(owned);
     return () => whenConfirmed(served);
   }
 
-  /** A slot that has left meanwhile is not confirmed, so the sender repeats its commands. */
+  /**
+   * Commits in a later turn. A slot that has moved away by then is not confirmed, so the sender resends its commands.
+   */
   async #commitLater(served: readonly Owned[]): Promise<number[]> {
     await this.#turns.awaitTurn();
     const left = served.filter((owned) => this.#find(owned.index) === owned);
@@ -179,26 +223,29 @@ export class OwnedSlots {
     return whenConfirmed(left);
   }
 
-  /** The slots for which this node may answer now. */
+  /** The slots that this node may serve now. */
   served(): readonly BrokerSlot[] {
     return [...this.role.owned()].flatMap((index) => this.#find(index)?.slot ?? []);
   }
 
-  /** See `readSlots`. Ticks skip quiet slots, so these need the time to leave out expired messages. */
+  /**
+   * Lists sessions or retained messages with `readSlots`. Ticks skip idle slots, so their time is updated first, in
+   * order to omit expired messages.
+   */
   list(request: ListRequest): PeerReply {
     const slots = this.served();
     for (const slot of slots) slot.setTime(this.#deps.clock.wallMs());
     return readSlots(slots, request);
   }
 
-  /** True if this node owns the client id, and no such effect of the client is on its way. */
+  /** True if this node owns the client id, and the client has no pending effect of the given kind. */
   isDone(effect: Effect, clientId: string): boolean {
     const owned = this.#find(this.role.slotOf(clientId));
     if (owned?.hasBegun !== true) return false;
     return !(effect === 'wills' ? owned.endings : owned.receipts).has(clientId);
   }
 
-  /** Changes a slot and stores that, if this node serves it now. */
+  /** Applies `edit` to a slot and commits the change. Does nothing unless this node serves the slot now. */
   change(index: number, edit: (slot: BrokerSlot) => void): void {
     const owned = this.#find(index);
     if (owned === undefined) return;
@@ -207,7 +254,7 @@ export class OwnedSlots {
     this.#commit(owned);
   }
 
-  /** The brokers have changed, so any slot may have lost clients. */
+  /** Called when the set of brokers changes. Any slot may have lost clients, so the next tick visits them all. */
   onBrokers(): void {
     this.#visitAllAt = Number.NEGATIVE_INFINITY;
   }
@@ -260,6 +307,9 @@ export class OwnedSlots {
     return slot.gaps.state === 'closed' ? Math.min(slot.clients.dueAt, slot.delayed.dueAt) : 0;
   }
 
+  /**
+   * Delays a new connection until the offline event of the client's previous connection has reached its subscribers.
+   */
   #awaitOffline(index: number, clientId: string, node: string): void {
     const owned = this.#owned.get(index);
     if (owned === undefined) return;
@@ -275,6 +325,7 @@ export class OwnedSlots {
     }
   }
 
+  /** Returns the slot if this node can serve it now. Starts to load a slot that has just arrived. */
   #find(index: number): Owned | undefined {
     const { host, clock, missing } = this.#deps;
     if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
@@ -339,6 +390,7 @@ export class OwnedSlots {
     this.#arrived.delete(index);
   }
 
+  /** Writes the pending changes of a slot, and dispatches its effects once the write is confirmed. */
   #commit(owned: Owned): void {
     const { journal, clients } = owned.slot;
     owned.dueMs = 0;
@@ -351,7 +403,8 @@ export class OwnedSlots {
     owned.route = route;
     const changes = effects?.changes ?? new Map<string, Uint8Array>();
     const writes = changesToWrites(changes).map((write) => this.role.writeSlot(owned.index, write));
-    // Also for one write. A shorter chain of promises would let its effects overtake those of an earlier commit with several writes.
+    // `Promise.all` is used even for a single write. With a shorter promise chain, its effects could overtake those of
+    // an earlier commit with several writes.
     const writing = Promise.all(writes).then(
       (receipts) => {
         const copies = receipts.at(-1)?.copies ?? 1;
@@ -371,7 +424,10 @@ export class OwnedSlots {
     if (finished !== undefined) for (const { onEnd } of finished) void writing.then(onEnd);
   }
 
-  /** The senders repeat their commands. If the slot is still here, it begins again from its records. */
+  /**
+   * Discards the slot's state, so that it is reloaded from its records, unless it has moved away. The senders resend
+   * their commands.
+   */
   #onFailedWrite(owned: Owned, error: unknown): false {
     if (this.#owned.get(owned.index) !== owned) return false;
     this.#deps.log.warn('MQTT sessions could not be stored; their clients wait', {
@@ -396,7 +452,7 @@ export class OwnedSlots {
         void this.#holdBack(owned, holdsBack, announced, offlineMsMax);
       }
     }
-    // Otherwise the next owner runs them.
+    // If the slot has moved away, its next owner runs the jobs.
     if (this.#owned.get(owned.index) === owned) for (const job of jobs) void this.#run(owned, job);
   }
 
@@ -408,7 +464,8 @@ export class OwnedSlots {
       if (sender !== undefined) addCount(owned.receipts, sender, -1);
       return this.#finish(owned, job);
     });
-    // While the job has a record, the next owner would publish the will again. So the wait includes the deletion.
+    // The wait includes the deletion of the job's record, because until then the next owner would publish the will
+    // again.
     if (clientId !== undefined && !(await this.#holdBack(owned, clientId, ended, waitMsMax))) {
       this.#deps.log.warn('the will of an MQTT client is late and may follow messages of its next connection', {
         clientId: clientId.slice(0, 200),
@@ -417,6 +474,7 @@ export class OwnedSlots {
     await ended;
   }
 
+  /** Schedules the deletion of a finished job's record. Jobs that finish in the same turn share one commit. */
   #finish(owned: Owned, job: JobRecord): Promise<void> | undefined {
     if (this.#owned.get(owned.index) !== owned) return undefined;
     owned.dueMs = 0;
@@ -428,7 +486,7 @@ export class OwnedSlots {
     });
   }
 
-  /** The next connection of a client waits for the work. Resolves with false if the time was over first. */
+  /** Makes the client's next connection wait for `work`, for at most `msMax`. Resolves with false on timeout. */
   async #holdBack({ endings }: Owned, clientId: string, work: Promise<unknown>, msMax: number): Promise<boolean> {
     addCount(endings, clientId, 1);
     const isInTime = await endsInTime(this.#deps.clock, msMax, work);
@@ -441,7 +499,7 @@ function mayHaveWork({ dueMs, isPolled, checked, slot }: Owned, wallMs: number, 
   return wallMs >= dueMs || isPolled || checked !== revokedVersion || slot.journal.hasEffects;
 }
 
-/** The slots whose changes so far are confirmed. */
+/** Waits for the pending writes, and returns the indexes of the slots whose changes so far are confirmed. */
 async function whenConfirmed(served: readonly Owned[]): Promise<number[]> {
   const writes = served.map(({ writing }) => writing);
   const confirmed: number[] = [];
@@ -458,8 +516,12 @@ function addCount(counts: Map<string, number>, clientId: string, change: 1 | -1)
   else counts.delete(clientId);
 }
 
-/** A node may be missing from the brokers this long before its clients count as lost. The list of a new node is not complete at once. */
+/**
+ * Time for which a node may be missing from the brokers before its clients count as lost. A new node does not know all
+ * brokers immediately.
+ */
 const missingMs = 1000;
-/** Work that nothing has announced is late by this time at most. */
+/** Interval at which a tick visits every slot. It bounds the delay of work that no deadline or change has signalled. */
 const visitAllMs = 5000;
+/** Number of changed records above which a commit is deferred to a later turn. */
 const sameTurnChangesMax = 5000;

@@ -10,13 +10,16 @@ import type { ResolvedBrokerLimits } from '../options.js';
 import type { Outcome } from './outcome.js';
 
 /**
- * With `confirm: handled`, decides how long a message that failed is sent again. Nobody knows whether such a failure passes: a handler may throw
- * because its disk is full, or because it can never read this message.
+ * With `confirm: handled`, decides for how long a failed message is resent. The broker cannot know whether a failure is
+ * transient: a handler may throw because its disk is full, or because it can never read this message.
  */
 export class Resends {
   readonly #clock: Clock;
   readonly #limits: Pick<ResolvedBrokerLimits, 'confirm' | 'resendMaxMs'>;
-  /** By topic and payload, because a client may come back with another id. */
+  /**
+   * Times of the first and last failure of each message. The key is a hash of topic and payload, because a client may
+   * reconnect with another id.
+   */
   readonly #failures = new BoundedMap<number, { readonly firstAt: MonotonicMs; lastAt: MonotonicMs }>(failuresMax);
   #isStopped = false;
 
@@ -25,13 +28,15 @@ export class Resends {
     this.#limits = limits;
   }
 
-  /** Turns a failure into `codes.busy` until the message has failed for `resendMaxMs`. */
+  /** Turns a failure into `codes.busy`, which causes a resend, until the message has been failing for `resendMaxMs`. */
   judge(message: Message, outcome: Outcome): Outcome {
     if (this.#limits.confirm !== 'handled' || message.qos === 0 || typeof outcome === 'number') return outcome;
     return this.#judgeLater(message, outcome);
   }
 
-  /** For a message that its client does not send again: publishes it until the outcome is final, or the broker stops. */
+  /**
+   * Publishes a message that its client will not resend, and retries until the outcome is final or the broker stops.
+   */
   repeat(message: Message, publish: () => Outcome): Outcome {
     const outcome = this.judge(message, publish());
     return typeof outcome === 'number' && outcome !== codes.busy ? outcome : this.#repeat(message, publish, outcome);
@@ -61,11 +66,12 @@ export class Resends {
     return code;
   }
 
+  /** Records a failure, and returns true if the message may still be resent. */
   #isInTime(key: number): boolean {
     const { resendMaxMs } = this.#limits;
     const now = this.#clock.now();
     const known = this.#failures.get(key);
-    // After a long pause it is a new message with the same content.
+    // After a long pause, the same content counts as a new message.
     const failure = known !== undefined && now - known.lastAt < resendMaxMs ? known : { firstAt: now, lastAt: now };
     failure.lastAt = now;
     this.#failures.set(key, failure);
@@ -73,8 +79,8 @@ export class Resends {
   }
 }
 
-/** A message that is forgotten is tried for longer. */
+/** Maximum number of failed messages that are tracked. An evicted message is resent for longer. */
 const failuresMax = 100_000;
-/** `codes.busy` spends the budget, as an overload does. */
+/** The error that is passed to `retryPauseMs`, so that `codes.busy` spends the retry budget like an overload. */
 const busy = { code: 'overloaded' };
 const delays: Backoff = { backoffMs: 250, backoffMaxMs: 2000 };

@@ -9,12 +9,16 @@ import { readSorted } from './sorted-lists.js';
 
 /** Fetches the retained messages for a filter from their slots, a few pages at a time. */
 export class RetainedReader {
-  /** The messages below `$SYS`, which each node has for itself. */
+  /** Retained messages below `$SYS`, by topic. They are local to each node. */
   readonly local: Map<string, Message> = new Map();
   readonly #cluster: BrokerCluster;
   readonly #clock: Clock;
-  /** While somebody reads: when each topic last had a new retained message here. */
+  /**
+   * For each topic whose retained message was replaced during a read, the value of `#replacedCount` at that time. Empty
+   * while nobody reads.
+   */
   readonly #replacedAt = new Map<string, number>();
+  /** Counts replacements, as a logical clock that orders them relative to the start of a read. */
   #replacedCount = 0;
   #readerCount = 0;
 
@@ -23,7 +27,10 @@ export class RetainedReader {
     this.#clock = clock;
   }
 
-  /** The subscribers on this node get a new retained message. An older one from a page must not follow it. */
+  /**
+   * Called when the subscribers on this node receive a new retained message, so that an older one from a page does not
+   * follow it.
+   */
   onReplaced(topic: string): void {
     if (this.#readerCount === 0) return;
     if (this.#replacedAt.size >= replacedMax) this.#replacedAt.clear();
@@ -31,14 +38,17 @@ export class RetainedReader {
     this.#replacedAt.set(topic, this.#replacedCount);
   }
 
-  /** Yields pages. A subscriber does not get topics whose new message it has got meanwhile. Throws `unavailable` if a slot does not answer. */
+  /**
+   * Yields the matching messages in pages. For a subscriber, it omits topics whose message was replaced during the
+   * read. Throws `unavailable` if a slot does not respond.
+   */
   async *read(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
     yield* filter.startsWith('$SYS/') ? this.#readSystem(filter, reader) : this.#readSlots(filter, reader);
   }
 
   async *#readSystem(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
     yield keepMatching([...this.local.values()], filter);
-    // The states of bridges belong to the cluster.
+    // The states of bridges are cluster-wide, so they are stored in slots.
     if (!filtersOverlap(filter, bridgeStateFilter)) return;
     for await (const page of this.#readSlots(bridgeStateFilter, reader)) yield keepMatching(page, filter);
   }
@@ -67,7 +77,7 @@ export class RetainedReader {
     }
   }
 
-  /** The messages that follow the topic `last`, sorted by topic. */
+  /** Yields the matching messages whose topics sort after `last`, in topic order. */
   async *readInOrder(filter: string, last: string): AsyncGenerator<Message, void> {
     if (filter.startsWith('$SYS/')) {
       const messages: Message[] = [];
@@ -100,6 +110,7 @@ export class RetainedReader {
     return answer.slots;
   }
 
+  /** Decodes a page, and omits messages that have expired or were replaced after `since`. */
   *#current(page: readonly Uint8Array[], since: number): Generator<Message, void> {
     for (const bytes of page) {
       const message = this.#cluster.toMessage(bytes, 'a retained message');
@@ -114,7 +125,7 @@ function* keepMatching(messages: Iterable<Message>, filter: string): Generator<M
   for (const message of messages) if (matchesFilter(filter, message.topic)) yield message;
 }
 
-/** The error for a slot without an answer. */
+/** The error for a slot that did not respond. */
 export function unansweredError(): ClusterError {
   return new ClusterError(
     'unavailable',
@@ -122,5 +133,6 @@ export function unansweredError(): ClusterError {
   );
 }
 
+/** Maximum number of pages that are requested concurrently. */
 const pagesMax = 8;
 const replacedMax = 100_000;

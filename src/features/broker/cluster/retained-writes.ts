@@ -6,15 +6,19 @@ import type { BrokerPeers } from './broker-peers.js';
 import { answerToCode } from './slot-outbox.js';
 
 /**
- * The retained messages that are published and not stored yet. A message goes to the subscribers at once and to its slot later. A new subscriber may be too late
- * for the first way, so it reads a slot only after all brokers have stored what they published before.
+ * Tracks retained messages that are published but not yet stored. A message reaches current subscribers immediately,
+ * and its slot later. A new subscriber could miss it on both paths, so it reads a slot only after all brokers have
+ * stored their earlier messages.
  */
 export class RetainedWrites {
   readonly #clock: Clock;
   readonly #peers: BrokerPeers;
-  /** By slot. A slot takes the commands of a node in order, so the last one stands for all. */
+  /**
+   * The last write to each slot. A slot applies the commands of a node in order, so the last write implies all earlier
+   * ones.
+   */
   readonly #last = new Map<number, Promise<unknown>>();
-  /** The next question to the other brokers. All readers of a turn share it. */
+  /** The next query to the other brokers. All readers of one turn of the event loop share it. */
   #next: { readonly slots: Set<number>; readonly stored: Promise<unknown> } | undefined;
 
   constructor(clock: Clock, peers: BrokerPeers) {
@@ -22,19 +26,25 @@ export class RetainedWrites {
     this.#peers = peers;
   }
 
-  /** This node has sent a retained message to a slot. */
+  /** Records that this node has sent a retained message to a slot. */
   add(slot: number, stored: Promise<unknown>): void {
     this.#last.set(slot, stored);
   }
 
-  /** Answers another broker: `codes.busy` if a message that this node has sent to these slots so far is still on its way after a while. */
+  /**
+   * Handles the query of another broker: waits until the messages that this node has sent to these slots so far are
+   * stored. Responds with `codes.busy` after `answerMs`.
+   */
   async serve(slots: readonly number[]): Promise<Answer> {
     const writes = slots.map((slot) => this.#last.get(slot)).filter((write) => write !== undefined);
     const isStored = writes.length === 0 || (await endsInTime(this.#clock, answerMs, Promise.all(writes)));
     return done(isStored ? codes.success : codes.busy);
   }
 
-  /** Resolves when the other brokers have stored what they have sent to these slots so far. The messages of this node are ahead of a read anyway. */
+  /**
+   * Resolves when the other brokers have stored the messages that they have sent to these slots so far. This node's own
+   * messages are always ahead of its reads.
+   */
   async whenStored(slots: readonly number[]): Promise<void> {
     if (this.#peers.others.size === 0) return;
     const next = (this.#next ??= { slots: new Set(), stored: nextTurn(this.#clock).then(() => this.#askAll()) });
@@ -48,7 +58,10 @@ export class RetainedWrites {
     return Promise.all(Array.from(this.#peers.others.keys(), (node) => this.#ask(node, slots)));
   }
 
-  /** A broker that does not answer is not asked again: it is probably dead, and then its messages were never acknowledged. */
+  /**
+   * Queries one broker until it is no longer busy. If it does not respond, there is no retry: it is probably dead, and
+   * then its messages were never acknowledged.
+   */
   async #ask(node: string, slots: readonly number[]): Promise<void> {
     const deadlineAt = this.#clock.now() + storedMsMax;
     while (this.#clock.now() < deadlineAt) {
@@ -58,7 +71,7 @@ export class RetainedWrites {
   }
 }
 
-/** Shorter than a broker waits for a reply. */
+/** Maximum time that `serve` waits. It is shorter than the request timeout between brokers. */
 const answerMs = 2000;
-/** Longer than the others need to replace a silent node. */
+/** Maximum total wait for a busy broker. It is longer than the failover of an unresponsive node takes. */
 const storedMsMax = 30_000;

@@ -7,7 +7,7 @@ import type { SlotClients } from '../machine/slot/slot-clients.js';
 import type { SlotClient } from '../machine/slot/slot-queues.js';
 import { bytesToMessage } from '../machine/slot/stored-message.js';
 
-/** What a slot knows of a session. */
+/** The data of a session that a revocation test can inspect. */
 export interface SessionFacts {
   readonly clientId: string;
   readonly user: string | undefined;
@@ -16,26 +16,35 @@ export interface SessionFacts {
   readonly willTopic: () => string | undefined;
 }
 
-/** Gives the present rights of a user, if this node knows them. */
+/** Returns the current permissions of a user, if this node knows them. */
 export type FindRights = () => SessionRights | undefined;
 
 type CheckedClient = Pick<SlotClient, 'clientId' | 'record' | 'session'>;
 
-/** Says whether a session has lost its right. */
+/** Returns true if the session is no longer permitted. */
 export type SessionTest = (session: SessionFacts) => boolean;
 
 /**
- * The revocations of the last minute, for the slots of this node. Every broker learns of a revocation itself, so none is sent. A slot that moves during
- * that minute is checked by its next owner.
+ * Applies the revocations of the last minute to the slots of this node: it ends the affected sessions, wills and
+ * delayed messages.
+ *
+ * Every broker learns of a revocation independently, so none is sent between brokers. A slot that moves during that
+ * minute is checked by its next owner.
  */
 export class RevokedSessions {
   readonly #clock: Pick<Clock, 'wallMs'>;
+  /** Revocations that end whole sessions, and revocations that end only wills and delayed messages. */
   readonly #marks: Readonly<Record<'session' | 'will', Marks>>;
-  /** The users that have lost a right, with the wall time of their check; the earliest comes first. */
+  /**
+   * Users that have lost a permission, with the wall time at which their sessions are checked. Ordered by that time.
+   */
   readonly #doubted = new Map<string, { readonly atMs: number; readonly findRights: FindRights }>();
   readonly #onChange: () => void;
   #version = 0;
-  /** When the connections of the revocations so far have had their time. */
+  /**
+   * Wall time at which the grace period (`connectionMs`) of the latest revocation ends, or `Infinity` if none is
+   * running.
+   */
   #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(self: string, clock: Pick<Clock, 'wallMs'>, onChange: () => void = () => undefined) {
@@ -58,21 +67,21 @@ export class RevokedSessions {
     return this.#version;
   }
 
-  /** Takes the revocation of a verified user. */
+  /** Records the revocation of a verified user. */
   onRevoked(user: string, { keepsSessions, endsWills, findRights, late }: Revocation): void {
     if (!keepsSessions) this.add('session', user, late);
     else if (endsWills === true) this.add('will', user, late);
     if (findRights !== undefined) this.doubt(user, findRights);
   }
 
-  /** Ends the sessions of a user that its rights still refuse a while later. */
+  /** Schedules a check after `settleMs`, which ends the sessions that the user's permissions then still deny. */
   doubt(user: string, findRights: FindRights): void {
     this.#doubted.delete(user);
     this.#doubted.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
     this.#onChange();
   }
 
-  /** Ends the sessions, or only the delayed wills, of a verified user, or those that a test finds. */
+  /** Revokes the sessions, or only the delayed wills, of a verified user or of the sessions that match a test. */
   add(what: 'session' | 'will', whose: string | SessionTest, late?: LateChange): void {
     const nowMs = this.#clock.wallMs();
     this.#marks[what].add(whose, nowMs, late);
@@ -122,7 +131,10 @@ export class RevokedSessions {
     if (client.record.will !== undefined && Number.isFinite(this.#marks.will.findAt(client))) clients.dropWill(client);
   }
 
-  /** One test for all, because a role can have thousands of accounts. */
+  /**
+   * Revokes the denied sessions of the users whose check is due. They share one test, because a role can have thousands
+   * of accounts.
+   */
   #checkDoubted(nowMs: number): void {
     const due = new Map<string | undefined, SessionRights | undefined>();
     for (const [user, { atMs, findRights }] of this.#doubted) {
@@ -135,23 +147,24 @@ export class RevokedSessions {
 }
 
 function isRefused({ clientId, filters }: SessionFacts, rights: SessionRights | undefined): boolean {
-  // A later change has a check of its own.
+  // A later change of the permissions schedules its own check.
   if (rights === undefined || rights.revoked.cancelled) return false;
-  // A suspended tenant has no rights, and keeps its sessions.
+  // A suspended tenant has no permissions, but keeps its sessions.
   if (rights.scope?.tenant?.phase !== undefined) return false;
   return !rights.allows('mqtt-session', clientId) || filters().some((wish) => !rights.allows('mqtt-subscribe', wish));
 }
 
 /** The wall times of a revocation. */
 interface Mark {
+  /** When this node received the revocation. */
   readonly heardMs: number;
-  /** A login on this node has ended if it began before this time. */
+  /** A login on this node is revoked if it began before this time. */
   readonly hereMs: number;
-  /** The same for a login on another node. */
+  /** A login on another node is revoked if it began before this time. */
   readonly elsewhereMs: number;
 }
 
-/** Users and tests, each with its revocation; the one that was heard first comes first. */
+/** Revocations by user and by test, each map in the order in which they were received. */
 class Marks {
   readonly #self: string;
   readonly #users = new Map<string, Mark>();
@@ -168,7 +181,7 @@ class Marks {
   add(whose: string | SessionTest, nowMs: number, late: LateChange | undefined): void {
     const all: Map<string | SessionTest, Mark> = typeof whose === 'string' ? this.#users : this.#tests;
     const changedMs = Math.min(late?.atMs ?? nowMs, nowMs);
-    // An earlier change may be heard after a later one.
+    // An earlier change may be received after a later one, so the cutoff times never decrease.
     const { hereMs = 0, elsewhereMs = 0 } = all.get(whose) ?? {};
     all.delete(whose);
     all.set(whose, {
@@ -183,12 +196,18 @@ class Marks {
     forgetBefore(this.#tests, oldestMs);
   }
 
-  /** 0 if the user is not revoked. For delayed messages, which do not say on which node they were taken. */
+  /**
+   * Returns the cutoff time of a user, or 0 if the user is not revoked. Used for delayed messages, which do not record
+   * the node that accepted them.
+   */
   findUserAt(account: string): number {
     return this.#users.get(account)?.hereMs ?? 0;
   }
 
-  /** When its revocation was heard, or `Infinity` if there is none. A connection that began later has passed the new login. */
+  /**
+   * Returns when the client's revocation was received, or `Infinity` if there is none. A connection that began after a
+   * revocation has passed the new login, and is not affected.
+   */
   findAt({ clientId, record, session }: CheckedClient): number {
     const { account, connection, will } = record;
     const mark = account === undefined ? undefined : this.#users.get(account);
@@ -208,8 +227,12 @@ class Marks {
   }
 }
 
-/** Time for the node of a connection to end it itself. It can tell the client why, and keeps the will from its device gateway. */
+/**
+ * Grace period in which the node of a connection can close it itself. That node can send the client the reason, and
+ * withholds the will from its device gateway.
+ */
 const connectionMs = 500;
+/** How long a revocation is remembered. */
 const keepMs = 60_000;
 
 function forgetBefore<Key>(marks: Map<Key, Mark>, oldestMs: number): void {

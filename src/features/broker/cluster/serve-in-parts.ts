@@ -1,29 +1,33 @@
 import type { Answer, CommandsRequest, PeerReply } from '../machine/slot/commands.js';
 
-/** The first commands of a request, carried out in one turn of the event loop. */
+/** The result of applying as many commands of a request as fit into one turn of the event loop. */
 export interface ServedPart<Slot> {
-  /** One for each command that was carried out. */
+  /** One response for each command that was applied. */
   readonly answers: readonly Answer[];
-  /** The slots that have got them. */
+  /** The slots that received these commands. */
   readonly served: readonly Slot[];
-  /** The numbers of those whose changes are stored. */
+  /** Resolves with the indexes of the served slots whose changes are stored. */
   readonly confirmed: Promise<readonly number[]>;
 }
 
-/** What serves the parts of one request. */
+/** The callbacks with which `serveInParts` serves one request. */
 export interface PartServer<Slot> {
   serve(request: CommandsRequest): ServedPart<Slot>;
-  /** True while a slot is served, and was not read again from its records. */
+  /** True if the slot is still served, and has not been reloaded from its records. */
   isCurrent(slot: Slot): boolean;
   awaitTurn(): Promise<void>;
 }
 
-/** After this number the sender gets its answer, and repeats the rest. So the writes that wait for a confirmation stay small. */
+/**
+ * Maximum number of parts per request. The sender then gets its response and resends the remaining commands, which
+ * bounds the unconfirmed writes.
+ */
 const partsMax = 8;
 
 /**
- * Carries out a request over several turns, and waits for the confirmations only at the end. The first part runs before this returns.
- * A slot that has missed a part gets no later one, because it would then take the missed commands for repetitions.
+ * Serves a request over several turns of the event loop, and waits for the confirmations only at the end. The first
+ * part runs synchronously. A slot that has missed a part receives no later one, because it would then treat the missed
+ * commands as duplicates.
  */
 export async function serveInParts<Slot extends { readonly index: number }>(
   request: CommandsRequest,

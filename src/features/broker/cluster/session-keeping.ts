@@ -1,14 +1,20 @@
 import type { Copies } from '../../../host/copies.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 
-/** How the cluster keeps sessions and retained messages. */
+/** How the cluster replicates sessions and retained messages. */
 export interface SessionKeeping {
   readonly copies: 1 | 2 | 3;
-  /** Halves of a partition cannot merge sessions without a loss: packet identifiers get mixed, and one of two retained messages is dropped. */
+  /**
+   * If true, a slot never has two owners. The sides of a partition cannot merge sessions without loss: packet
+   * identifiers get mixed, and one of two retained messages is dropped.
+   */
   readonly strict: boolean;
 }
 
-/** `nodeCopies` is the option `copies` of the node. The broker's own option comes first. */
+/**
+ * Derives the replication settings. The broker's `sessionCopies` takes precedence over the node's option `copies`
+ * (`nodeCopies`).
+ */
 export function toSessionKeeping(
   { sessionCopies }: Pick<ResolvedBrokerLimits, 'sessionCopies'>,
   nodeCopies: Copies | undefined,

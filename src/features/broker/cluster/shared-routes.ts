@@ -11,7 +11,6 @@ import type { BrokerCluster } from './broker-cluster.js';
 import type { Outcome } from './outcome.js';
 import { answerToCode } from './slot-outbox.js';
 
-/** What shared subscriptions need. */
 export interface SharedRoutesDeps {
   readonly cluster: BrokerCluster;
   readonly sessions: BrokerSessions;
@@ -20,11 +19,11 @@ export interface SharedRoutesDeps {
   readonly reports: ClientReports;
 }
 
-/** Brings a message to one member of a shared subscription. The node of the publisher chooses the member. */
+/** Delivers a message to one member of a shared subscription. The publisher's node chooses the member. */
 export class SharedRoutes {
   readonly #deps: SharedRoutesDeps;
   readonly #view: MemberView;
-  /** Messages on their way from this node to each member. */
+  /** Number of messages in flight from this node to each member. */
   readonly #travelling = new WeakMap<SharedMember, number>();
 
   constructor(deps: SharedRoutesDeps) {
@@ -48,14 +47,17 @@ export class SharedRoutes {
     return this.#deps.cluster.routes.findGroup(shared)?.choose(topic, this.#view, except);
   }
 
-  /** Sends the message of a job. */
+  /**
+   * Routes the message of a job. Above QoS 0, the choice of the member is deterministic, so that a repeated job reaches
+   * the same one.
+   */
   routeJob(group: SharedGroup, message: Message, job: Serial): Outcome {
     if (message.qos === 0) return this.route(group.text, message, []);
     const member = group.chooseAlike(message.topic, serialToText(job), this.#view);
     return member === undefined ? codes.noSubscribers : this.give(member.clientId, group.text, message, job);
   }
 
-  /** Sends a message to a member that was not tried yet. */
+  /** Sends a message to a member that is not in `tried`. */
   route(shared: string, message: Message, tried: readonly string[]): Outcome {
     const { cluster, sessions, reports } = this.#deps;
     const member = this.choose(shared, message, tried);
@@ -93,7 +95,7 @@ export class SharedRoutes {
   async give(clientId: string, shared: string, message: Message, serial: Serial | undefined): Promise<number> {
     const { cluster } = this.#deps;
     const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared };
-    // One job may send several commands to a slot, so each way has its own source.
+    // One job may send several commands to a slot, so each shared subscription gets its own source for deduplication.
     const job = serial && { source: `${serial.source} ${shared}`, number: serial.number };
     return answerToCode(
       await cluster.ask(clientId, { kind: 'give', clientId, terms, message: cluster.toBytes(message), job }),

@@ -4,50 +4,74 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { type Answer, type Command, done, type NumberedCommand } from '../machine/slot/commands.js';
 import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peers.js';
 
-/** What the outbox needs. */
 export interface SlotOutboxDeps {
   readonly clock: Clock;
   readonly peers: BrokerPeers;
-  /** Names this run of the broker. */
+  /** Identifies this run of the broker. Slots deduplicate commands by source and number. */
   readonly source: string;
   readonly findOwner: (slot: number) => string | undefined;
   readonly counters: { slotRetries: number; slotTimeouts: number; messagesRefused: number };
 }
 
+/** A command that is not yet confirmed by all its slots. Their queues share this object. */
 interface Posted extends NumberedCommand {
   readonly deadlineAt: number;
+  /** True if the command may be delayed to share a request with later ones. */
   readonly mayWait: boolean;
+  /** Number of slots that have not confirmed the command. */
   slotsLeft: number;
-  /** The last list that has taken it: cheaper than a set, for a command in hundreds of queues. */
+  /**
+   * Identifies the last request that included this command. The mark is cheaper than a set, for a command that is in
+   * hundreds of queues.
+   */
   listedIn: object | undefined;
+  /** The combined responses so far. */
   answer: Answer | undefined;
+  /** The caller's callback. It is cleared when it is called, which may be on a timeout. */
   onAnswer: ((answer: Answer) => void) | undefined;
 }
 
 interface SlotQueue {
   readonly slot: number;
+  /** Unconfirmed commands, in order of their numbers. */
   readonly posted: Posted[];
-  /** The first commands need no look at their deadlines any more. Late ones stay, so each tick would walk the whole backlog of an overload. */
+  /**
+   * Number of leading commands whose deadlines need no further check. Timed-out commands stay queued, so each tick
+   * would otherwise scan the whole backlog of an overload.
+   */
   lookedAt: number;
+  /** Cached owner of the slot. Cleared when a request fails or the slot moves. */
   owner: string | undefined;
   isSending: boolean;
-  /** It has a command that must not wait for others. */
+  /** True if the queue has a command that must not be delayed for batching. */
   isUrgent: boolean;
-  /** No tick sends it again before this time. */
+  /** Time before which no tick retries the queue. */
   retryAt: number;
 }
 
 /**
- * Brings the commands of this node to their slots: in order, and again until the slot has confirmed them. Each slot has one request on its way at
- * most. The slots of one owner share a request, so a message for many slots travels once.
+ * Delivers the commands of this node to the owners of their slots, across failovers.
+ *
+ * Each slot has a queue, which is idle, waiting (its commands may be delayed for batching), due (sent after this turn
+ * of the event loop) or sending. The slots of one owner share a request, so a message for many slots is sent once.
+ * `tick` retries queues whose request has failed or whose owner is unknown.
+ *
+ * Invariants:
+ * - Commands are numbered, and each slot receives them in order. A slot uses the numbers to skip duplicates.
+ * - Each slot has at most one request in flight.
+ * - A command stays queued until its slot has confirmed it, even after its caller has timed out.
+ * - The callback of a command is called at most once.
  */
 export class SlotOutbox {
   readonly #deps: SlotOutboxDeps;
   readonly #queues = new Map<number, SlotQueue>();
+  /** Queues that the next `#flush` sends. */
   readonly #due = new Set<SlotQueue>();
-  /** Their commands wait for others. */
+  /** Queues with commands that are delayed for batching. One timer ends all these delays. */
   readonly #waiting = new Set<SlotQueue>();
+  /** Number of the last posted command. */
   #number = 0;
+  /** Total size of the unconfirmed commands. A command for several slots counts once. */
   #bytes = 0;
   #isStopped = false;
 
@@ -59,25 +83,28 @@ export class SlotOutbox {
     return this.#bytes === 0;
   }
 
-  /** Publishers that expect no acknowledgement should wait too. */
+  /** True if the backlog is so large that even publishers that expect no acknowledgement should wait. */
   get isCrowded(): boolean {
     return this.#bytes >= 4 * requestBytes;
   }
 
-  /** New messages and connections MUST be refused. */
+  /** True if new messages and connections MUST be refused. */
   get isFull(): boolean {
     return this.#bytes >= waitingBytesMax;
   }
 
   /**
-   * Sends a command to one or more slots. If they do not confirm it in time, the answer is `codes.busy`, and the command may still arrive. Commands of
-   * jobs and checks have no deadline: no client waits for them.
+   * Sends a command to one or more slots. If they do not confirm it in time, the response is `codes.busy`, and the
+   * command may still arrive. `check` and the commands of jobs have no deadline, because no client waits for them.
    */
   post(slots: readonly number[], command: Command, onAnswer?: (answer: Answer) => void): void {
     this.#post(slots, command, onAnswer, false);
   }
 
-  /** Like `post`, for a command that nobody waits for. It shares the request and the write of the next command for its slot, or leaves after a moment. */
+  /**
+   * Like `post`, for a command that nobody waits for. It shares the request and the write of the next command for its
+   * slot, or is sent within `soonMs`.
+   */
   postSoon(slots: readonly number[], command: Command): void {
     this.#post(slots, command, undefined, true);
   }
@@ -115,19 +142,19 @@ export class SlotOutbox {
     }
   }
 
-  /** `post` with a promise. */
+  /** Like `post`, but returns the response as a promise. */
   ask(slots: readonly number[], command: Command): Promise<Answer> {
     return new Promise((resolve) => this.post(slots, command, resolve));
   }
 
-  /** The slot may have a new owner: tries at once. */
+  /** Called when the slot may have a new owner. Retries immediately. */
   onMoved(slot: number): void {
     const queue = this.#queueOf(slot);
     queue.owner = undefined;
     this.#plan(queue);
   }
 
-  /** Retries what has failed. */
+  /** Retries failed requests, and times out overdue commands. */
   tick(): void {
     if (this.isEmpty) return;
     const now = this.#deps.clock.now();
@@ -159,7 +186,10 @@ export class SlotOutbox {
     return queue;
   }
 
-  /** What came during a request goes on waiting if it may, and its time is not over. */
+  /**
+   * Schedules the commands that were posted during a request. They stay delayed if all of them may wait and the
+   * batching timer has not fired.
+   */
   #planRest(queue: SlotQueue): void {
     if (this.#waiting.has(queue) && queue.posted.every(({ mayWait }) => mayWait)) queue.isUrgent = false;
     else this.#plan(queue);
@@ -176,6 +206,7 @@ export class SlotOutbox {
     this.#waiting.clear();
   };
 
+  /** Schedules a queue for the next flush, unless it is empty or already sending. */
   #plan(queue: SlotQueue): void {
     queue.isUrgent = queue.posted.length > 0;
     if (queue.isSending || !queue.isUrgent) return;
@@ -225,7 +256,7 @@ export class SlotOutbox {
   }
 }
 
-/** The slot has confirmed the commands up to this number. Returns how many they are. */
+/** Removes the commands up to the number `last`, which the slot has confirmed. Returns how many were removed. */
 function removeUpTo(all: Posted[], last: number): number {
   let count = 0;
   for (const posted of all) {
@@ -261,7 +292,7 @@ function firstCommands(queues: readonly SlotQueue[]): Posted[] {
   return lastAt < 0 ? commands : commands.slice(0, lastAt + 1);
 }
 
-/** A command for several slots gets an answer from each of their owners. */
+/** Merges the responses to a command for several slots, which gets one from each owner. */
 function combine({ command, answer: known }: Posted, next: Answer): Answer {
   if (known?.kind === 'slots' && next.kind === 'slots') {
     return { kind: 'slots', slots: [...new Set([...known.slots, ...next.slots])] };
@@ -277,16 +308,20 @@ function answer(posted: Posted, value: Answer): void {
   onAnswer?.(value);
 }
 
-/** The reason code of an answer. */
+/** The reason code of a response. */
 export function answerToCode(value: Answer): number {
   return value.kind === 'done' ? value.code : codes.success;
 }
 
+/** Maximum batching delay of `postSoon`. */
 const soonMs = 20;
-/** A full request waits a second. In each tick, the backlog of a failover would take the CPU time that the failover needs. */
+/**
+ * Commands retried per millisecond, so that a full request waits about a second. Resending a failover's backlog on
+ * every tick would take the CPU time that the failover needs.
+ */
 const retriesPerMs = 4;
-/** A message must fit into one write of its slot. */
+/** Maximum size of a command. A message must fit into one write of its slot. */
 const messageBytesMax = 8 * 1024 * 1024;
 const waitingBytesMax = 128 * 1024 * 1024;
-/** Longer than a node needs to find out that it is partitioned. */
+/** Timeout of a command. It is longer than a node needs to detect that it is partitioned. */
 const answerMsMax = 60_000;

@@ -6,11 +6,14 @@ import type { BrokerCluster } from './broker-cluster.js';
 export interface SortedList<T> {
   readonly request: ListRequest;
   readonly keyOf: (item: T) => string;
-  /** Reads the answer of a node or of a slot. Throws if it has no items. */
+  /** Converts the response of a node or slot to a page. Throws if the response is not a list of items. */
   readonly toPage: (answer: Answer) => SortedPage<T>;
 }
 
-/** Yields the items after a key in sorted pages. Each page asks every broker once. A slot that moves, or is on an older broker, is asked by itself. */
+/**
+ * Yields the items after the key `request.after` in sorted pages. Each page takes one request to every broker. A slot
+ * that is moving, or is on an older broker, is queried separately.
+ */
 export async function* readSorted<T>(
   cluster: BrokerCluster,
   { request, keyOf, toPage }: SortedList<T>,

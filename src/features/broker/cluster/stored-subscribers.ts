@@ -6,24 +6,30 @@ import type { MatchingSession, StoredSubscriber } from '../machine/slot/slot-hos
 
 const deletesPerSlice = 500;
 const knownTopicsMax = 10_000;
-/** Longer topics and longer results would take too much memory. Their search is a small part of their work. */
+/**
+ * Longest topic that is cached. Longer topics and larger results would take too much memory, and the search is only a
+ * small part of their cost.
+ */
 const knownLengthMax = 256;
 const knownSubscriptionsMax = 4;
 
-/** The filters of all slots of a node. A session or a slot ends in one step, so its filters stop matching at once, and leave the tree later. */
+/**
+ * Index of the stored subscriptions of all slots of a node. A session or slot ends in one step, so its filters stop
+ * matching immediately, and are removed from the tree later, in time slices.
+ */
 export class StoredSubscribers {
   readonly #tree = new FilterTree<StoredSubscriber>();
   readonly #slices: SliceQueue;
-  /** A list with marks is much faster to fill than a set. */
+  /** Subscribers that are marked as ended but are still in the tree. A list is much faster to fill than a set. */
   readonly #ended: (readonly [filter: string, subscriber: StoredSubscriber])[] = [];
-  /** The sessions of topics that were used lately. Every change of a subscription clears it. */
+  /** Cache of the matching sessions of recently used topics. Every change of a subscription clears it. */
   readonly #known = new Map<string, readonly MatchingSession[]>();
 
   constructor(clock: Clock) {
     this.#slices = new SliceQueue(clock);
   }
 
-  /** A subscriber has one filter, and is added once. */
+  /** Adds a subscriber. Each subscriber has one filter, and may be added only once. */
   add(filter: string, subscriber: StoredSubscriber): void {
     this.#tree.add(filter, subscriber);
     if (this.#known.size > 0) this.#known.clear();
@@ -35,7 +41,7 @@ export class StoredSubscribers {
     if (this.#ended.push([filter, subscriber]) === 1) this.#slices.add(this.#sweep());
   }
 
-  /** The sessions with a matching subscription, each of them once. */
+  /** Returns the sessions with a matching subscription, without duplicates. */
   find(topic: string): readonly MatchingSession[] {
     return this.#known.get(topic) ?? this.#search(topic);
   }

@@ -7,7 +7,7 @@ import { escapeControls } from '../../../base/log-text.js';
 
 const shownBytesMax = 80;
 
-/** A session in a list. */
+/** Formats a session as one line of a list. */
 export function clientToLine({
   clientId,
   connected,
@@ -21,7 +21,7 @@ export function clientToLine({
   return `${escapeControls(clientId)}  ${connected ? `on ${node}` : 'away'}  ${persistent ? 'persistent' : 'clean'}  ${counts}`;
 }
 
-/** A session with its connection and subscriptions. */
+/** Formats a session with its connection, subscriptions and reports. */
 export function clientToLines(client: ShownClient): readonly string[] {
   const { remote, version, connectedAt, user, subscriptions, reports = [] } = client;
   return [
@@ -37,7 +37,7 @@ function reportToLine({ kind, count, node, lastAt, topic, why }: ShownReport): s
   return escapeControls(`  ${kind} ${count} on ${node}, ${last}: ${why}`);
 }
 
-/** A retained message with the start of its payload. */
+/** Formats a retained message with the start of its payload. */
 export function retainedToLine({
   topic,
   qos,
@@ -50,7 +50,7 @@ export function retainedToLine({
   return `${escapeControls(topic)}  QoS ${qos}  ${payload.length} B  ${start}`;
 }
 
-/** An entry of the deny list. */
+/** Formats an entry of the deny list. */
 export function denyRuleToLine({ by, value, untilMs, reason }: DenyRule): string {
   const end = untilMs === undefined ? '' : ` until ${timeToText(untilMs)}`;
   return `${by} ${toJson(value)}${end}${reason === undefined ? '' : `: ${reason}`}`;
@@ -66,7 +66,7 @@ const outcomeTexts: Readonly<Record<RebalanceReport['outcome'], string>> = {
   interrupted: 'stopped: a broker has joined, left or failed; run the command again',
 };
 
-/** The clients of each node, and why the command has ended. */
+/** Formats the result of a rebalance: the number of clients of each node, and why it ended. */
 export function rebalanceToLines({ outcome, disconnected, nodes }: RebalanceReport): readonly string[] {
   return [
     ...nodes.map(({ node, before, after }) => `${node}  ${before} -> ${after} clients`),

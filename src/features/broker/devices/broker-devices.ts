@@ -14,7 +14,8 @@ export function createBrokerDevices(
     hasJson && /^[^/]+\/[^/]+\/#$/.test(filter) && protocol?.claimsFilter?.(filter) !== true
       ? `${filter.slice(0, -1)}command/#`
       : undefined;
-  // A message without a subscriber is normal for a plain broker. With a protocol, it may be a device with other topics.
+  // A message without a subscriber is normal for a plain broker, so it warns only once. With a protocol, the sender may
+  // be a device that uses the wrong topics.
   const reportsMax = protocol === undefined ? 1 : 64;
   const reported = new Set<string>();
   const reportUnwanted = (topic: string): void => {

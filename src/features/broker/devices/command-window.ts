@@ -9,18 +9,21 @@ interface Command {
   readonly reject: (error: ClusterError) => void;
 }
 
-/** The limits of a window, and the messages of its errors. */
+/** The limits and error messages of a `CommandWindow`. */
 export interface CommandRules {
-  /** The window has the packet identifiers from this one on. */
+  /** The lowest packet identifier that the window uses. */
   readonly firstId: number;
-  /** A command gets the lowest free identifier, and not the one after the last. */
+  /** If true, a command gets the lowest free identifier. Otherwise identifiers are assigned round robin. */
   readonly reusesIds: boolean;
   readonly waitingMax: number;
   readonly texts: Readonly<Record<'full' | 'withdrawn' | 'unacknowledged' | 'unsent', string>>;
   readonly refusalToText: (code: number) => string;
 }
 
-/** The QoS 1 commands on their way to one client. They are not part of its session: a command must not arrive after its caller has given up. */
+/**
+ * The in-flight and queued QoS 1 commands for one client. They are not part of its session, because a command must not
+ * arrive after its caller has stopped waiting.
+ */
 export class CommandWindow {
   readonly #sentMax: () => number;
   readonly #sent = new Map<number, Command>();
@@ -48,7 +51,7 @@ export class CommandWindow {
     });
   }
 
-  /** Removes a command that was not sent yet. Says whether there was one. */
+  /** Removes a command that was not sent yet. Returns false if there is none with this key. */
   withdraw(key: object): boolean {
     const index = this.#waiting.findIndex((command) => command.key === key);
     if (index < 0) return false;
@@ -64,7 +67,7 @@ export class CommandWindow {
     this.proceed();
   }
 
-  /** The connection has ended. */
+  /** Rejects all commands. Called when the connection has ended. */
   end(): void {
     for (const { reject } of this.#sent.values()) {
       reject(new ClusterError('link-lost', this.#rules.texts.unacknowledged));
@@ -96,7 +99,7 @@ export class CommandWindow {
 
 const idMax = 0xffff;
 
-/** The error for a command above the packet size of its client. */
+/** The error for a command that exceeds the client's maximum packet size. */
 export function commandTooLarge(): ClusterError {
   return new ClusterError('too-large', 'the command is larger than the client accepts');
 }

@@ -33,61 +33,89 @@ import { type CommandRules, commandTooLarge, CommandWindow } from './command-win
 import type { ReadRetained, RetainedReplay } from './retained-replay.js';
 import { mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 
-/** The device gateway on the listeners of a broker. */
+/** The device gateway, as the listeners of a broker use it. */
 export interface BrokerDevices {
   readonly accept: (client: DeviceClient) => void;
-  /** For a filter that has all topics of a device: the filter of its commands. Clients that only watch a device use such filters too. */
+  /**
+   * If a filter covers all topics of one device, returns the filter of its commands. Clients that only watch a device
+   * use such filters too.
+   */
   readonly findCommandsIn: (filter: string) => string | undefined;
-  /** False if the protocol does not include that of JSON. The devices of a tenant always speak it. */
+  /**
+   * False if the gateway's protocol does not include the JSON protocol. The devices of a tenant can always use JSON.
+   */
   readonly hasJson?: boolean;
-  /** See `DeviceProtocol.isPrivateTopic`. */
+  /**
+   * True if all devices share the topic, so that its messages stay between a client and the gateway. See
+   * `DeviceProtocol.isPrivateTopic`.
+   */
   readonly isPrivateTopic?: (topic: string, tenant: string | undefined) => boolean;
-  /** The option of the gateway. The broker waits at least this long for the outcome of a message. */
+  /** The gateway's `acknowledgeTimeoutMs`. The broker waits at least this long for the outcome of a message. */
   readonly acknowledgeTimeoutMs?: number | undefined;
-  /** The topics of its protocol. */
+  /** Maps the topics of the gateway's protocol to the devices that own them. */
   readonly owners?: TopicOwners;
-  /** The option of the broker. */
+  /** The broker's option `publisherHeader`, which adds the client id to the headers of events. */
   readonly publisherHeader?: boolean;
   readonly replay?: RetainedReplay;
-  /** Neither the gateway nor a subscriber wanted a message. */
+  /** Reports a message that neither the gateway nor any subscriber accepted. */
   readonly reportUnwanted: (topic: string) => void;
 }
 
+/** The part of a broker client that a `DeviceView` uses. */
 interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user'> {
   readonly commandsMax: number;
-  /** Whether one of its own subscriptions has the topic. */
+  /** Whether a subscription of the client's session matches the topic. */
   isSubscribed(topic: string): boolean;
   readonly readRetained: ReadRetained;
   readonly holding: Pick<Holding, 'keep'>;
   close(code: number, why: string): void;
 }
 
-/** A filter that has the commands of a device. */
+/** A subscribed filter that covers the commands of a device. */
 interface CommandFilter {
-  /** Without the group of a shared subscription. */
+  /** The filter, without the group prefix of a shared subscription. */
   readonly filter: string;
   readonly isShared: boolean;
   readonly qos: Qos;
-  /** The client has not shown yet that it is the device, so it stays connected when another one takes over. */
+  /**
+   * True until the client has shown that it is the device. A client that only watches stays connected when another one
+   * takes the device over.
+   */
   mayOnlyWatch: boolean;
 }
 
-/** A client of the broker as the device gateway sees it. Only the node with the connection has it, so each message is decoded once. */
+/**
+ * Adapts a broker client to the `DeviceClient` interface of the device gateway. It exists only on the node of the
+ * connection, so each message is decoded once.
+ *
+ * The broker client calls the `on…` methods with its packets. The gateway learns of the client on its first publish or
+ * subscription, registers handlers with `listen`, and sends commands with `send`. `end` closes the view. After
+ * `postponeEnd`, commands fail, but the gateway is notified of the end only later.
+ *
+ * Invariants:
+ * - The gateway sees the topics of a tenant without the tenant's prefix (`#root`).
+ * - Commands bypass the MQTT session, so they are never queued for a later connection.
+ * - A takeover of a device disconnects only a client that has shown that it is that device.
+ */
 export class DeviceView implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
   readonly user: string | undefined;
   readonly tenant: string | undefined;
-  /** The broker has it before the topics of a tenant, and the gateway does not. */
+  /** The tenant's topic prefix. Topics have it in the broker, but not in the gateway. */
   readonly #root: string;
   readonly #client: ViewedClient;
   readonly #principal: Principal;
   readonly #devices: BrokerDevices;
   readonly #reports: ClientReports;
+  /** The gateway's handlers. Undefined until the gateway has accepted the client. */
   #handlers: DeviceClientHandlers | undefined;
+  /** The command filters that the gateway has granted, by the subscribed filter without `#root`. */
   #filters: SmallMap<string, CommandFilter> | undefined;
+  /** Topics on which the client publishes as a device, and which its own `product/id/#` filter also matches. */
   #echoes: Set<string> | undefined;
   #window: CommandWindow | undefined;
+  /** True if the client may only request its own secret (provisioning). */
   readonly #isEnrolling: boolean;
   readonly #findChild: LoginPass['findChild'];
   #hasGotCommand = false;
@@ -117,7 +145,7 @@ export class DeviceView implements DeviceClient {
     return tenant !== undefined && tenant.deviceProtocols !== true;
   }
 
-  /** Commands that wait to be sent or acknowledged. */
+  /** Number of commands that wait to be sent or acknowledged. */
   get commandCount(): number {
     return this.#window?.size ?? 0;
   }
@@ -126,12 +154,15 @@ export class DeviceView implements DeviceClient {
     return [...(this.#filters?.values() ?? [])].some((filter) => !filter.mayOnlyWatch);
   }
 
-  /** The directory may still refuse the last message. */
+  /** True while the device directory may still refuse the last message. */
   get isChecking(): boolean {
     return this.#handlers?.isChecking?.() === true;
   }
 
-  /** The client has acknowledged a message of its session. Returns false if no command was open. */
+  /**
+   * Sends waiting commands, after the client has acknowledged a message of its session. Returns false if no command was
+   * pending.
+   */
   proceed(): boolean {
     if (this.commandCount === 0) return false;
     this.#window?.proceed();
@@ -146,7 +177,8 @@ export class DeviceView implements DeviceClient {
 
   mayTakeOver(device: DeviceRef, filter: string): boolean {
     const own = `${toOwnName(device.product)}/${device.id}`;
-    // Only a protocol knows the topics of its devices. For others than JSON, the topics of the commands stand in for them.
+    // Only a protocol knows the topics on which its devices publish. For protocols other than JSON, the command topics
+    // are checked instead.
     const topics = filter.startsWith(`${own}/`)
       ? [`${own}/report`, `${own}/reply`]
       : [filter.replaceAll(/[+#]/g, 'any')];
@@ -197,7 +229,10 @@ export class DeviceView implements DeviceClient {
     return this.#principal.allowsAtGateway('mqtt-read', this.#root + topic);
   }
 
-  /** Whether the client may publish on a topic that is not its own, because `onMessage` checks the device. Wills and delayed messages have no such check. */
+  /**
+   * Whether the client may publish on a topic that is not its own, which is safe because `onMessage` checks the device.
+   * Wills and delayed messages have no such check.
+   */
   mayOffer(topic: string): boolean {
     const principal = this.#principal;
     if (this.speaksOnlyJson || !topic.startsWith(this.#root)) return false;
@@ -265,18 +300,21 @@ export class DeviceView implements DeviceClient {
     }
   }
 
-  /** Says whether the client's own messages on a topic are kept from it. A device would mistake them for commands. */
+  /** Whether the client's own messages on this topic are withheld from it. A device would mistake them for commands. */
   isEcho(topic: string): boolean {
     return this.#echoes?.has(this.#toOwn(topic)) === true;
   }
 
-  /** All devices use the topic, or the client may only ask for a secret. So the messages are between it and the gateway. */
+  /**
+   * Whether messages on this topic stay between the client and the gateway. True if all devices share the topic, or if
+   * the client may only request a secret.
+   */
   isPrivate(topic: string): boolean {
     if (this.#isEnrolling) return true;
     return !this.speaksOnlyJson && this.#devices.isPrivateTopic?.(this.#toOwn(topic), this.tenant) === true;
   }
 
-  /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */
+  /** Offers a message to the gateway. `topic-invalid` means that it is not a device message. */
   onMessage(message: MessageFields, id?: string): MessageOutcome | Promise<MessageOutcome> {
     const { payload, qos, properties } = message;
     const topic = this.#toOwn(message.topic);
@@ -284,7 +322,8 @@ export class DeviceView implements DeviceClient {
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
     const headers = given === undefined ? noHeaders : toHeaders(given, publisher);
     const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic) };
-    // The flag alone says nothing: devices set it on live messages, and bridges pass those on with it.
+    // The retain flag alone does not identify a copied message: devices set it on live messages, and bridges forward
+    // it.
     const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdStart);
     const unchecked = live.child === undefined ? 'retry' : 'not-authorized';
     const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? unchecked;
@@ -296,7 +335,7 @@ export class DeviceView implements DeviceClient {
     return outcome;
   }
 
-  /** The broker has published a message that was not for the gateway. */
+  /** Called after the broker has published a message that was not for the gateway. */
   onPlainMessage({ topic, retain }: Pick<MessageFields, 'topic' | 'retain'>, code: number): void {
     if (code === codes.noSubscribers && !retain) this.#devices.reportUnwanted(topic);
   }
@@ -304,7 +343,7 @@ export class DeviceView implements DeviceClient {
   onSubscribe(text: string, qos: Qos): void {
     const filter = this.#toOwn(text);
     if (filter.startsWith('$')) return this.#onSharedSubscribe(filter, qos);
-    // Such a filter says nothing about commands, and `send` finds it in the session.
+    // A filter for responses is not a subscription to commands. `send` finds it in the session.
     if ((this.#devices.hasJson !== false || this.tenant !== undefined) && isAnswerFilter(filter)) return;
     const commands = this.#devices.findCommandsIn(filter);
     const wish = { filter: this.#root + (commands ?? filter), group: undefined };
@@ -314,7 +353,10 @@ export class DeviceView implements DeviceClient {
     (this.#filters ??= new SmallMap()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
   }
 
-  /** The members of a group must not take a device from each other. So only a filter for the commands of many devices counts. */
+  /**
+   * Handles a shared subscription. Only a filter for the commands of many devices counts, because the members of a
+   * group must not take a device over from each other.
+   */
   #onSharedSubscribe(text: string, qos: Qos): void {
     const wish = parseFilter(text);
     if (wish?.group === undefined || !this.#principal.allows('mqtt-subscribe', wish)) return;
@@ -336,10 +378,10 @@ export class DeviceView implements DeviceClient {
     this.#window?.onPuback(packetId, code);
   }
 
-  /** The connection has ended. `code` is the reason code if the broker ended it. */
+  /** Called when the connection has ended. `code` is the reason code if the broker ended it. */
   end(code: number | undefined, hasLeft: boolean, will: MessageFields | undefined): void {
     this.#hasEnded = true;
-    // Its will must not take a device over.
+    // Unsubscribe first, so that the client's will cannot take a device over.
     for (const filter of this.#filters?.keys() ?? []) this.#handlers?.onUnsubscribe(filter);
     this.#filters = undefined;
     this.#window?.end();
@@ -347,30 +389,37 @@ export class DeviceView implements DeviceClient {
     if (!this.#isEndPostponed) this.#handlers?.onClosed(hasLeft ? 'left' : (ends.get(code) ?? 'protocol'));
   }
 
-  /** Call it right before the broker ends the connection. The gateway hears of that only when the result is called. */
+  /**
+   * Defers the gateway's `onClosed` until the returned function is called. Call this right before the broker ends the
+   * connection.
+   */
   postponeEnd(): (() => void) | undefined {
     const handlers = this.#handlers;
     this.#isEndPostponed = handlers !== undefined;
     return handlers && (() => handlers.onClosed('stopping'));
   }
 
-  /** The gateway learns of a client when it first publishes or subscribes. */
+  /** Returns the gateway's handlers. The gateway learns of a client here, when it first publishes or subscribes. */
   #open(): DeviceClientHandlers | undefined {
     if (this.#handlers === undefined) this.#devices.accept(this);
     return this.#handlers;
   }
 
-  /** A shared subscription stays as it is. */
+  /** Removes the tenant's prefix from a topic or filter. A shared subscription is returned unchanged. */
   #toOwn(text: string): string {
     return this.tenant !== undefined && text.startsWith(this.#root) ? text.slice(this.#root.length) : text;
   }
 
+  /**
+   * Called for a device message. If the client has subscribed to all topics of that device, it no longer counts as a
+   * watcher, and the topic is added to `#echoes`.
+   */
   #onOwnTopic(topic: string): void {
     const [product = '', id = '', kind] = topic.split('/', 3);
     const filter = this.#filters?.get(`${product}/${id}/#`);
     if (filter === undefined) return;
     filter.mayOnlyWatch = false;
-    // An event alone does not show that the topics are those of a device.
+    // An event alone does not prove that these topics belong to a device.
     const isDevice = kind === 'report' || this.#hasGotCommand || this.#handlers?.isDevice?.({ product, id }) === true;
     if (!isDevice) return;
     this.#echoes ??= new Set();
@@ -399,6 +448,7 @@ const closeCodes = {
   overloaded: codes.quota,
   stopping: codes.stopping,
 } as const;
+/** Maps the reason code with which the broker ended a connection to the reason that the gateway gets. */
 const ends = new Map<number | undefined, ClientEnd>([
   [undefined, 'lost'],
   [codes.keepAlive, 'silent'],
@@ -412,7 +462,10 @@ const ends = new Map<number | undefined, ClientEnd>([
   [codes.connectTime, 'not-authorized'],
 ]);
 
-/** As many user properties as an event can carry, with space for the header that a rule adds, and for the publisher. */
+/**
+ * Converts as many user properties to headers as an event can carry, and leaves space for the publisher and for the
+ * header that a rule adds.
+ */
 function toHeaders(
   properties: readonly (readonly [string, string])[],
   publisher: string | undefined,

@@ -4,19 +4,25 @@ import type { RetainedWish } from '../../devices/api/device.js';
 /** Reads the retained messages of a filter, in pages. */
 export type ReadRetained = (filter: string) => AsyncIterable<Iterable<Message>>;
 
-/** The clients that wait for one reading. */
+/** One read of retained messages, and the clients that wait for it. */
 interface Reading {
   readonly publishers: Set<string>;
   readonly found: Promise<ReadonlyMap<string, readonly Message[]>>;
 }
 
-/** Finds retained messages for the gateway of a broker. One reading runs at a time, because all clients connect at once after a restart. */
+/**
+ * Finds retained messages for the gateway of a broker. Only one read runs at a time, because all clients connect
+ * concurrently after a restart.
+ */
 export class RetainedReplay {
-  /** The readings that have not begun. */
+  /** The reads that have not started, which more clients can still join. */
   readonly #next = new Map<RetainedWish, Reading>();
   #last: Promise<unknown> = Promise.resolve();
 
-  /** Clients with the same wish share a reading. Rejects with `unavailable` if a part of the broker does not answer. */
+  /**
+   * Returns the retained messages for a client. Clients with the same query share a read. Rejects with `unavailable` if
+   * a part of the broker does not respond.
+   */
   async find(wish: RetainedWish, clientId: string, read: ReadRetained): Promise<readonly Message[]> {
     const reading = this.#next.get(wish) ?? this.#plan(wish, read);
     const publisher = wish.parent === undefined ? clientId : '';
@@ -30,7 +36,7 @@ export class RetainedReplay {
       this.#next.delete(wish);
       return readByPublisher(wish, publishers, read);
     });
-    // The clients that wait get a failure.
+    // A failure reaches the waiting clients through `found`, and must not stop the next read.
     this.#last = Promise.allSettled([found]).then(() => undefined);
     this.#next.set(wish, { publishers, found });
     return { publishers, found };
@@ -46,7 +52,8 @@ async function readByPublisher(
   for (const wanted of topics) {
     for await (const page of read(wanted.filter)) {
       for (const message of page) {
-        // The broker also retains a message that the gateway has refused, so a client gets no other announcements than its own.
+        // The broker also retains messages that the gateway has refused, so a client gets only the announcements that
+        // it has published itself.
         const own = found.get(parent === undefined ? message.publisher : '');
         if (own !== undefined && wanted.match(message.topic) !== undefined) own.push(message);
       }

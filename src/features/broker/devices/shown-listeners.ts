@@ -8,7 +8,7 @@ import { isHook } from '../../devices/api/directory.js';
 import type { BrokerListener, BrokerSettings } from '../broker-settings.js';
 import type { ResolvedLogin } from '../logins/login-options.js';
 
-/** What a device must give to pass a login. */
+/** Returns the kind of credentials that a device needs for a login. */
 export function toListenerLogin(node: HostNode, login: ResolvedLogin | Authenticate): ListenerLogin {
   if (typeof login === 'function') return isHook(node, login) ? 'other' : 'device';
   if (login.kind === 'anonymous') return 'none';

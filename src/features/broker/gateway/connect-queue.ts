@@ -4,8 +4,9 @@ import type { Connection } from '../../../io/transport/connections.js';
 import { whenOverdue } from '../../../base/time/when-overdue.js';
 
 /**
- * Connections that wait until earlier ones are admitted or refused. Nothing is read from them meanwhile. After an outage all devices connect
- * at once; closing their connections would only bring them back. A connection that has waited for `waitMaxMs` is given up.
+ * Connections that wait until earlier ones are admitted or refused. Nothing is read from them meanwhile. After an
+ * outage all devices connect concurrently, and closing their connections would only make them reconnect. A connection
+ * is dropped after it has waited for `waitMaxMs`.
  */
 export class ConnectQueue {
   readonly #clock: Clock;
@@ -30,7 +31,7 @@ export class ConnectQueue {
     if (this.#waiting.size === 1) this.#watch();
   }
 
-  /** Says whether the connection was in the queue. */
+  /** Returns false if the connection was not in the queue. */
   delete(connection: Connection): boolean {
     const wasWaiting = this.#waiting.delete(connection);
     if (this.#waiting.size === 0) this.#cancelTimer?.();
@@ -44,7 +45,7 @@ export class ConnectQueue {
     return next;
   }
 
-  /** One timer, for the oldest connection. */
+  /** Sets the single timer to the deadline of the oldest connection. */
   #watch(): void {
     this.#cancelTimer?.();
     const { oldest } = this.#waiting;

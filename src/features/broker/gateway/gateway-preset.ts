@@ -16,7 +16,10 @@ export interface GatewayPreset {
   readonly commandRules: CommandRules;
 }
 
-/** A gateway stores nothing, and its commands have all packet identifiers. */
+/**
+ * Creates the settings of a gateway, which stores no sessions or messages, and can use all packet identifiers for
+ * commands.
+ */
 export function createGatewayPreset(options: ResolvedMqttOptions): GatewayPreset {
   return {
     limits: { ...options, sessionExpiryMaxMs: 0, topicAliasMax: 0, retainAvailable: false, qosMax: 2 },
@@ -35,7 +38,10 @@ export function createGatewayPreset(options: ResolvedMqttOptions): GatewayPreset
   };
 }
 
-/** The CONNACK of an admitted client: that of a broker, and what a gateway lacks (MQTT 5, 3.2.2.3). */
+/**
+ * Encodes the CONNACK for an admitted client. It is the broker's CONNACK, and also names the features that a gateway
+ * does not support (MQTT 5, 3.2.2.3).
+ */
 export function writeWelcome(
   connect: ConnectPacket,
   terms: ClientTerms,
@@ -59,13 +65,16 @@ export function writeWelcome(
 /** The Maximum Packet Size of MQTT includes the header; our limit does not. */
 const packetHeaderBytesMax = 5;
 
-/** A CONNECT as it is kept during the login, without the user properties that nobody reads. */
+/** A CONNECT as it is held during the login, without the unused user properties. */
 export interface DeviceConnect extends ConnectPacket {
-  /** In place of `will`. */
+  /** The will as a transport message. It replaces `will`. */
   readonly lastMessage: TransportMessage | undefined;
 }
 
-/** Returns the CONNECT, or why a gateway refuses it (MQTT 3.1.1 and 5, section 3.1). A malformed one gets no answer. */
+/**
+ * Returns the CONNECT, or the reason why a gateway refuses it (MQTT 3.1.1 and 5, section 3.1). A malformed packet gets
+ * no response.
+ */
 export function judgeConnect(packet: ConnectResult): DeviceConnect | MqttReason {
   if (isOtherVersion(packet)) return 'version-unsupported';
   if (packet.kind === 'refused') return packet.fault === 'malformed' ? 'malformed' : 'protocol-error';
@@ -78,7 +87,7 @@ export function judgeConnect(packet: ConnectResult): DeviceConnect | MqttReason 
   return { ...kept, lastMessage: will && toWillMessage(will) };
 }
 
-/** Only the broker serves MQTT 3.1, and bridges of mosquitto. */
+/** True for MQTT 3.1, the bridge protocol of mosquitto and unknown versions. Only the broker supports the first two. */
 function isOtherVersion(packet: ConnectResult): boolean {
   return packet.level === 3 || (packet.kind === 'connect' ? packet.isBridge === true : packet.fault === 'version');
 }
@@ -90,7 +99,7 @@ function findConnectFault({ level, clientId, cleanStart, properties }: ConnectPa
   return properties.receiveMax === 0 || properties.packetBytesMax === 0 ? 'protocol-error' : undefined;
 }
 
-/** MQTT asks servers to accept 23 characters. Real client ids are longer. */
+/** Maximum length of a client id. MQTT requires servers to accept only 23 characters, but real ids are longer. */
 const clientIdLengthMax = 256;
 
 function isClientId(clientId: string): boolean {
