@@ -20,7 +20,7 @@ import { type MqttDeps, MqttServer } from './mqtt-server.js';
 import type { PacketPort } from './packet-port.js';
 
 interface GatewayDeps extends MqttDeps {
-  /** Draws client ids for clients without one. */
+  /** Generates ids for clients that connect without one. */
   readonly random: Random;
 }
 
@@ -82,7 +82,10 @@ export class GatewayServer implements NetworkComponent {
     else void this.#ask(port, verdict, authenticate);
   }
 
-  /** It runs in the read handler of the socket, where an error would end the process. */
+  /**
+   * Admits a client when there is no hook. This runs in the socket's read handler, where an uncaught error would end
+   * the process.
+   */
   #admitAnyone(port: PacketPort, connect: DeviceConnect): void {
     const { level, clientId } = connect;
     try {
@@ -97,7 +100,8 @@ export class GatewayServer implements NetworkComponent {
     const { logger } = this.#deps;
     const { level, clientId, user, password } = connect;
     const { remote, certificate } = port;
-    // A client that waited in the queue may have gone. That is known one step later than its bytes, and then the hook is not needed.
+    // A client that waited in the queue may have disconnected. That becomes known one microtask after its bytes arrive,
+    // and then the hook need not run.
     await Promise.resolve();
     if (port.closed) return;
     let admission: Admission = { kind: 'refused', reason: 'unavailable' };
@@ -112,14 +116,17 @@ export class GatewayServer implements NetworkComponent {
     else this.#admit(port, connect, this.#guard(admission.allows, clientId, remote), admission.pass);
   }
 
-  /** Calls the hook's `allows` for messages of devices. An error there must not end the process, so it counts as a no. */
+  /**
+   * Wraps the hook's `allows`, which is called for device messages. An error in it must not end the process, so it
+   * counts as a denial.
+   */
   #guard(allows: (device: DeviceRef) => boolean, clientId: string, remote: string): (device: DeviceRef) => boolean {
     return (device) => {
       const fields = { clientId, remote, device };
       try {
         const answer: unknown = allows(device);
         if (typeof answer === 'boolean') return answer;
-        // A promise would count as a yes for every device.
+        // A promise is truthy, and would allow every device.
         this.#deps.logger.error('`allows` of the authenticate hook must return true or false at once', fields);
       } catch (error) {
         this.#deps.logger.error('`allows` of the authenticate hook failed', { ...fields, error });
@@ -129,12 +136,12 @@ export class GatewayServer implements NetworkComponent {
   }
 
   #admit(port: PacketPort, connect: DeviceConnect, allows: DeviceClient['allows'], pass?: DeviceClient['pass']): void {
-    // A client that has gone must not take the id of a connected one.
+    // A client that has disconnected must not take over the id of a connected one.
     if (port.closed) return;
     const { counters, log } = this.#server;
     const { level, user } = connect;
     const clientId = connect.clientId === '' ? this.#drawClientId() : connect.clientId;
-    // The secret of a product must not keep a device from its client id.
+    // A client that has only the secret of a product must not block a device's client id.
     const holdsId = pass?.enrol === undefined;
     if (holdsId && !this.#takeOver(clientId, user)) return this.#refuse(port, level, 'client-id-invalid', clientId);
     const terms = findTerms(connect, this.#preset.limits);
@@ -158,13 +165,17 @@ export class GatewayServer implements NetworkComponent {
     counters.clients = this.#clients.size;
     port.handOver({ silenceMs: terms.silenceMs, keepsLarge: level < 5 }, client);
     port.send(writeWelcome(connect, terms, clientId, this.#preset));
-    // The next connection may be admitted at once too, so a long queue would overflow the stack.
+    // Deferred, because the next connection may also be admitted synchronously, and a long queue would overflow the
+    // stack.
     void Promise.resolve().then(() => port.endHandshake());
     this.#accept?.(client);
     port.proceed();
   }
 
-  /** Disconnects the client with this id. Returns false if that one belongs to another verified user. */
+  /**
+   * Disconnects the client with this id. Returns false, and leaves it connected, if it belongs to another verified
+   * user.
+   */
   #takeOver(clientId: string, user: string | undefined): boolean {
     const earlier = this.#byId.get(clientId);
     if (earlier === undefined) return true;
@@ -197,13 +208,13 @@ export class GatewayServer implements NetworkComponent {
   }
 }
 
-/** The hook may return the same object for the next client, with other values. */
+/** Copies the hook's result, because the hook may reuse the same object for the next client. */
 function copyAdmission(answer: Admission): Admission {
   if (answer.kind === 'refused') return { kind: 'refused', reason: answer.reason };
   return { kind: 'admitted', allows: (device) => answer.allows(device), pass: answer.pass };
 }
 
-/** A hook in JavaScript can return anything, for example nothing for an unknown user. */
+/** Validates the hook's result. A JavaScript hook can return anything, for example `undefined` for an unknown user. */
 function isAdmission(answer: unknown): answer is Admission {
   if (typeof answer !== 'object' || answer === null || !('kind' in answer)) return false;
   if (answer.kind === 'admitted') return 'allows' in answer && typeof answer.allows === 'function';

@@ -10,30 +10,35 @@ import { findWriteTimeSlice, type WriteTimeSlice } from '../../../io/transport/w
 
 /** Handles what a channel receives. */
 export interface ChannelOwner {
-  /** Checks the first byte of the connection, before anything is stored. False counts as malformed. */
+  /**
+   * Checks the first byte of the connection, before anything is buffered. If it returns false, the input counts as
+   * malformed.
+   */
   isGreeting?(byte: number): boolean;
-  /** Gets the bytes of each packet. They are valid only during the call. */
+  /** Receives the bytes of each packet. They are valid only during the call. */
   onFrame(bytes: Uint8Array): FrameAnswer;
   /**
-   * Gets the beginning of a packet above the size limit, after all of it has passed. Without this method, and for MQTT 5 clients, who know the limit, such a
-   * packet is a fault.
+   * Receives the start of a packet that exceeds the size limit, after the rest has been skipped. Such a packet is an
+   * error if this method is missing, and for MQTT 5 clients, which know the limit.
    */
   onLarge?(start: Uint8Array): FrameAnswer;
-  /** The bytes are not a packet, or the packet is too large. The owner MUST close the channel. */
+  /** Called if the bytes are not a packet, or the packet is too large. The owner MUST close the channel. */
   onGarbage(fault: 'malformed' | 'too-large'): void;
-  /** All bytes are sent, after some had to wait. */
+  /** Called when all buffered bytes have been sent. */
   onDrain?(): void;
-  /** Nothing arrived for the time that `watch` was given. The owner MUST close the channel. */
+  /** Called when nothing has arrived for the time that was passed to `watch`. The owner MUST close the channel. */
   onSilence(): void;
-  /** The connection has ended behind a backlog. Its packets still come, and then `onClosed`. */
+  /**
+   * Called when the connection has ended while received packets are still unprocessed. They are still delivered,
+   * followed by `onClosed`.
+   */
   onHangUp?(): void;
-  /** A message of the backlog is given up. */
+  /** Called for each PUBLISH that is dropped from the backlog. */
   onDropped?(): void;
-  /** The connection has ended, and no packet follows. Called once. */
+  /** Called once, when the connection has ended and no more packets follow. */
   onClosed(): void;
 }
 
-/** What a channel needs. */
 export interface ChannelDeps {
   readonly connection: InnerConnection;
   readonly clock: Clock;
@@ -43,13 +48,28 @@ export interface ChannelDeps {
   readonly onGone: (channel: MqttChannel) => void;
 }
 
+/** Spacing of the shared timers with which connections check for silence. */
 const lookMs = 250;
-/** How long a backlog outlasts its connection. Meanwhile the channel keeps its place among the connections of the listener, which limits the memory. */
+/**
+ * How long a backlog is still processed after its connection has ended. Meanwhile the channel counts towards the
+ * listener's connection limit, which bounds the memory.
+ */
 const backlogMs = 30_000;
 
 /**
- * One connection as MQTT packets in both directions. It cuts and joins packets and watches for silence, but does not know what packets mean.
- * All packets of one turn of the event loop leave in one write.
+ * Frames one connection as MQTT packets in both directions, and detects silence. It does not interpret packets: its
+ * `ChannelOwner` does. All packets of one turn of the event loop are sent in one write.
+ *
+ * The state goes from `open` through `ending` (closed locally) to `closed`, or directly to `closed`. While the channel
+ * is open, reading pauses for three reasons:
+ * - The owner has returned `wait`, and has not called `proceed` yet.
+ * - Too many bytes wait to be sent to this client.
+ * - The node is behind with its writes to other clients (`#isResting`).
+ *
+ * Bytes that are received but not yet delivered are the backlog. If the peer closes the connection while there is a
+ * backlog, the channel stays `open` until the backlog is processed, or dropped after `backlogMs`.
+ *
+ * Packets are delivered in order, `onClosed` is called once, and no packet follows it.
  */
 export class MqttChannel implements ConnectionHandlers {
   readonly #deps: ChannelDeps;
@@ -59,33 +79,43 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #writeNow = (): void => this.#write();
   readonly #flush = (): void => this.#timeSlice.write(this.#writeNow);
   #owner: ChannelOwner | undefined;
+  /** The connection's entry in the limit for unauthenticated connections. Released by `handOver` or on close. */
   #stranger: Stranger | undefined;
-  /** Made for each write. A list that waits for the next one would reach the old heap, and take its packets along. */
+  /**
+   * Packets for the next write. The array is allocated for each write, because a long-lived one would be promoted to
+   * V8's old generation together with its packets.
+   */
   #waiting: Uint8Array[] | undefined;
   #waitingBytes = 0;
   #flushDue = false;
   #hasFirstByte = false;
+  /** True from the owner's `wait` until its `proceed`. */
   #isOwnerWaiting = false;
-  /** Reading waits until the messages for other clients are written. */
+  /** True while reading is deferred until the messages for other clients are written. */
   #isResting = false;
-  /** Set once the connection has ended behind a backlog. */
+  /** Cancels the `backlogMs` timer. Defined if and only if the connection has ended while there was a backlog. */
   #cancelDeadline: CancelTimer | undefined;
-  /** The bytes of a read that came while it had to wait. */
+  /** A chunk that arrived while reading had to be deferred, and has not been passed to the framer. */
   #unread: Uint8Array | undefined;
+  /** When the current run of packet processing began. The time slice is measured from it. */
   #readingAt: MonotonicMs;
-  /** Too many bytes wait to be sent. */
+  /** True while too many bytes wait to be sent. */
   #isFull = false;
   #isPaused = false;
-  /** `ending`: nothing is sent or read any more, and the connection closes when its last bytes are sent. */
+  /** In `ending`, nothing more is sent or delivered, and the connection closes once its buffered bytes are sent. */
   #state: 'open' | 'ending' | 'closed' = 'open';
   #silenceMs = 0;
   #isExcused = false;
+  /** When the silence timeout last restarted: on received bytes, or after a period in which silence did not count. */
   #heardAt: MonotonicMs;
   #cancelWatch: CancelTimer | undefined;
-  /** The version of the client. The owner sets it. */
+  /** The client's MQTT version. The owner sets it. */
   version: MqttVersion = 4;
 
-  /** `stranger` is its place among the connections without a login. It is not in `deps`, so that `handOver` frees its memory too. */
+  /**
+   * `stranger` is the entry in the limit for unauthenticated connections. It is not part of `deps`, so that `handOver`
+   * can free its memory too.
+   */
   constructor(deps: ChannelDeps, packetBytesMax: number, stranger?: Stranger) {
     this.#deps = deps;
     this.#stranger = stranger;
@@ -100,7 +130,7 @@ export class MqttChannel implements ConnectionHandlers {
     return this.#state !== 'open';
   }
 
-  /** Bytes have come that wait for the owner, or for the writes to other clients. */
+  /** True if received bytes wait for the owner, or for the writes to other clients. */
   get hasBacklog(): boolean {
     return !this.closed && (this.#isResting || (this.#isOwnerWaiting && this.#framer.heldBytes > 0));
   }
@@ -114,7 +144,10 @@ export class MqttChannel implements ConnectionHandlers {
     return this.#waitingBytes + this.#deps.connection.bufferedBytes;
   }
 
-  /** Says whether the client has left more bytes unread. Packets that only wait for their turn are written first. */
+  /**
+   * Whether more than `bytesMax` bytes wait for the client to read them. Packets that only wait for the end of this
+   * turn are written first.
+   */
   holdsMoreThan(bytesMax: number): boolean {
     if (this.bufferedBytes <= bytesMax) return false;
     this.#write();
@@ -127,11 +160,11 @@ export class MqttChannel implements ConnectionHandlers {
     this.#deps.connection.listen(this);
   }
 
-  /** Gives the channel to another owner, with another size limit for packets. */
+  /** Passes the channel to another owner, with a new size limit for packets. Called when the client is admitted. */
   handOver(owner: ChannelOwner, packetBytesMax: number): void {
     this.#stranger?.leave();
     this.#stranger = undefined;
-    // An admitted client does not wait behind a fleet that connects.
+    // An admitted client must not wait behind many clients that are still connecting.
     this.#deps.connection.reserveReadTime?.();
     this.#owner = owner;
     this.#framer.bytesMax = packetBytesMax;
@@ -139,7 +172,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#framer.onLarge = isInformed ? undefined : (start) => owner.onLarge?.(start) ?? 'stop';
   }
 
-  /** Calls `onSilence` when nothing has arrived for `silenceMs`; 0 stops the watch. */
+  /** Calls `onSilence` when nothing has arrived for `silenceMs`. 0 disables the timeout. */
   watch(silenceMs: number): void {
     this.#silenceMs = silenceMs;
     this.#cancelWatch?.();
@@ -148,7 +181,7 @@ export class MqttChannel implements ConnectionHandlers {
     if (silenceMs > 0 && this.#state !== 'closed') this.#arm();
   }
 
-  /** See `PacketConnection.excuseSilence`. */
+  /** Suspends or resumes the silence timeout, and restarts it. See `PacketConnection.excuseSilence`. */
   excuseSilence(isExcused: boolean): void {
     this.#isExcused = isExcused;
     this.#heardAt = this.#deps.clock.now();
@@ -186,7 +219,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#pauseIfDue();
   }
 
-  /** Closes the connection at once. */
+  /** Closes the connection immediately. */
   destroy(): void {
     if (this.#state === 'closed') return;
     this.#beginEnd();
@@ -194,7 +227,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#pauseIfDue();
   }
 
-  /** See `PacketConnection.dropBacklog`. */
+  /** Drops the unprocessed packets, except that a DISCONNECT among them is still delivered. */
   dropBacklog(): void {
     if (!this.hasBacklog) return;
     const disconnect = this.#dropPackets();
@@ -205,11 +238,11 @@ export class MqttChannel implements ConnectionHandlers {
   #beginEnd(): void {
     this.#dropPackets();
     this.#state = 'ending';
-    // The connection has reported its end already.
+    // The connection has already reported its end, and will not call `onClosed` again.
     if (this.#cancelDeadline !== undefined) this.#deps.clock.afterTurn(() => this.#close());
   }
 
-  /** Reports the messages of the backlog as dropped. Returns its DISCONNECT, if it has one. */
+  /** Discards the backlog, and reports each PUBLISH in it as dropped. Returns its DISCONNECT, if there is one. */
   #dropPackets(): Uint8Array | undefined {
     if (!this.hasBacklog) return undefined;
     let disconnect: Uint8Array | undefined;
@@ -268,17 +301,22 @@ export class MqttChannel implements ConnectionHandlers {
     return 'wait';
   }
 
+  /** Updates the state after a run of the framer, and pauses, resumes or closes the channel accordingly. */
   #settle(outcome: FrameOutcome): void {
     if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onGarbage(outcome);
     if (this.closed) return;
     this.#isOwnerWaiting = outcome === 'waiting' && !this.#isResting;
-    // No drain follows for bytes that the system takes at once, so only the others may stop the reading.
+    // No drain event follows for bytes that the OS accepts immediately, so only bytes that remain buffered may pause
+    // reading.
     this.#isFull = this.holdsMoreThan(this.#deps.bufferedBytesMax);
     this.#pauseIfDue();
     if (this.#cancelDeadline !== undefined && !this.hasBacklog) this.#close();
   }
 
-  /** A closed channel reads on, because a connection reports its end only behind its unread bytes. */
+  /**
+   * Pauses or resumes reading. A closed channel keeps reading, because a connection reports its end only after its
+   * unread bytes.
+   */
   #pauseIfDue(): void {
     const isDue = !this.closed && (this.#isOwnerWaiting || this.#isFull || this.#isResting);
     if (isDue === this.#isPaused) return;
@@ -309,7 +347,7 @@ export class MqttChannel implements ConnectionHandlers {
 
   onClosed(): void {
     if (!this.hasBacklog) return this.#close();
-    // Many clients publish and close at once.
+    // Many clients publish and then close immediately, so the backlog is still processed.
     const { clock } = this.#deps;
     this.#cancelDeadline = clock.setTimer(after(clock.now(), backlogMs), () => this.dropBacklog());
     this.#owner?.onHangUp?.();
@@ -329,14 +367,16 @@ export class MqttChannel implements ConnectionHandlers {
   #arm(): void {
     const at = after(this.#heardAt, this.#silenceMs);
     const { clock } = this.#deps;
-    // Nearly every client sends something in time. So all connections share a look shortly before, and only a silent one needs its own timer.
+    // Nearly every client sends something in time. So connections share a timer that fires shortly before the deadline,
+    // and only a silent one needs its own.
     this.#cancelWatch =
       atGridBefore(clock, lookMs, at, () => this.#arm()) ?? whenOverdue(clock, at, () => this.#judgeSilence());
   }
 
   #judgeSilence(): void {
     if (this.closed) return;
-    // While the owner waits, nothing is read, so silence means nothing. A client that does not read its messages does count as silent.
+    // Silence does not count while the channel itself defers reading. A client that does not read its messages does
+    // count as silent.
     if (this.#isOwnerWaiting || this.#isExcused || this.#isResting) this.#heardAt = this.#deps.clock.now();
     if (this.#deps.clock.now() - this.#heardAt >= this.#silenceMs) this.#owner?.onSilence();
     else this.#arm();

@@ -32,7 +32,6 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { pingresp, writeReason, writeSuback, writeUnsuback } from '../../../io/mqtt/machine/write-packet.js';
 import { writePublish } from '../../../io/mqtt/machine/write-publish.js';
 
-/** What an admitted client needs. */
 export interface MqttClientDeps extends Pick<DeviceClient, 'clientId' | 'user' | 'allows' | 'pass'> {
   readonly connection: PacketConnection;
   readonly clock: Clock;
@@ -47,8 +46,15 @@ export interface MqttClientDeps extends Pick<DeviceClient, 'clientId' | 'user' |
 }
 
 /**
- * A client of a gateway after its CONNACK. If it breaks a rule, its connection is closed; an MQTT 5 client gets the reason in a DISCONNECT, an MQTT 3.1.1 client
- * gets none, because that version has no such packet.
+ * One client of a gateway after its CONNACK. `GatewayServer` creates it, and it adapts the packets of the connection to
+ * the `DeviceClient` interface. `MqttIncoming` handles inbound messages, and a `CommandWindow` the outbound ones at QoS 1.
+ * There is no stored session: subscriptions and unacknowledged commands end with the connection.
+ *
+ * The client is connected until `#end` runs, which happens once. That rejects the pending commands, delivers the will
+ * unless the client sent a normal DISCONNECT, and then notifies the handlers.
+ *
+ * A protocol violation closes the connection. An MQTT 5 client gets the reason in a DISCONNECT. In MQTT 3.1.1 a server
+ * cannot send that packet.
  */
 export class MqttClient implements DeviceClient, PortHandlers {
   readonly clientId: string;
@@ -57,12 +63,14 @@ export class MqttClient implements DeviceClient, PortHandlers {
   readonly #deps: MqttClientDeps;
   readonly #incoming: MqttIncoming;
   readonly #window: CommandWindow;
-  /** Of the commands in flight, by packet identifier. The first is the oldest. */
+  /** Send times of the commands in flight, by packet identifier, oldest first. */
   readonly #sentAt = new SmallMap<number, MonotonicMs>();
   readonly #filters = new SmallMap<string, { readonly levels: readonly string[]; readonly qos: 0 | 1 }>();
+  /** Cancels the acknowledgement timer. Undefined while no timer is set. */
   #cancelWatch: CancelTimer | undefined;
   #handlers: DeviceClientHandlers | undefined;
   #hasEnded = false;
+  /** True once an ignored part of a message has been logged. */
   #hasIgnored = false;
 
   constructor(deps: MqttClientDeps) {
@@ -127,7 +135,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     else if (packet.kind === 'unsubscribe') this.#onUnsubscribe(packet);
     else if (packet.kind === 'pingreq') this.#deps.connection.send(pingresp);
     else if (packet.kind === 'disconnect') this.#onDisconnect(packet.code);
-    // An AUTH, and answers to messages with QoS 2, which the gateway never sends.
+    // AUTH, PUBREC or PUBCOMP. The gateway never sends messages at QoS 2.
     else this.#violate('protocol-error');
     return 'more';
   }
@@ -136,7 +144,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     return this.#incoming.onLarge(start);
   }
 
-  /** The caller has counted the fault. */
+  /** Disconnects the client for a protocol error that the caller has already counted. */
   onFault(reason: MqttReason): void {
     if (this.#hasEnded) return;
     this.#warn('an MQTT client was disconnected because it broke a rule of MQTT', { reason });
@@ -165,7 +173,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     else this.#deps.counters.acksUnknown += 1;
   }
 
-  /** `send` has checked the size. */
+  /** Always returns true, because `send` has already checked the size. */
   #sendCommand(message: TransportMessage, packetId: number): true {
     this.#sentAt.set(packetId, this.#deps.clock.now());
     this.#publish(message, packetId);
@@ -173,7 +181,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     return true;
   }
 
-  /** One timer, for the oldest command. */
+  /** Sets the single acknowledgement timer to the deadline of the oldest command. */
   #watch(): void {
     const { clock, options, counters } = this.#deps;
     const [sentAt] = this.#sentAt.values();
@@ -206,7 +214,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
       const qos = asked === 0 ? 0 : 1;
       const refusal = this.#grant(filter, qos);
       if (refusal === undefined) return qos;
-      // The gateway reports the filters that are not for the client.
+      // The gateway itself reports unauthorized filters.
       if (refusal !== 'not-authorized') {
         this.#warn('an MQTT client may not subscribe to a filter', { filter: filter.slice(0, 200), reason: refusal });
       }
@@ -215,7 +223,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     connection.send(writeSuback(terms.level, packetId, granted));
   }
 
-  /** Returns why the filter is refused, or `undefined`. */
+  /** Adds a subscription. Returns the reason if it is refused, or else `undefined`. */
   #grant(filter: string, qos: 0 | 1): MqttReason | undefined {
     const { options } = this.#deps;
     if (!isTopicFilter(filter)) return 'filter-invalid';
@@ -237,7 +245,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
   }
 
   #onDisconnect(code: number): void {
-    // With the code 0x04 the client asks for its will (MQTT 5, 3.14.2.1).
+    // With the code 0x04 the client requests that its will is published (MQTT 5, 3.14.2.1).
     this.#end(code === 0 ? 'left' : 'lost');
     this.#deps.connection.end();
   }
@@ -261,7 +269,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     return new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
   }
 
-  /** The packet identifier 0 means QoS 0. */
+  /** Writes a PUBLISH. The packet identifier 0 means QoS 0. */
   #publish({ topic, payload, headers, retain = false }: TransportMessage, packetId: number): void {
     const { connection, terms } = this.#deps;
     const qos = packetId === 0 ? 0 : 1;
@@ -285,7 +293,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.onFault(reason);
   }
 
-  /** Once for each connection, because a device sends each message in the same way. */
+  /** Logs only once per connection, because a device sends all its messages in the same way. */
   #onIgnored(topic: string, part: string): void {
     if (this.#hasIgnored) return;
     this.#hasIgnored = true;
@@ -332,7 +340,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
   }
 }
 
-/** Fixed header, lengths and packet identifier of a PUBLISH. */
+/** Size of the fixed header, length fields and packet identifier of a PUBLISH. */
 const packetOverheadBytes = 16;
 
 /** The largest size of headers in a packet: three bytes for each UTF-16 unit, and five bytes around each pair. */

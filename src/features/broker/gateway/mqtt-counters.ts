@@ -8,13 +8,13 @@ export interface MqttCounters {
   clients: number;
   /** Connections that were accepted. */
   accepted: number;
-  /** Connections that were closed at once, because `clientsMax` was reached or the queue was full. */
+  /** Connections that were closed immediately, because `clientsMax` was reached or the queue was full. */
   overLimit: number;
   /** Clients that were refused by CONNACK. */
   refused: number;
   /** Connections that were closed without a CONNACK, so that their clients try again. */
   postponed: number;
-  /** Clients that were disconnected because another one came with their client id. */
+  /** Clients that were disconnected because another one connected with their client id. */
   takenOver: number;
   /** Connections that were closed because their bytes are not MQTT or break its rules. */
   malformed: number;
@@ -40,7 +40,6 @@ export interface MqttCounters {
   retainIgnored: number;
 }
 
-/** All counters at 0. */
 export function createMqttCounters(): MqttCounters {
   return {
     connections: 0,

@@ -10,36 +10,38 @@ import { readPublishStart } from '../../../io/mqtt/machine/read-packet.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { writeAcknowledgement } from '../../../io/mqtt/machine/write-packet.js';
 
-/** What receiving messages needs. */
 export interface IncomingDeps {
   readonly connection: PacketConnection;
   readonly counters: MqttCounters;
   readonly version: MqttLevel;
-  /** Messages that can wait for their acknowledgement. */
+  /** Maximum number of messages that may wait for their acknowledgement. */
   readonly inFlightMax: number;
   readonly deliver: (message: TransportMessage) => MessageOutcome | Promise<MessageOutcome>;
-  /** The client broke a rule: closes the connection. */
+  /** Closes the connection because of a protocol violation. */
   readonly violate: (reason: MqttReason) => void;
-  /** The owner cannot accept a message now: closes the connection, so that the client sends it again. */
+  /** Closes the connection because a message cannot be accepted now, so that the client resends it. */
   readonly postpone: () => void;
   /** Reports a message that can never be accepted. */
   readonly onRefused: (topic: string, reason: MqttReason) => void;
-  /** Reports a part of a message that is left out. */
+  /** Reports a part of a message that is ignored. */
   readonly onIgnored: (topic: string, part: string) => void;
 }
 
 /**
- * Receives the messages of one client and acknowledges them (MQTT 3.1.1 and 5, 4.3). With QoS 2 it remembers the packet identifier from PUBLISH to PUBREL,
- * so a repetition on the same connection is not delivered again.
+ * Receives the messages of one client and acknowledges them (MQTT 3.1.1 and 5, 4.3). With QoS 2 it remembers the packet
+ * identifier from PUBLISH to PUBREL, so a duplicate on the same connection is not delivered again.
  *
- * A message that can never be accepted is acknowledged and counted: MQTT 3.1.1 has no way to refuse it, and the client would send it again on each new
- * connection, before all others.
+ * A message that can never be accepted is acknowledged and counted: MQTT 3.1.1 has no way to refuse it, and the client
+ * would resend it on each new connection, before all others.
  */
 export class MqttIncoming {
   readonly #deps: IncomingDeps;
-  /** QoS 2 messages between PUBLISH and PUBREL. */
+  /** Packet identifiers of the QoS 2 messages between PUBLISH and PUBREL. */
   readonly #unreleased = new PacketIdSet();
-  /** Acknowledgements leave in the order of their messages (4.6). So a repetition is not acknowledged before its original. */
+  /**
+   * Messages that wait for their acknowledgement. Acknowledgements are sent in message order (4.6), so a duplicate is
+   * not acknowledged before its original.
+   */
   readonly #waiting: Waiting[] = [];
 
   constructor(deps: IncomingDeps) {
@@ -64,7 +66,7 @@ export class MqttIncoming {
     return this.#answer(packetId, qos, 'topic-invalid');
   }
 
-  /** The client has seen PUBREC and forgets the message. */
+  /** Handles a PUBREL: the client has received the PUBREC and will not resend the message. */
   onPubrel(packetId: number): void {
     const { connection, version, violate } = this.#deps;
     if (packetId === 0) return violate('protocol-error');
@@ -72,7 +74,7 @@ export class MqttIncoming {
     connection.send(writeAcknowledgement('pubcomp', packetId, isKnown || version === 4 ? 0 : codes.packetIdUnknown));
   }
 
-  /** A packet above the size limit has passed. `start` is its beginning. */
+  /** Handles a packet that was skipped because it exceeds the size limit. `start` holds its first bytes. */
   onLarge(start: Uint8Array): FrameAnswer {
     const publish = readPublishStart(start, true);
     if (publish === undefined) {
@@ -111,11 +113,11 @@ export class MqttIncoming {
   #wait(waiting: Waiting): FrameAnswer {
     const { version, inFlightMax } = this.#deps;
     this.#waiting.push(waiting);
-    // An MQTT 3.1.1 client knows no Receive Maximum, so it is read more slowly instead.
+    // MQTT 3.1.1 has no Receive Maximum, so reading pauses instead.
     return this.#waiting.length >= (version === 4 ? 1 : 2) * inFlightMax ? 'wait' : 'more';
   }
 
-  /** Finds what a PUBLISH breaks: the protocol, or something that CONNACK announced. */
+  /** Checks a PUBLISH against the protocol and the limits that the CONNACK announced. */
   #findViolation({ qos, properties }: PublishPacket): MqttReason | undefined {
     const { version, inFlightMax } = this.#deps;
     if (properties.topicAlias !== undefined) return 'topic-alias';
@@ -131,7 +133,7 @@ export class MqttIncoming {
     try {
       settled = await outcome;
     } catch {
-      // An owner must not reject. The message may be lost, so the client sends it again.
+      // `deliver` must not reject. If it does, the message may be lost, so the outcome stays `retry`.
     }
     waiting.outcome = settled;
     for (let first = this.#waiting[0]; first?.outcome !== undefined; first = this.#waiting[0]) {
@@ -160,7 +162,7 @@ export class MqttIncoming {
 interface Waiting {
   readonly packetId: number;
   readonly qos: 0 | 1 | 2;
-  /** `undefined` until the owner has decided. */
+  /** The result of `deliver`, or `undefined` while it is pending. */
   outcome: MessageOutcome | undefined;
 }
 

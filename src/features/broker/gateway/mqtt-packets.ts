@@ -5,22 +5,23 @@ import type { UserProperty } from '../../../io/mqtt/machine/packets.js';
 /** The supported MQTT versions by their protocol level: 4 is MQTT 3.1.1, 5 is MQTT 5. */
 export type MqttVersion = 4 | 5;
 
-/** The same bytes as a `Buffer`, without a copy. Protocols of users call its methods. */
+/** Wraps the bytes in a `Buffer` without copying, because user-defined protocols call `Buffer` methods. */
 export function bytesToPayload(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 /**
- * Whether a text of a packet has no control characters (MQTT 5, 1.5.4) and no U+FFFD. A lenient reader writes U+FFFD in place of invalid UTF-8, and
- * real texts do not contain it.
+ * Whether a string from a packet has no control characters (MQTT 5, 1.5.4) and no U+FFFD. A lenient decoder substitutes
+ * U+FFFD for invalid UTF-8, and real strings do not contain it.
  */
 export function isCleanText(text: string): boolean {
   return !/[\u0000-\u001f\u007f\ufffd]/.test(text);
 }
 
 /**
- * Checks the topic of a PUBLISH. `violation`: the rules of MQTT forbid it (3.1.1 and 5, 3.3.2.1 and 4.7), so the connection ends. `refused`: it is allowed, but has
- * control characters or exceeds the limits of our topics. One loop, because every message needs it.
+ * Checks the topic of a PUBLISH in a single pass, because this runs for every message.
+ * - `violation`: MQTT forbids the topic (3.1.1 and 5, 3.3.2.1 and 4.7), so the connection must end.
+ * - `refused`: MQTT allows it, but it has control characters or exceeds our topic limits.
  */
 export function judgeTopic(topic: string): 'valid' | 'refused' | 'violation' {
   if (topic === '') return 'violation';
@@ -28,7 +29,7 @@ export function judgeTopic(topic: string): 'valid' | 'refused' | 'violation' {
   let isRefused = topic.length > topicLengthMax;
   for (let index = 0; index < topic.length; index += 1) {
     const code = topic.charCodeAt(index);
-    // Letters and digits.
+    // Fast path for letters, digits and the other printable ASCII characters above the slash.
     if (code > slash && code < 0x7f) continue;
     if (code === slash) levels += 1;
     else if (code === 0x2b || code === 0x23 || code === 0 || code === 0xfffd) return 'violation';
@@ -50,8 +51,9 @@ export function isTopicFilter(filter: string): boolean {
 }
 
 /**
- * Converts user properties to headers. If a name appears several times, its last value counts. Properties beyond the limits of headers and
- * properties with control characters are left out; `dropped` counts them. One header stays free, because rules add one.
+ * Converts user properties to headers. If a name appears several times, its last value wins. Properties that exceed the
+ * header limits or contain control characters are omitted, and counted in `dropped`. Space for one header is reserved,
+ * because rules add one.
  */
 export function propertiesToHeaders(properties: readonly UserProperty[] | undefined): {
   readonly headers: Readonly<Record<string, string>>;

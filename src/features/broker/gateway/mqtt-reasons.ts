@@ -2,7 +2,7 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
 import type { LimitedLog } from '../../../base/limited-log.js';
 
-/** The reason codes of MQTT 5, section 2.4, by the words that logs use. */
+/** The reason codes of MQTT 5, section 2.4, by the names that appear in logs. */
 export const reasonCodes = {
   malformed: codes.malformed,
   'protocol-error': codes.protocolError,
@@ -34,7 +34,10 @@ interface Refusal {
   readonly connack: Uint8Array | undefined;
 }
 
-/** Counts, logs and ends a connection. A reason that ends by itself gets no CONNACK: many clients never connect again after a refusal. */
+/**
+ * Counts and logs a refusal, and ends the connection. A transient refusal gets no CONNACK, because many clients never
+ * reconnect after a negative one.
+ */
 export function refuseClient(
   { counters, log }: { readonly counters: Record<'refused' | 'postponed', number>; readonly log: LimitedLog },
   connection: PacketConnection,

@@ -13,28 +13,32 @@ import { PacketPort, type PortOwner } from './packet-port.js';
 import type { Metrics } from '../../../io/metrics/api.js';
 import { type Stranger, StrangerLimit } from '../../../io/transport/stranger-limit.js';
 
-/** What an MQTT listener needs. */
 export interface MqttDeps {
   readonly connections: Pick<Connections, 'listen'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics?: Metrics;
-  /** What `connections` carry MQTT in, as in a URL. @defaultValue 'mqtt' */
+  /** URL scheme of the transport that `connections` provides. @defaultValue 'mqtt' */
   readonly scheme?: string;
 }
 
-/** The MQTT listener. It limits connections, time and memory, and cuts the bytes into packets for its owner: a broker or a gateway. */
+/**
+ * The MQTT listener. It limits connections, time and memory, and frames the bytes into packets for its owner, which is
+ * a broker or a gateway.
+ */
 export class MqttServer {
-  /** A gateway adds its own counts and lines to these. */
+  /** A gateway also updates these counters, and writes to `log`. */
   readonly counters: MqttCounters = createMqttCounters();
   readonly log: LimitedLog;
   readonly #deps: MqttDeps;
   readonly #options: ResolvedMqttOptions;
   readonly #channels = new Set<MqttChannel>();
   readonly #queue: ConnectQueue;
+  /** Limits the number and memory of the connections that are not admitted yet. */
   readonly #strangers: StrangerLimit;
-  /** The places of the connections that have not begun. */
+  /** The entries in `#strangers` of the connections that have no channel yet. */
   readonly #places = new WeakMap<Connection, Stranger>();
+  /** Number of connections in their CONNECT phase. Further ones wait in `#queue`. */
   #connecting = 0;
   #server: ConnectionServer | undefined;
   #owner: PortOwner | undefined;
@@ -66,12 +70,14 @@ export class MqttServer {
     const { connections, logger } = this.#deps;
     const server = await connections.listen(this.#options.listen, (connection) => this.#onConnection(connection));
     this.#server = server;
-    // It may have been stopped while it was starting.
+    // `stop` may have been called while the listener was starting.
     if (this.#stopping !== undefined) return server.close();
     logger.info('mqtt listens', { address: addressToText(server.local) });
   }
 
-  /** Accepts no more connections. Those that have begun stay open. Idempotent. */
+  /**
+   * Stops accepting connections, and drops the queued ones. Connections that have left the queue stay open. Idempotent.
+   */
   async closePort(): Promise<void> {
     await this.#server?.close();
     for (let waiting = this.#queue.take(); waiting !== undefined; waiting = this.#queue.take()) {
@@ -87,7 +93,7 @@ export class MqttServer {
   async #stop(): Promise<void> {
     await this.closePort();
     this.#owner?.onStop?.();
-    // Connections without a CONNACK get no reason.
+    // Connections that have no CONNACK yet are closed without a reason code.
     for (const channel of this.#channels) channel.end();
     if (this.#channels.size === 0) return;
     await waitFor(this.#deps.clock, this.#options.stopTimeoutMs, (done) => void (this.#onEmpty = done));
@@ -99,7 +105,7 @@ export class MqttServer {
     const { remote, countBytes } = connection;
     const isFull = this.#channels.size + this.#queue.size >= clientsMax;
     const hasCapacity = this.#stopping === undefined && (!isFull || this.#strangers.makeSpace(remote));
-    // Another address that fills the queue must not make this one wait.
+    // A connection may skip the queue if another address fills it.
     const mayPass = this.#connecting >= connectingMax && this.#strangers.isOutnumbered(remote);
     const drop = (): void => this.#drop(connection);
     const stranger = hasCapacity ? this.#strangers.enter({ remote, drop, countBytes }) : undefined;
@@ -123,7 +129,7 @@ export class MqttServer {
     else connection.destroy();
   }
 
-  /** Closes a connection that has no listener yet. */
+  /** Closes a connection that has no handlers yet. */
   #discard(connection: Connection): void {
     this.#places.get(connection)?.leave();
     connection.listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: () => undefined });
@@ -169,7 +175,7 @@ export class MqttServer {
     this.counters.clients += change;
   };
 
-  /** A client is admitted or has gone: the next connection of the queue can begin. */
+  /** Called when a client is admitted or has disconnected, so that the next queued connection can start. */
   readonly #onConnected = (): void => {
     this.#connecting -= 1;
     const next = this.#connecting < this.#options.connectingMax ? this.#queue.take() : undefined;
@@ -183,5 +189,5 @@ export class MqttServer {
   };
 }
 
-/** Connections that can wait for each one in its CONNECT phase. Each of them needs a little memory. */
+/** Number of connections that may be queued for each one in its CONNECT phase. Each needs a little memory. */
 const queueFactor = 4;

@@ -1,4 +1,4 @@
-/** A set of packet identifiers. It needs at most 8 KB for each client, and nothing until the first identifier. */
+/** A bit set of packet identifiers. Its 8 KB are allocated when the first identifier is added. */
 export class PacketIdSet {
   #bits: Uint8Array | undefined;
   #size = 0;

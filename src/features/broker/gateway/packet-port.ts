@@ -7,18 +7,20 @@ import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
 import { whenOverdue } from '../../../base/time/when-overdue.js';
 
-/** Takes the connections of a listener. Every `PacketOwner` is one. */
+/** Handles the connections of a listener. Every `PacketOwner` satisfies this interface. */
 export interface PortOwner {
-  /** As in `PacketOwner`. An owner that reads nothing else before its CONNACK may return no handlers, and give them to `handOver`. */
+  /**
+   * Handles the CONNECT, as in `PacketOwner`. An owner that reads nothing else before its CONNACK may return no
+   * handlers, and pass them to `handOver` instead.
+   */
   onConnect(packet: Uint8Array, port: PacketPort): PortHandlers | undefined;
-  /** The listener ends all connections next. */
+  /** Called just before the listener closes all connections. */
   onStop?(): void;
 }
 
-/** See `PacketHandlers`. */
+/** `PacketHandlers` in which `onLarge` and `onDrain` are optional. */
 export type PortHandlers = Omit<PacketHandlers, 'onLarge' | 'onDrain'> & Pick<ChannelOwner, 'onLarge' | 'onDrain'>;
 
-/** What a connection needs. */
 export interface PacketPortDeps {
   readonly channel: MqttChannel;
   readonly clock: Clock;
@@ -28,18 +30,18 @@ export interface PacketPortDeps {
   readonly certificate: PeerCertificate | undefined;
   readonly scheme: string;
   readonly owner: PortOwner;
-  /** Time until the client must be admitted. */
+  /** Time within which the client must be admitted. */
   readonly timeoutMs: number;
   /** Largest packet of an admitted client. */
   readonly packetBytesMax: number;
   readonly bufferedBytesMax: number;
-  /** Called once, when the client is admitted or has gone. */
+  /** Called once, when the client is admitted or has disconnected. */
   readonly onDone: () => void;
-  /** Called with 1 when a client is admitted, and with -1 when it has gone. */
+  /** Called with 1 when a client is admitted, and with -1 when it disconnects. */
   readonly count: (change: 1 | -1) => void;
 }
 
-/** Gives the packets of one connection to their owner, and watches the time until the client is admitted. */
+/** Passes the packets of one connection to the listener's owner, and enforces the connect timeout. */
 export class PacketPort implements PacketConnection, ChannelOwner {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
@@ -47,8 +49,9 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   #handlers: PortHandlers | undefined;
   #cancelTimer: CancelTimer | undefined;
   #isConnecting = true;
+  /** True if `admit` has counted the client, so that the close must undo that. */
   #isCounted = false;
-  /** `proceed` was called inside `onConnect`. */
+  /** Set by `proceed`. If that happens inside `onConnect`, reading continues without a pause. */
   #mayProceed = false;
 
   constructor(deps: PacketPortDeps) {
@@ -99,7 +102,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     channel.watch(silenceMs);
   }
 
-  /** Lets the next connection of the queue begin. Idempotent. */
+  /** Ends the CONNECT phase, so that the next queued connection can start. Idempotent. */
   endHandshake(): void {
     if (!this.#isConnecting) return;
     this.#isConnecting = false;
@@ -186,7 +189,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   #onTimeout(): void {
     if (!this.#isConnecting) return;
     reportConnectTimeout(this.#deps);
-    // MQTT.js tries again after an orderly close, but its `connectAsync` gives up after a reset.
+    // MQTT.js retries after an orderly close, but its `connectAsync` fails after a reset.
     if (this.#handlers === undefined) this.#deps.channel.destroy();
     else this.#deps.channel.end();
   }

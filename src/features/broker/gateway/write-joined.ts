@@ -2,14 +2,16 @@ import type { Connection } from '../../../io/transport/connections.js';
 
 const sharedBytes = 65_536;
 let shared = new ArrayBuffer(sharedBytes);
-/** The bytes before this offset belong to connections that could not send them at once. */
+/** Start of the free part of `shared`. The bytes before it belong to writes that could not be sent immediately. */
 let used = 0;
-/** V8 keeps shorter arrays in its heap, and must move one out before the system can read it. */
+/** Largest typed array that V8 keeps on its heap. It must move such an array off the heap before the OS can read it. */
 const inHeapBytesMax = 64;
-/** The views of short writes that begin at `used`, by their lengths. A new view costs more than filling it. */
+/** Cached views for short writes that start at `used`, by length. Creating a view costs more than filling it. */
 let views: (Buffer | undefined)[] = [];
 
-/** Copies packets into one write. The system usually takes it at once, so all connections use the same memory. */
+/**
+ * Copies packets into one write. The OS usually accepts a write immediately, so all connections reuse the same buffer.
+ */
 export function writeJoined(connection: Connection, packets: readonly Uint8Array[], length: number): void {
   const [first] = packets;
   const isLarge = length > sharedBytes / 4;

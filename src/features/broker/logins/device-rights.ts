@@ -12,20 +12,26 @@ import type { Login } from '../access/admitted.js';
 import { matchesPieces } from '../access/owned-names.js';
 import type { LoginDeps } from './login-deps.js';
 
-/** What the login of a device adds to its admission. */
+/** The topic permissions and the pass that the login of a device adds to its admission. */
 export interface DeviceGrant extends Required<BrokerRights> {
   readonly pass: LoginPass | undefined;
 }
 
 const logPeriodMs = 60_000;
 const loggedMax = 10_000;
-/** A line of a device's log has 200 characters, and the remedy must fit. */
+/**
+ * Maximum length of a topic or client id in a log line. A line of a device's log has 200 characters, and the remedy
+ * must fit.
+ */
 const shownMax = 70;
 
-/** What devices may do that have logged in with a secret of the directory. The log of a device gets what it is refused. */
+/**
+ * Computes the permissions of devices that have logged in with a secret from the directory. Refusals are written to the
+ * device's log.
+ */
 export class DeviceRights {
   readonly #node: HostNode;
-  /** `undefined` if the broker speaks only JSON. */
+  /** Maps protocol topics to their devices. Undefined if the broker uses only the JSON protocol. */
   readonly #owners: TopicOwners | undefined;
   readonly #ownersInTenants: TopicOwners | undefined;
   readonly #logLimit = new KeyLimit(logPeriodMs, loggedMax);
@@ -37,12 +43,12 @@ export class DeviceRights {
     this.#ownersInTenants = this.#owners?.forTenants();
   }
 
-  /** Whether a user name can be that of a device with topics. */
+  /** Whether a user name can be the name of a device that owns topics. */
   isDevice(user: string): boolean {
     return hasOwnTopics(user) || this.#ownersOf(user)?.hasSender(toOwnName(user)) === true;
   }
 
-  /** False for the device of a tenant that speaks only JSON. */
+  /** False for a device whose tenant may use only the JSON protocol. */
   hasProtocols(device: string): boolean {
     const tenant = findTenant(device);
     return tenant === undefined || this.#node.parts.access.findTenant(tenant)?.deviceProtocols === true;
@@ -53,12 +59,15 @@ export class DeviceRights {
     return findTenant(device) === undefined ? this.#owners : this.#ownersInTenants;
   }
 
-  /** The topics below its name, those that the protocol maps to it or to its children, and the `shared` ones. */
+  /**
+   * Returns the permissions of a device. They cover the topics below its name, the topics that the protocol maps to it
+   * or its children, and those that `shared` allows.
+   */
   of(device: string, pass: LoginPass | undefined, shared?: Required<BrokerRights>): DeviceGrant {
     const [owners, own] = [this.#ownersOf(device), toOwnName(device)];
     const root = hasOwnTopics(device) ? `${own}/` : undefined;
     const isBelow = (topic: string): boolean => root !== undefined && topic.startsWith(root);
-    // Most devices use the same topic again.
+    // Caches the last allowed topic, because most devices reuse one topic.
     let allowed: string | undefined;
     const findChild =
       owners?.mayBeParent(own) === true
@@ -72,20 +81,20 @@ export class DeviceRights {
           allowed = topic;
           return true;
         }
-        // The gateway decides about the topic of a child, and logs its refusal.
+        // The gateway checks the topics of children itself, and logs its refusals.
         return findChild?.(topic) === undefined && this.#refuseTopic(device, 'publish on', topic, owners);
       },
       maySubscribe: (filter, group) =>
         isBelow(filter) ||
         shared?.maySubscribe(filter, group) === true ||
-        // The member of a group would take the messages of other devices.
+        // Shared subscriptions are excluded, because a group member would take the messages of other devices.
         (group === undefined && owners?.maySubscribe(own, filter) === true) ||
         this.#refuseTopic(device, 'subscribe to', filter, owners),
       mayRead: (topic) => isBelow(topic) || shared?.mayRead(topic) === true || owners?.mayRead(own, topic) === true,
     };
   }
 
-  /** Refuses a device that `login` admits, if its product does not allow its client id. */
+  /** Wraps `login`, so that a device is refused if its product does not allow its client id. */
   withClientIds(login: Login): Login {
     return async (attempt) => {
       const answer = await login(attempt);
@@ -93,7 +102,7 @@ export class DeviceRights {
       const device = answer.user ?? attempt.user ?? '';
       const { product, id } = nameToRef(device);
       const patterns = device.includes('/') ? productsOf(this.#node).find(product)?.model.clientIds : undefined;
-      // The id is put in last, so that a star in it is no wildcard.
+      // The id is substituted after the split, so that a `*` in it is not a wildcard.
       const toPieces = (pattern: string): string[] => pattern.split('*').map((one) => one.split('{device}').join(id));
       if (patterns?.some((pattern) => matchesPieces(toPieces(pattern), attempt.clientId)) !== false) return answer;
       const clientId = attempt.clientId.slice(0, shownMax);
@@ -125,7 +134,10 @@ export class DeviceRights {
   }
 }
 
-/** Whether the topics below `product/id/` belong to that device alone. Those of `boiler/b1/command` would be topics of `boiler/b1`. */
+/**
+ * Whether the topics below `product/id/` belong to this device alone. The topics of a device named `boiler/b1/command`
+ * would also be topics of `boiler/b1`.
+ */
 function hasOwnTopics(device: string): boolean {
   return /^[^/+#$]+\/[^/+#]+$/.test(device);
 }

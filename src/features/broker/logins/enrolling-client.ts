@@ -3,18 +3,21 @@ import { toOwnName } from '../../../base/tenant-names.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 import { type Admitted, keepPass } from '../access/admitted.js';
 
-/** The two topics of a client that may only ask for a secret. */
+/** The request and response topics of a client that may only request a secret. */
 export interface EnrolTopics {
   readonly ask: string;
   readonly answer: string;
 }
 
-/** Those of a device of the JSON protocol. */
+/** Returns the provisioning topics of a device that uses the JSON protocol. */
 export function enrolTopicsOf(user: string): EnrolTopics {
   return { ask: `${toOwnName(user)}/ask/provision`, answer: `${toOwnName(user)}/answer/provision` };
 }
 
-/** Admits such a client. It has no right to a session, so it cannot take the client id or the stored messages of another one. */
+/**
+ * Admits a client that may only request a secret. It has no permission for a session, so it cannot take over the client
+ * id or the stored messages of another client.
+ */
 export function admitEnrolling(
   facts: Omit<PrincipalFacts, 'grants'>,
   { ask, answer }: EnrolTopics,

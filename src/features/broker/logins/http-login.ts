@@ -8,7 +8,10 @@ import type { HttpLogin } from './login-options.js';
 import { type HttpAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
-/** Asks a service about each client. Request and answer have the fields that services for EMQX use. */
+/**
+ * Authenticates each client with an HTTP service. Request and response have the fields that authentication services for
+ * EMQX use.
+ */
 export async function createHttpLogin(login: HttpLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { url, timeoutMs } = login;
   const headers = { 'content-type': 'application/json', ...login.headers };
@@ -35,7 +38,7 @@ export async function createHttpLogin(login: HttpLogin, deps: LoginDeps): Promis
   };
 }
 
-/** Asking twice does no harm. */
+/** Resends are enabled, because a login request is safe to repeat. */
 const client = new HttpClient({ answerBytesMax: 262_144, resends: true });
 
 function readAnswer({ status, text }: HttpAnswer): unknown {

@@ -10,7 +10,10 @@ import { devicesOf, loadDevices } from '../../devices/api/directory.js';
 
 const clockErrorMsMax = 300_000;
 
-/** The MQTT login of JetLinks' devices. It names no product, so the device is looked up in each product with `login: jetlinks`. */
+/**
+ * The MQTT login of JetLinks devices. The credentials name no product, so the device is looked up in each product with
+ * `login: jetlinks`.
+ */
 export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
   const products = productsOf(node);
   return async ({ clientId: id, user = '', password }) => {
@@ -23,7 +26,7 @@ export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
     const known = names.filter((_name, index) => entries[index]?.secretNames?.includes('secureKey') === true);
     const { host } = await loadDevices(node);
     for (const product of known) {
-      // An open product would also admit a device without asking for this proof.
+      // An open product would admit a device without calling the check, so the result of the check is recorded.
       const proof = { isGiven: false };
       const verdict = await host.login(
         { product, id },
@@ -51,7 +54,10 @@ export function isJetLinksSignature(
   return isSameSecret(textToBytes(password.toLowerCase()), textToBytes(expected));
 }
 
-/** Its own topics can name only itself and its children, and the directory checks the parent of those. */
+/**
+ * Admits a device to its own topics. These can name only the device and its children, and the directory checks the
+ * parent of a child.
+ */
 function admit({ product, id }: DeviceRef, products: Products): BrokerAdmission {
   const base = `${product}/${id}/`;
   const isOwn = (topic: string): boolean => topic.startsWith(base, topic.startsWith('/') ? 1 : 0);

@@ -21,10 +21,13 @@ import { type LoginDeps, watchLoginTls } from './login-deps.js';
 import { timeToDate } from '../../../base/date-text.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
 
-/** Admits clients whose password is a valid token. A token of another key is left to the next login, so that keys can be changed. */
+/**
+ * Admits clients whose password is a valid token. A token that is signed with another key is passed to the next login,
+ * so that keys can be rotated.
+ */
 export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { issuer, audience, userClaim, clientIdClaim } = login;
-  // A token outlives its `exp` only if the operator asks for that.
+  // A token is accepted after its `exp` only if the operator has set a tolerance.
   const [earlyMs, lateMs] = [login.clockToleranceMs ?? 60_000, login.clockToleranceMs ?? 0];
   const key = await openKey(login, deps);
   const { clock, logger } = deps.parts;
@@ -37,7 +40,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
   return async ({ clientId, password }) => {
     const token = password === undefined ? '' : bytesToText(password);
     if (!/^[\w-]+\.[\w-]+\.[\w-]+$/.test(token)) return nextLogin;
-    // The client hears only that its password is wrong.
+    // The client learns only that its password is wrong, so the reason is logged.
     const explain = (reason: string): void =>
       log.warn('a token has a valid signature, but is not accepted', { clientId: clientId.slice(0, 200), reason });
     const refuse = (reason: string): BrokerAdmission => {
@@ -50,7 +53,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
     } catch (error) {
       if (error instanceof errors.JWTExpired) return refuse(expired);
       if (isEarly(error)) explain('it is not valid yet; check the clocks, or raise clockTolerance');
-      // Only a server of keys can fail for another reason than the token.
+      // Only with a JWKS server can an error have a cause other than the token.
       if (login.jwksUrl === undefined || tokenFaults.some((fault) => error instanceof fault)) return nextLogin;
       throw error;
     }
@@ -74,7 +77,7 @@ function isEarly(error: unknown): boolean {
   return error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf';
 }
 
-/** A token without `kid` fits several keys while its issuer changes them, so each of those is tried. */
+/** Verifies a token. During a key rotation, a token without `kid` matches several keys, so each of them is tried. */
 async function verify(token: string, key: JWTVerifyGetKey, checks: JWTVerifyOptions): Promise<JWTPayload> {
   try {
     return (await jwtVerify(token, key, checks)).payload;
@@ -91,10 +94,13 @@ async function verify(token: string, key: JWTVerifyGetKey, checks: JWTVerifyOpti
   }
 }
 
-/** A stranger can make the broker try that many. */
+/** Maximum number of keys that are tried for one token. It bounds the work that an unauthenticated client can cause. */
 const keysMax = 10;
 
-/** The whole name counts first, because claims are often called like URLs. A number that JSON has rounded would be the name of another user. */
+/**
+ * Reads a claim as a name. The full claim name is tried before the dotted path, because claim names are often URLs. A
+ * number that is not a safe integer is rejected: after rounding it could name another user.
+ */
 function findName(claims: JWTPayload, name: string): string | undefined {
   const value = claims[name] ?? name.split('.').reduce<unknown>((outer, field) => readField(outer, field), claims);
   if (typeof value === 'number') return Number.isSafeInteger(value) ? String(value) : undefined;

@@ -6,22 +6,26 @@ import type { HostParts } from '../../../host/host-parts.js';
 import type { Revocation } from '../../../cluster/access/revocations.js';
 import type { DeviceProtocol } from '../../devices/api/device.js';
 
-/** What logins need. */
 export interface LoginDeps {
   readonly parts: HostParts;
   readonly node: HostNode;
   readonly files: WatchedFiles;
-  /** That of the broker's devices, unless it is the usual one. */
+  /** The device protocol of the broker. Undefined for the default, JSON. */
   readonly protocol?: DeviceProtocol | undefined;
-  /** Ends the clients and sessions of a user whose password or rights have changed. */
+  /** Ends the clients and sessions of a user whose password or permissions have changed. */
   readonly revoke: (user: string, revocation: Revocation) => void;
-  /** Takes a test for the names that a login has a list of. Such a name is no token. */
+  /**
+   * Registers a test for the user names of a login that has a list of users. Such a name is never treated as a token.
+   */
   readonly addUsers?: ((has: (user: string) => boolean) => void) | undefined;
-  /** Registers what ends with the broker. */
+  /** Registers a function that is called when the broker stops. */
   readonly onStop: (stop: () => void | Promise<void>) => void;
 }
 
-/** The result gives the options for a new connection to the server of a login. Rejects with `invalid-options`. */
+/**
+ * Watches the certificate files, and returns a function that gives the current TLS options for connecting to a login's
+ * server. Rejects with `invalid-options`.
+ */
 export function watchLoginTls(tls: ClientTls, { files }: LoginDeps): Promise<() => ConnectTls> {
   return watchCertificates(files, tls, (certificates) => toConnectTls({ ...tls, ...certificates }));
 }

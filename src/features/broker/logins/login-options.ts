@@ -19,9 +19,9 @@ import { database } from '../../../io/sql/database-field.js';
 import { clientTls } from '../../../io/tls/tls-fields.js';
 import type { BrokerAuthenticate } from '../access.js';
 
-/** It is a secret, because its path or query may have a token. */
+/** An HTTP URL. It is treated as a secret, because its path or query may contain a token. */
 export const httpUrl = converted(secret({ isUrl: true }), (url) => {
-  // When a file is only checked, a variable may stand for any part of the address.
+  // When a file is only validated, a placeholder may stand for any part of the URL.
   if (url.includes(standIn)) return url;
   if (/^https?:\/\/[^@/]+(?:\/|$)/.test(url) && URL.canParse(url)) return url;
   throw new Error('give a URL with http:// or https://, without a password');
@@ -49,7 +49,7 @@ export const jwtLoginFields = fields({
   clientIdClaim: text(),
 });
 
-/** A service decides. It gets a POST with JSON. */
+/** An HTTP service decides. It receives a POST with JSON. */
 export const httpLoginFields = fields({
   /** The URL of the service. */
   url: having(httpUrl, { required: true }),

@@ -19,10 +19,13 @@ import { deviceRevocationsOf, devicesOf } from '../../devices/api/directory.js';
 import { withProvisioning } from '../../devices/api/provisioning.js';
 import { followLabels } from '../../devices/api/follow-labels.js';
 
-/** Makes the hook for one entry of the option `logins`. `kinds` are those of all logins of its listener. Rejects with `invalid-options`. */
+/**
+ * Creates the hook for one entry of the option `logins`. `kinds` lists the kinds of all logins of its listener. Rejects
+ * with `invalid-options`.
+ */
 export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: readonly string[]): Promise<Login> {
   const { parts, onStop, revoke } = deps;
-  // A hook may ask the directory too.
+  // A custom hook may also use the device directory, so it needs the revocations of devices too.
   if (typeof login === 'function' || ['devices', 'jetlinks', ...tokenKinds].includes(login.kind)) {
     onStop(deviceRevocationsOf(deps.node).listen(revoke));
   }
@@ -52,13 +55,13 @@ function byAccount(access: Access, passwords: Passwords): Login {
     const key = access.keyOf(user);
     const stored = access.passwordOf?.(user);
     if (key === undefined && stored === undefined) return nextLogin;
-    // A change during the check revokes this principal.
+    // The principal is fetched first, so that a change during the password check revokes it.
     const principal = access.principalOf(user, 'translates-tenants');
     const answer =
       access.mustChangePassword?.(user) === true || principal.scope.tenant?.phase !== undefined
         ? ({ kind: 'refused', reason: 'not-authorized' } as const)
         : ({ kind: 'admitted', principal } as const);
-    // A key that was given as a text is kept as its hash.
+    // A key that was given as a string is stored as its hash.
     if (key !== undefined && (isSameSecret(sha256(password), key) || isSameSecret(password, key))) return answer;
     if (stored === undefined) return badCredentials;
     return passwords
@@ -83,7 +86,7 @@ async function openPasswordFile(path: string, { files, revoke, addUsers }: Login
     for (const [user, hash] of before) {
       if (hashes.get(user) === hash) continue;
       changed.add(user);
-      // A tool that writes the file anew gives the same password another hash.
+      // Sessions are preserved, because a tool that rewrites the file gives the same password a new hash.
       revoke(user, { why, keepsSessions: true, endsWills: true });
     }
   };

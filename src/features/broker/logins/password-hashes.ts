@@ -5,10 +5,12 @@ import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { ClusterError } from '../../../base/errors.js';
 import { bytesToText } from '../../../base/text.js';
 
-/** Says whether a password is the right one. */
+/** Returns true if the password is correct. */
 export type CheckPassword = (password: Uint8Array) => boolean | Promise<boolean>;
 
-/** Reads a password file in the format of mosquitto: users with their hashes. Throws `invalid-options` with the line. */
+/**
+ * Parses a password file in the format of mosquitto into hashes by user. Throws `invalid-options` with the line number.
+ */
 export function readPasswordFile(text: string): ReadonlyMap<string, string> {
   const users = new Map<string, string>();
   for (const [number, line] of readLines(text)) {
@@ -23,7 +25,7 @@ export function readPasswordFile(text: string): ReadonlyMap<string, string> {
   return users;
 }
 
-/** The check for a hash that names its method: `$6$` and `$7$` of mosquitto, or bcrypt. */
+/** Returns the check for a hash that names its algorithm: `$6$` and `$7$` of mosquitto, or bcrypt. */
 export function findPasswordCheck(hash: string): CheckPassword | undefined {
   if (/^\$2[aby]\$\d\d\$[./A-Za-z\d]{53}$/.test(hash)) return (password) => checkBcrypt(password, hash);
   const [, rounds, saltText, expected] =
@@ -39,12 +41,12 @@ export function findPasswordCheck(hash: string): CheckPassword | undefined {
   };
 }
 
-/** Compares in a time that does not show where two secrets differ. */
+/** Compares two secrets in constant time. */
 export function isSameSecret(one: string | Uint8Array, other: string | Uint8Array): boolean {
   return timingSafeEqual(sha256(one), sha256(other));
 }
 
-/** The SHA-256 of a text or of bytes. */
+/** The SHA-256 of a string or of bytes. */
 export function sha256(data: string | Uint8Array): Uint8Array {
   return createHash('sha256').update(data).digest();
 }
@@ -52,11 +54,17 @@ export function sha256(data: string | Uint8Array): Uint8Array {
 let lastBcrypt: Promise<unknown> = Promise.resolve();
 let waiting = 0;
 const waitingMax = 100;
-/** By a keyed hash of hash and password. The limit for wrong secrets does not count a repeated one, so that must not cost another check. */
+/**
+ * Cached bcrypt results, by an HMAC of hash and password. The limit on wrong secrets does not count a repeated one, so
+ * a repeat must not cost another check.
+ */
 const bcryptChecks = new BoundedMap<string, Promise<boolean>>(10_000);
 let markKey: Uint8Array | undefined;
 
-/** bcrypt runs on the event loop. One check at a time lets the node answer its peers in between. */
+/**
+ * Runs one bcrypt check at a time. bcrypt runs on the event loop, and the node must be able to respond to its peers in
+ * between.
+ */
 async function checkBcrypt(password: Uint8Array, hash: string): Promise<boolean> {
   const { compare } = await import('bcryptjs');
   markKey ??= randomBytes(32);
