@@ -14,7 +14,7 @@ import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
 interface Database {
   readonly run: RunQuery;
-  /** How a statement names its parameter of this number. */
+  /** Returns the placeholder for the parameter with this 1-based number. */
   readonly mark: (number: number) => string;
 }
 
@@ -42,7 +42,10 @@ export async function createSqlLogin(login: SqlLogin, deps: LoginDeps): Promise<
   };
 }
 
-/** A database may ignore case, so its spelling counts. A query that looks only at the client id proves no user name. */
+/**
+ * Returns the verified user name. The stored spelling is preferred, because the database may ignore case. A query that
+ * uses only the client id does not verify the user name.
+ */
 function findUser(row: unknown, { clientId, user = '' }: ClientNames, { query }: SqlLogin): string {
   const stored = readField(row, 'username');
   if (typeof stored === 'string') return stored;
@@ -86,7 +89,10 @@ async function openDatabase({ database, tls, timeoutMs }: SqlLogin, deps: LoginD
   return { run: (sql, values) => pool.run(sql, values), mark: (number) => (kind === 'mysql' ? '?' : `$${number}`) };
 }
 
-/** The parameter has the name that the pool of `mysql2` or of `pg` gives it. For `mysql2`, 0 means no limit. */
+/**
+ * Reads the pool size from the URL parameter of `mysql2` (`connectionLimit`, where 0 means no limit) or of `pg`
+ * (`max`).
+ */
 function readConnectionsMax({ driverUrl }: DatabaseAddress): number {
   const query = driverUrl === undefined ? undefined : new URL(driverUrl).searchParams;
   if (query?.get('connectionLimit') === '0') return Infinity;

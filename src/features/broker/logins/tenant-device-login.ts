@@ -9,7 +9,7 @@ import type { DeviceRights } from './device-rights.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 
-/** What the login of a tenant's device needs. `revocations` are those of the devices. */
+/** Dependencies of the login of a tenant's device. `revocations` are the revocations of devices, not of accounts. */
 export interface TenantDeviceDeps {
   readonly access: Pick<Access, 'findTenant' | 'signalOfTenant'>;
   readonly revocations: Revocations;
@@ -18,7 +18,10 @@ export interface TenantDeviceDeps {
   };
 }
 
-/** Adds the devices of tenants to the login `devices`. Their user is the name that they have in the cluster. */
+/**
+ * Extends the login `devices` to the devices of tenants. Their user name is their cluster-wide name, which includes the
+ * tenant.
+ */
 export function withTenantDevices(login: Login, authenticate: Authenticate, deps: TenantDeviceDeps): Login {
   return async (attempt) => {
     const { user = '' } = attempt;
@@ -32,7 +35,10 @@ export function withTenantDevices(login: Login, authenticate: Authenticate, deps
   };
 }
 
-/** Keeps the device that `check` admits inside the tenant `name`, and on its own topics. The admission MUST name the device as `user`. */
+/**
+ * Admits the device that `check` admits, and confines it to the tenant `name` and to its own topics. The admission MUST
+ * name the device as `user`.
+ */
 export async function admitTenantDevice(
   { access, revocations, rights }: TenantDeviceDeps,
   name: string,
@@ -40,7 +46,7 @@ export async function admitTenantDevice(
 ): Promise<Verdict> {
   const tenant = access.findTenant(name);
   if (tenant === undefined) return badCredentials;
-  // Before the check, which may register the device.
+  // This must precede `check`, which may register the device.
   if (tenant.phase !== undefined) return { kind: 'refused', reason: 'not-authorized' };
   const [since, ofTenant] = [revocations.count, access.signalOfTenant(name)];
   const admission = await check();

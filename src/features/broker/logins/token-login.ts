@@ -19,12 +19,14 @@ export const tokenKinds: readonly string[] = ['thingsboard', 'device-tokens'];
 const provisionTopics = { ask: '/provision/request', answer: '/provision/response' };
 
 /**
- * The logins `thingsboard` and `device-tokens`. Both know the same tokens, so each gives the rights of all `kinds` that the listener has.
- * A device of ThingsBoard without a token has the user name `provision`, or that client id and no user name.
+ * Creates the logins `thingsboard` and `device-tokens`. Both accept the same tokens, so each grants the permissions of
+ * all `kinds` that the listener has. A ThingsBoard device without a token uses the user name `provision`, or that
+ * client id and no user name.
  */
 export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly string[]): Login {
   const [isThingsBoard, givesOwnTopics] = [kinds.includes('thingsboard'), kinds.includes('device-tokens')];
-  // All devices of ThingsBoard have the same topics, so they may read only those on which the broker passes nothing from client to client.
+  // All ThingsBoard devices use the same topics, so they may read only the topics on which the broker forwards nothing
+  // between clients.
   const isPrivate = (topic: string): boolean => isThingsBoard && protocol?.isPrivateTopic?.(topic) === true;
   const shared = { mayPublish: isOfThingsBoard, maySubscribe: isOfThingsBoard, mayRead: isPrivate };
   const rights = new DeviceRights({ node, protocol });
@@ -47,7 +49,7 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   };
 }
 
-/** The user name is the secret `accessToken` of a device, and there is no password. */
+/** A login in which the user name is the device's secret `accessToken`, and there is no password. */
 function checkTokens(node: HostNode, rights: TenantDeviceDeps['rights']): Login {
   return (attempt) => {
     const { user = '', password, remote, clientId, certificate } = attempt;
@@ -61,14 +63,15 @@ function checkTokens(node: HostNode, rights: TenantDeviceDeps['rights']): Login 
         isToken: true,
       });
       if (admission.kind === 'admitted') return { ...admission, ...rights.of(admission.user ?? '', admission.pass) };
-      // Only now, because the token of another device may have an `@` too, and no tenant may take its place.
+      // The tenant form is tried second, because an ordinary token may also contain `@`, and no tenant may shadow it.
       const verdict = isWrong(admission) ? await checkTenantToken(node, user, rights) : admission;
       return isWrong(verdict) ? nextLogin : verdict;
     };
-    // With a certificate, the name may be meant for the next login. So it has a count of its own, and is never held back.
+    // With a certificate, the user name may be meant for the next login. Such attempts are counted separately, and go
+    // on to the next login when they exceed the limit.
     const names = certificate?.authorized === true ? certificate.names : undefined;
     const account = names === undefined ? '' : `certificate ${names[0] ?? ''}`;
-    // The broker limits wrong passwords, but cannot know that this user name is one.
+    // The broker limits wrong passwords, but does not know that this user name is a secret.
     return guessesOf(node).guard({ way: 'mqtt', remote, account, client: clientId, secret }, check, {
       isRight: ({ kind }) =>
         kind === 'admitted' || (kind === 'next' && names?.includes(user) !== true ? false : undefined),
@@ -77,7 +80,7 @@ function checkTokens(node: HostNode, rights: TenantDeviceDeps['rights']): Login 
   };
 }
 
-/** The device of a tenant adds the tenant to its token, as an account does to its name: `TOKEN@acme`. */
+/** Checks the token of a tenant's device, which appends the tenant like an account does: `TOKEN@acme`. */
 async function checkTenantToken(node: HostNode, user: string, rights: TenantDeviceDeps['rights']): Promise<Verdict> {
   const { tenant, account: token } = readLoginName(user);
   if (tenant === undefined) return badCredentials;

@@ -1,17 +1,20 @@
 import { findTopicFault } from '../../../io/mqtt/machine/topic-filter.js';
 
-/** `$delayed/{time}/{topic}`, taken apart. */
+/** A parsed `$delayed/{time}/{topic}`. */
 export interface DelayedTopic {
   readonly topic: string;
   readonly delayMs: number;
 }
 
-/** Says whether a topic asks for a delay. */
+/** Whether a topic requests delayed publication. */
 export function isDelayedTopic(topic: string): boolean {
   return topic.charCodeAt(0) === 0x24 && topic.startsWith('$delayed/');
 }
 
-/** As in EMQX, the time is a number of seconds. One above the longest delay is a Unix time. `undefined` if the time or the topic is not valid. */
+/**
+ * Parses a delayed topic. As in EMQX, the time is in seconds, and a value above the maximum delay is a Unix time.
+ * Returns `undefined` if the time or topic is invalid.
+ */
 export function findDelayedTopic(whole: string, wallMs: number): DelayedTopic | undefined {
   const [, time, topic = ''] = /^\$delayed\/(\d{1,12})\/(.+)$/s.exec(whole) ?? [];
   if (time === undefined || isDelayedTopic(topic) || findTopicFault(topic) !== undefined) return undefined;

@@ -1,26 +1,26 @@
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 
-/** One message on its way to one client. */
+/** One message that is being delivered to one client. */
 export class Delivery {
   readonly message: Message;
-  /** The lesser quality of service of the message and the subscription. */
+  /** The lower of the QoS of the message and that of the subscription. */
   readonly qos: Qos;
   /** The retain flag that the client sees. */
   readonly retain: boolean;
-  /** The identifiers of the subscriptions that match, when the client gave some. */
+  /** The identifiers of the matching subscriptions, if the client gave any. */
   readonly subscriptionIds: readonly number[] | undefined;
-  /** The shared subscription by which the message came, such as `$share/g/a/#`. */
+  /** The shared subscription that matched the message, such as `$share/g/a/#`. */
   readonly shared: string | undefined;
-  /** 0 until it is sent. */
+  /** The packet identifier, or 0 until the message is sent. */
   packetId = 0;
-  /** The client has it and must only hear PUBREL. */
+  /** True once the client has sent PUBREC, so that only PUBREL remains to be sent. */
   isReleased = false;
-  /** It takes one place of the client's Receive Maximum on the present connection. */
+  /** True if the delivery counts towards the client's Receive Maximum on the current connection. */
   isCounted = false;
-  /** Its place in the session, for storage. 0 if it is not stored. */
+  /** Position of the delivery in a stored session, as a stamp of its slot. 0 if it is not stored. */
   place = 0;
-  /** The record of the message, in a stored session. */
+  /** The stored form of the message, if the session is stored. */
   stored: StoredMessage | undefined;
 
   constructor(message: Message, qos: Qos, wishes: DeliveryWishes) {
@@ -32,14 +32,14 @@ export class Delivery {
   }
 }
 
-/** What depends on the subscription. */
+/** The properties of a delivery that depend on the subscription. */
 export interface DeliveryWishes {
   readonly retain: boolean;
   readonly subscriptionIds: readonly number[] | undefined;
   readonly shared: string | undefined;
 }
 
-/** A message as a slot keeps it. */
+/** A message as a slot stores it. */
 export interface StoredMessage {
   readonly id: string;
   readonly bytes: Uint8Array;

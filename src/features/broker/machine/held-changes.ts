@@ -1,12 +1,14 @@
 import type { Delivery } from './delivery.js';
 
 /**
- * Keeps a retained message at QoS 0 behind one of the same topic that waits in the queue of a session. Otherwise the subscriber would end with the older value,
- * such as the will of a device that is online again. Behind each queued message it keeps only the last one.
+ * Holds a retained message at QoS 0 back while an earlier one of the same topic is in the session's queue. Otherwise
+ * the subscriber would end up with the older value, such as the will of a device that is online again. Only the latest
+ * message is held behind each queued one.
  */
 export class HeldChanges {
-  /** By topic: the last retained message in the queue. */
+  /** The last queued retained message of each topic. */
   readonly #lastQueued = new Map<string, Delivery>();
+  /** Maps a queued message to the message that is held behind it. */
   readonly #behind = new Map<Delivery, Delivery>();
   readonly #onReplaced: (delivery: Delivery) => void;
 
@@ -18,7 +20,7 @@ export class HeldChanges {
     this.#lastQueued.set(delivery.message.topic, delivery);
   }
 
-  /** Returns false if the message need not wait. */
+  /** Holds a message back if its topic has a queued one. Returns false if it can be sent now. */
   hold(delivery: Delivery): boolean {
     const queued = this.#lastQueued.get(delivery.message.topic);
     if (queued === undefined) return false;
@@ -28,7 +30,7 @@ export class HeldChanges {
     return true;
   }
 
-  /** A message has left the queue. Returns the one that waited behind it. */
+  /** Called when a message has left the queue. Returns the message that was held behind it. */
   release(queued: Delivery): Delivery | undefined {
     const { topic } = queued.message;
     if (this.#lastQueued.get(topic) === queued) this.#lastQueued.delete(topic);

@@ -1,21 +1,29 @@
-/** A burst of this size never waits. */
+/** The initial limit. A burst of this many logins never waits. */
 const initialLimit = 128;
-/** Logins never stop, whatever is slow. */
+/** The lowest limit. It ensures that logins make progress, whatever is slow. */
 export const limitMin = 16;
-/** How much logins may delay each other. Less would shrink the batches in which they share their writes. */
+/**
+ * Queueing delay that logins may add to each other. A lower value would shrink the batches in which they share writes.
+ */
 const queueingMs = 500;
-/** Clients commonly give up after 10 s, so a longer duration never counts as normal. */
+/**
+ * Upper bound of the base duration. Clients commonly time out after 10 s, so a longer duration never counts as normal.
+ */
 const baseMsMax = 3000;
 
 /**
- * How many logins may run at once. By Little's law, that is their rate times the duration that we accept, wherever in the cluster they queue up.
- * As in TCP's BBR, that duration starts from twice a base that concurrency does not change, such as the round trip to an authentication server.
- * So the limit doubles in each period until something is saturated, and then follows the rate.
+ * Adaptive limit of concurrent logins. By Little's law, the limit is the login rate times the target duration, wherever
+ * in the cluster the logins queue.
+ *
+ * As in TCP's BBR, the target starts from twice a base duration that does not depend on concurrency, such as the round
+ * trip to an authentication server. The limit therefore doubles in each period until something is saturated, and then
+ * follows the rate.
  */
 export class LoginLimit {
   #limit = initialLimit;
+  /** Estimated duration of a login without queueing. */
   #baseMs: number | undefined;
-  /** Since when the limit is `limitMin`. */
+  /** Time since which the limit has been `limitMin`, or `Infinity` if it is higher. */
   #lowestMs = Infinity;
   #period: { readonly sinceMs: number; count: number; totalMs: number } | undefined;
 
@@ -23,7 +31,7 @@ export class LoginLimit {
     return this.#limit;
   }
 
-  /** Twice the duration that the limit aims at. */
+  /** Twice the target duration of a login. */
   get overdueMs(): number {
     return 2 * this.#targetMs;
   }
@@ -32,12 +40,14 @@ export class LoginLimit {
     return 2 * (this.#baseMs ?? 0) + queueingMs;
   }
 
-  /** Nobody waits, so the rate shows the demand and not the capacity. */
+  /**
+   * Discards the current period. Called when no login waits, because the rate then shows demand rather than capacity.
+   */
   pause(): void {
     this.#period = undefined;
   }
 
-  /** A login has succeeded while others wait. */
+  /** Records a login that succeeded while others were waiting. */
   measure(beganMs: number, nowMs: number): void {
     this.#baseMs ??= Math.min(nowMs - beganMs, baseMsMax);
     const period = (this.#period ??= { sinceMs: beganMs, count: 0, totalMs: 0 });
@@ -46,9 +56,10 @@ export class LoginLimit {
     const elapsedMs = nowMs - period.sinceMs;
     if (period.count < this.#limit && elapsedMs < this.#targetMs) return;
     const meanMs = period.totalMs / period.count;
-    // A delay that remains at the lowest limit does not come from logins, so it is the new base.
+    // A delay that remains at the lowest limit is not caused by logins, so it becomes the new base.
     this.#baseMs = Math.min(meanMs, beganMs >= this.#lowestMs ? baseMsMax : this.#baseMs);
-    // All places are taken, so this is the rate. Counting would be less exact, because logins that begin together also end together.
+    // The limit is fully used, so limit / duration is the rate. Counting would be less exact, because logins that begin
+    // together also end together.
     const wanted = (this.#limit / meanMs) * this.#targetMs;
     this.#limit = Math.round(Math.max(limitMin, this.#limit / 2, Math.min(2 * this.#limit, wanted)));
     this.#lowestMs = this.#limit === limitMin ? Math.min(this.#lowestMs, nowMs) : Infinity;

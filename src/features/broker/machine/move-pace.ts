@@ -1,17 +1,29 @@
-/** What is known of the brokers that get the clients. `unknown`: one runs an earlier release, which does not tell. */
+/**
+ * The load of the brokers that receive the moved clients. `unknown` means that one runs an earlier release, which does
+ * not report it.
+ */
 export type Pressure = 'free' | 'queued' | 'unknown';
 
-/** Clients a second. */
+/** Initial rate, in clients per second. */
 const firstRate = 100;
 const rateMin = 10;
-/** For each second. Clients return up to 5 s after their disconnect, so the rate is up to 50 % too high before a queue shows that. */
+/**
+ * Factor by which the rate grows per second. Clients reconnect up to 5 s after their disconnect, so the rate overshoots
+ * by up to 50 % before a queue appears.
+ */
 const growth = 1.08;
-/** A queue within this time after a reduction is caused by clients that left before it. */
+/**
+ * Minimum time between two reductions. A queue within this time is caused by clients that were disconnected before the
+ * last reduction.
+ */
 const feedbackMs = 5000;
-/** A stall must not be followed by a burst. */
+/** Most elapsed time that one step takes into account, so that a stall is not followed by a burst. */
 const stepMsMax = 500;
 
-/** How many clients may be disconnected: slowly more while the other brokers keep up, and none while logins queue there. */
+/**
+ * Paces the disconnects of clients that are moved. The rate grows slowly while the other brokers keep up, and
+ * disconnects pause while logins queue there.
+ */
 export class MovePace {
   #rate = firstRate;
   #credit = 0;
@@ -22,7 +34,10 @@ export class MovePace {
     this.#takenMs = nowMs;
   }
 
-  /** The number for the time since the last call. `neededRate` is that of a deadline, and holds under any pressure. */
+  /**
+   * Returns how many clients may be disconnected for the time since the last call. `neededRate` is the minimum that a
+   * deadline requires, and applies under any pressure.
+   */
   take(nowMs: number, pressure: Pressure, neededRate = 0): number {
     const passedMs = nowMs - this.#takenMs;
     const seconds = Math.min(passedMs, stepMsMax) / 1000;

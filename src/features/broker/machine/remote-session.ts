@@ -6,29 +6,45 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { ClientSession, DropReason, SessionLink, Subscription } from './session.js';
 import type { SendNotice } from './slot/commands.js';
 
-/** What a remote session sends to its slot, and what it asks its node. */
+/** Callbacks with which a remote session reaches its slot and its node. */
 export interface RemoteSessionEffects {
-  /** With `mayWait`, the slot can send further messages without it. */
+  /**
+   * Forwards an acknowledgement to the slot. `mayWait` means that it can be delayed, because the slot can send further
+   * messages without it.
+   */
   acknowledge(packet: 'puback' | 'pubrec' | 'pubcomp', packetId: number, code: number, mayWait?: boolean): void;
   mayRead(topic: string, publisher?: string): boolean;
   onDropped(why: DropReason, topic?: string): void;
 }
 
-/** A stored session as the node of its connection sees it. The slot decides what is sent at QoS 1 and 2; this side passes it on once. */
+/**
+ * The proxy of a stored session on the node of its connection. The slot decides what is sent at QoS 1 and 2. This class
+ * forwards each packet once, and relays the acknowledgements.
+ */
 export class RemoteSession implements ClientSession {
   readonly clientId: string;
   readonly subscriptions: SmallMap<string, Subscription> = new SmallMap();
   expiryMs = 0;
-  /** Messages on their way from this node to the queue in the slot. */
+  /** Number of messages in flight from this node to the session's queue in the slot. */
   givenCount = 0;
   readonly #effects: RemoteSessionEffects;
-  /** The packet that the client owes for each identifier. `none`: it waits for PUBREL. */
+  /**
+   * The acknowledgement that is expected from the client, by packet identifier. `none` means that the client waits for
+   * PUBREL.
+   */
   readonly #owed = new Map<number, { readonly place: number; packet: 'puback' | 'pubrec' | 'none' | 'pubcomp' }>();
-  /** The slot sends no more than four times the client's Receive Maximum. */
+  /**
+   * Packets from the slot that wait for capacity of the client. The slot sends at most four times the client's Receive
+   * Maximum.
+   */
   readonly #held: { readonly notice: SendNotice; readonly message: Message | undefined }[] = [];
   #incoming: Set<number> | undefined;
+  /** The highest `place` received from the slot. A notice at or below it is a duplicate or a PUBREL. */
   #lastPlace = 0;
-  /** Acknowledgements that were allowed to wait since the last one that was not. The slot may still count their messages as in flight. */
+  /**
+   * Number of acknowledgements sent with `mayWait` since the last urgent one. The slot may still count their messages
+   * as in flight.
+   */
   #waitingCount = 0;
   #link: SessionLink | undefined;
 
@@ -58,7 +74,7 @@ export class RemoteSession implements ClientSession {
     this.#link = undefined;
   }
 
-  /** Takes messages at QoS 0 only. The slot gets the others from their publisher. */
+  /** Delivers a message at QoS 0, and ignores others. The slot receives those from the publisher's node. */
   deliver(delivery: Delivery, _now: MonotonicMs): void {
     const link = this.#link;
     if (delivery.qos > 0 || link === undefined) return;
@@ -66,9 +82,9 @@ export class RemoteSession implements ClientSession {
     else if (!link.publish(delivery, false)) this.#effects.onDropped('too-large', delivery.message.topic);
   }
 
-  /** A packet from the slot. A new owner repeats all that is in flight. */
+  /** Handles a packet from the slot. A new owner resends everything that is in flight. */
   onSend(notice: SendNotice, message: Message | undefined): void {
-    // Packets were lost while the owner took this node for dead. All come again after the next check.
+    // Earlier packets were lost while the owner considered this node dead. All are resent after the next `check`.
     if (notice.previous > this.#lastPlace) return;
     if (notice.place > this.#lastPlace) {
       this.#lastPlace = notice.place;
@@ -108,7 +124,7 @@ export class RemoteSession implements ClientSession {
     return this.#owed.has(packetId);
   }
 
-  /** Knows the identifiers of this connection. The slot knows all. */
+  /** Checks only the identifiers that were received on this connection. The slot has the complete set. */
   hasIncoming(packetId: number): boolean {
     return this.#incoming?.has(packetId) === true;
   }
@@ -132,14 +148,14 @@ export class RemoteSession implements ClientSession {
     delivery.packetId = terms.qos === 0 ? 0 : packetId;
     const { topic, publisher } = message;
     const isAllowed = this.#effects.mayRead(topic, publisher);
-    // A queued message at QoS 0 has no acknowledgement, and is not sent a second time.
+    // The client does not acknowledge a queued message at QoS 0, so this node does. Its duplicate is not sent.
     if (isAllowed && ((terms.qos === 0 && dup) || link.publish(delivery, dup))) {
       if (terms.qos === 0) this.#effects.acknowledge(packet, packetId, codes.success);
       else this.#owed.set(packetId, { place, packet });
       return;
     }
     if (isAllowed) this.#effects.onDropped('too-large', topic);
-    // A device that does not get its own message back has lost nothing.
+    // Withholding a device's own message is not a loss, so that is not reported.
     else if (!this.#effects.mayRead(topic)) this.#effects.onDropped('not-allowed', topic);
     this.#effects.acknowledge(packet, packetId, codes.unspecified);
   }

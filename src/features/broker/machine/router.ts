@@ -12,7 +12,10 @@ interface Client {
   readonly session: ClientSession;
   readonly subscribers: SmallMap<string, Subscriber>;
   isRetired: boolean;
-  /** The last search that has found it, and its place in the result. A `Map` of thousands of clients would take longer than the search. */
+  /**
+   * Number of the last search that found this client. `place` is its index in that result. A `Map` of thousands of
+   * clients would cost more than the search.
+   */
   search: number;
   place: number;
 }
@@ -27,23 +30,33 @@ interface Target {
   readonly session: ClientSession;
   readonly subscriptions: readonly Subscription[];
   readonly qos: Qos;
-  /** It may not want its own messages. */
+  /** True if a subscription may exclude the client's own messages. */
   readonly hasNoLocal: boolean;
+  /** Delivery options for messages without the retain flag. */
   readonly plain: DeliveryWishes;
-  /** For messages with the retain flag, when a subscription asks to see it. */
+  /**
+   * Delivery options for messages with the retain flag. They preserve the flag if a subscription has Retain As
+   * Published.
+   */
   readonly retained: DeliveryWishes;
 }
 
-/** Finds the clients of a topic and gives them the message. A client with several matching subscriptions gets it once, at their best quality of service. */
+/**
+ * Finds the subscribers of a topic on this node and delivers a message to them. A client with several matching
+ * subscriptions gets it once, at their highest QoS.
+ */
 export class Router {
   readonly #tree = new FilterTree<Subscriber>();
   readonly #clients = new Map<ClientSession, Client>();
-  /** The clients of topics that were used lately. Every change of a subscription or of what a client may read clears it. */
+  /**
+   * Cache of the targets of recently used topics. Every change of a subscription or of a client's read permissions
+   * clears it.
+   */
   #known = new Map<string, readonly Target[]>();
   #searches = 0;
   readonly #onChange: (() => void) | undefined;
 
-  /** `onChange` is called when a topic may have other clients. */
+  /** `onChange` is called whenever the subscribers of some topic may have changed. */
   constructor(onChange?: () => void) {
     this.#onChange = onChange;
   }
@@ -69,7 +82,10 @@ export class Router {
     this.forget();
   }
 
-  /** From now on a session gets no messages. Each step of the result removes one of its filters from the tree. */
+  /**
+   * Stops routing to a session immediately. Each step of the returned iterator then removes one of its filters from the
+   * tree.
+   */
   retire(session: ClientSession): Iterable<string> {
     const client = this.#clients.get(session);
     if (client !== undefined) client.isRetired = true;
@@ -86,7 +102,7 @@ export class Router {
     }
   }
 
-  /** Gives a message to every client that subscribed to its topic. Returns how many there are. */
+  /** Delivers a message to every client that is subscribed to its topic. Returns the number of these clients. */
   route(message: Message, now: MonotonicMs): number {
     const targets = this.#known.get(message.topic) ?? this.#find(message.topic);
     if (targets.length > 1) message.templates ??= [];
@@ -99,7 +115,7 @@ export class Router {
         );
         if (rest.length > 0) deliver(toTarget(session, rest), message, now);
       } else if (target.plain === plainWishes && (message.qos === 0 || target.qos === 0) && !message.retain) {
-        // At QoS 0 nothing is remembered, so that all clients can share one object.
+        // A delivery at QoS 0 has no state, so all clients can share one object.
         shared ??= new Delivery(message, 0, plainWishes);
         session.deliver(shared, now);
       } else deliver(target, message, now);
@@ -115,7 +131,7 @@ export class Router {
   #find(topic: string): readonly Target[] {
     const search = (this.#searches += 1);
     const targets: Target[] = [];
-    /** By place, all subscriptions of the clients that have several. */
+    /** All matching subscriptions of the clients that have more than one, by index in `targets`. */
     const several = new Map<number, Subscription[]>();
     this.#tree.match(topic, (subscribers) => {
       for (const { client, subscription } of subscribers) {
@@ -137,17 +153,17 @@ export class Router {
     return targets;
   }
 
-  /** MUST be called when the `mayRead` of a subscription may give other answers. */
+  /** Clears the cache. MUST be called when the `mayRead` of a subscription may return other results. */
   forget(): void {
     this.#onChange?.();
     if (this.#known.size > 0) this.#known = new Map();
   }
 }
 
-/** Topics whose clients are remembered. */
+/** Maximum number of topics in the cache. */
 const knownTopicsMax = 10_000;
 
-/** What most subscriptions wish. */
+/** The delivery options of most subscriptions, as one shared object. */
 const plainWishes: DeliveryWishes = { retain: false, subscriptionIds: undefined, shared: undefined };
 
 function createClient(session: ClientSession): Client {
@@ -177,7 +193,7 @@ function toTarget(session: ClientSession, subscriptions: readonly Subscription[]
   };
 }
 
-/** The highest quality of service of these subscriptions. */
+/** The highest QoS of these subscriptions. */
 export function bestQos(subscriptions: readonly Subscription[]): Qos {
   let best: Qos = 0;
   for (const { qos } of subscriptions) if (qos > best) best = qos;
@@ -189,7 +205,7 @@ function deliver({ session, qos, plain, retained }: Target, message: Message, no
   session.deliver(new Delivery(message, lesserQos(qos, message.qos), wishes), now);
 }
 
-/** The quality of service of a delivery: the lesser of what the subscriber was granted and what the publisher chose (3.8.4). */
+/** The QoS of a delivery: the lower of the granted and the published QoS (3.8.4). */
 export function lesserQos(granted: Qos, published: Qos): Qos {
   return granted < published ? granted : published;
 }

@@ -8,28 +8,34 @@ import type { Holding, UsageRefusal } from '../../../cluster/access/usage.js';
 
 /** A subscription of a session. */
 export interface Subscription {
-  /** As the client wrote it, with `$share/{group}/`. */
+  /** The filter as the client wrote it, including `$share/{group}/`. */
   readonly text: string;
-  /** Without the group. */
+  /** The filter without the group prefix. */
   readonly filter: string;
-  /** `undefined` if it is not shared. */
+  /** The group of a shared subscription, or `undefined`. */
   readonly group: string | undefined;
   readonly qos: Qos;
   readonly noLocal: boolean;
   readonly retainAsPublished: boolean;
   /** The Subscription Identifier of the client. */
   readonly id: number | undefined;
-  /** Whether the client may get the messages of a topic; without it, of all. With `publisher` it is also false for a device's own message. */
+  /**
+   * Whether the client may read a topic. If undefined, it may read all. With `publisher`, it also returns false for a
+   * device's own message.
+   */
   readonly mayRead: ((topic: string, publisher?: string) => boolean) | undefined;
 }
 
-/** The connection of a session's client. The session calls it with what to send. */
+/** The connection through which a session sends packets to its client. */
 export interface SessionLink {
-  /** Messages that the client accepts without having acknowledged earlier ones. */
+  /** Maximum number of unacknowledged messages that the client accepts. */
   readonly receiveMax: number;
-  /** Further messages of the queue that the link can hold until the client has space. They count as sent. @defaultValue 0 */
+  /**
+   * Number of further queued messages that the link can buffer until the client has capacity. They count as sent. @defaultValue
+   * 0
+   */
   readonly aheadMax?: number;
-  /** Too many bytes wait for the client. `Session.proceed` MUST be called when that is over. */
+  /** True while too many bytes wait for the client. `Session.proceed` MUST be called when that ends. */
   readonly isFull: boolean;
   /** Sends PUBLISH. Returns false if the packet is larger than the client accepts: it then counts as delivered (MQTT 5, 3.1.2.11.4). */
   publish(delivery: Delivery, dup: boolean): boolean;
@@ -37,19 +43,19 @@ export interface SessionLink {
   release(packetId: number): void;
 }
 
-/** Learns what changes in a session, so that it can be stored. */
+/** Observes the changes of a session, so that they can be stored. */
 export interface SessionObserver {
-  /** Replication is on, so publishers wait for the heap as long as it takes. */
+  /** True if replication is on. Publishers then wait for heap capacity without a time limit. */
   readonly isStrict?: boolean;
-  /** True if the message may only seem expired, because the clock is in doubt. */
+  /** True if the message may only appear expired, because the clock is uncertain. */
   doubtsExpiry?(delivery: Delivery): boolean;
-  /** A delivery is new, was sent, or was released. */
+  /** Called when a delivery is added, sent or released. */
   onDelivery(session: Session, delivery: Delivery): void;
-  /** A delivery has ended: the client has the message, or it was dropped. */
+  /** Called when a delivery has ended: the client has the message, or it was dropped. */
   onEnded(session: Session, delivery: Delivery): void;
-  /** The client began (`true`) or finished a QoS 2 message with this packet identifier. */
+  /** Called when the client begins (`isOpen`) or finishes a QoS 2 message with this packet identifier. */
   onIncoming(session: Session, packetId: number, isOpen: boolean): void;
-  /** A message will not reach the client. */
+  /** Called when a message will not reach the client. */
   onDropped(session: Session, delivery: Delivery, why: DropReason): void;
 }
 
@@ -64,17 +70,16 @@ export type DropReason =
   | 'revoked'
   | 'refused';
 
-/** Limits of a session. */
 export interface SessionLimits {
-  /** Messages that can wait for the client. */
+  /** Maximum number of queued messages. */
   readonly queueMax: number;
-  /** Bytes of payloads that can wait for the client. */
+  /** Maximum total payload size of the queued messages. */
   readonly queueBytesMax: number;
-  /** Which message is dropped at these limits. */
+  /** Which message is dropped when the queue is full. */
   readonly whenFull: 'drop-oldest' | 'drop-newest';
 }
 
-/** What a connection uses of its session, wherever that is kept. */
+/** The part of a session that a connection uses, whether the session is local or stored in a slot. */
 export type ClientSession = Pick<
   Session,
   | 'clientId'
@@ -96,31 +101,47 @@ export type ClientSession = Pick<
 >;
 
 /**
- * The session of one client: its subscriptions, the messages on their way to it, and the QoS 2 messages on their way from it (MQTT 3.1.1 and 5, 4.1). It
- * continues when the client comes back, on another connection. It reads no clock and sends nothing itself.
+ * The MQTT session of one client: its subscriptions, its outbound messages, and its inbound QoS 2 messages (MQTT 3.1.1
+ * and 5, 4.1). A clean session runs on the node of the connection, and a stored one in its slot. The class reads no
+ * clock and does no I/O: it sends through a `SessionLink`, and reports changes to a `SessionObserver`.
+ *
+ * A session is attached to a connection or detached, and can be attached again. An outbound delivery goes from queued
+ * to sent, at QoS 2 on to released, and then ends. Messages at QoS 0 bypass the queue, unless a slot has stored them.
+ *
+ * Invariants:
+ * - A delivery is in at most one of `#queue`, `#doubted` and `#sent`.
+ * - After `attach`, unacknowledged messages are resent in their original order, before any queued one.
+ * - At most `receiveMax` plus `aheadMax` deliveries count as unacknowledged on the link.
+ * - Only unsent messages expire, or are dropped because the queue is full.
  */
 export class Session {
   readonly clientId: string;
-  /** How long the session is kept without a connection; `Infinity` for ever. */
+  /** How long the session lasts without a connection. `Infinity` means forever. */
   expiryMs = 0;
   readonly subscriptions: SmallMap<string, Subscription> = new SmallMap();
   readonly #observer: SessionObserver;
   readonly #limits: SessionLimits;
+  /** Accounts the memory of this session to the quota of its owner. */
   readonly #holding: Holding | undefined;
-  /** Sent and not yet acknowledged, in the order in which they were sent. */
+  /** Sent and unacknowledged deliveries by packet identifier, in the order in which they were sent. */
   readonly #sent = new SmallMap<number, Delivery>();
-  /** Not yet sent. */
+  /** Unsent deliveries. The entries before `#queueAt` have already been taken. */
   #queue: Delivery[] = [];
   #queueAt = 0;
+  /** Total payload size of the deliveries in `#queue` and `#doubted`. */
   #queueBytes = 0;
-  /** Taken from the queue, but neither sent nor dropped, because of `doubtsExpiry`. `takeWaiting` puts them back. */
+  /**
+   * Deliveries that appear expired by an uncertain clock (`doubtsExpiry`), and so are neither sent nor dropped.
+   * `#takeWaiting` puts them back into the queue.
+   */
   #doubted: Delivery[] | undefined;
-  /** Sent on an earlier connection, to be sent again. */
+  /** Deliveries of `#sent` that were sent on an earlier connection and still have to be resent. */
   #again: Delivery[] = [];
-  /** QoS 2 messages of the client between PUBLISH and PUBREL. */
+  /** Packet identifiers of the client's QoS 2 messages between PUBLISH and PUBREL. */
   #incoming: Set<number> | undefined;
   #held: HeldChanges | undefined;
   #lastId = 0;
+  /** Number of deliveries that count towards the Receive Maximum of the current link (`isCounted`). */
   #unacknowledged = 0;
   #link: SessionLink | undefined;
 
@@ -131,27 +152,27 @@ export class Session {
     this.#limits = limits;
   }
 
-  /** True when the client could get a message at once. */
+  /** True if a message could be sent to the client immediately. */
   get isReady(): boolean {
     return this.#link !== undefined && this.queuedCount === 0 && this.#maySend(this.#link);
   }
 
-  /** Messages that were sent and not acknowledged. */
+  /** Number of sent and unacknowledged messages. */
   get sentCount(): number {
     return this.#sent.size;
   }
 
-  /** Messages that wait to be sent. */
+  /** Number of messages that wait to be sent. */
   get queuedCount(): number {
     return this.#queue.length - this.#queueAt;
   }
 
-  /** QoS 2 messages of the client that it has not released. */
+  /** Number of the client's QoS 2 messages that it has not released. */
   get incomingCount(): number {
     return this.#incoming?.size ?? 0;
   }
 
-  /** The client is connected: everything that it has not acknowledged is sent again, then what waits (4.4). */
+  /** Attaches a new connection. Resends all unacknowledged messages, and then sends the queued ones (4.4). */
   attach(link: SessionLink, now: MonotonicMs): void {
     this.#link = link;
     this.#unacknowledged = 0;
@@ -160,16 +181,17 @@ export class Session {
     this.proceed(now);
   }
 
-  /** The connection has ended. */
+  /** Called when the connection has ended. */
   detach(): void {
     this.#link = undefined;
     this.#again = [];
   }
 
-  /** Takes a message for the client. */
+  /** Sends a message to the client, or else queues or drops it. */
   deliver(delivery: Delivery, now: MonotonicMs): void {
     const link = this.#link;
-    // A slot gives a message at QoS 0 only to queue it. The node of the connection then acknowledges it for the client.
+    // A slot delivers a QoS 0 message (with `stored`) only in order to queue it, so it is treated like QoS 1. The node
+    // of the connection acknowledges it for the client.
     if (delivery.qos === 0 && delivery.stored === undefined) {
       if (delivery.message.retain && this.#held?.hold(delivery) === true) return;
       if (link === undefined) this.#observer.onDropped(this, delivery, 'not-connected');
@@ -182,7 +204,7 @@ export class Session {
     } else this.#enqueue(delivery);
   }
 
-  /** Sends what may be sent now. */
+  /** Sends as many pending messages as the link accepts. */
   proceed(now: MonotonicMs): void {
     const link = this.#link;
     if (link === undefined) return;
@@ -197,7 +219,7 @@ export class Session {
     }
   }
 
-  /** PUBACK. Returns false for an unknown packet identifier. */
+  /** Handles a PUBACK. Returns false for an unknown packet identifier. */
   onPuback(packetId: number, code: number, now: MonotonicMs): boolean {
     const delivery = this.#sent.get(packetId);
     if (delivery === undefined || delivery.qos === 2) return false;
@@ -206,7 +228,9 @@ export class Session {
     return true;
   }
 
-  /** PUBREC. Returns false for an unknown packet identifier; the client then gets PUBREL with a reason. */
+  /**
+   * Handles a PUBREC. Returns false for an unknown packet identifier; the client then gets a PUBREL with a reason code.
+   */
   onPubrec(packetId: number, code: number, now: MonotonicMs): boolean {
     const delivery = this.#sent.get(packetId);
     if (delivery?.qos !== 2) return false;
@@ -223,7 +247,7 @@ export class Session {
     return true;
   }
 
-  /** PUBCOMP. Returns false for an unknown packet identifier. */
+  /** Handles a PUBCOMP. Returns false for an unknown packet identifier. */
   onPubcomp(packetId: number, now: MonotonicMs): boolean {
     const delivery = this.#sent.get(packetId);
     if (delivery?.qos !== 2 || !delivery.isReleased) return false;
@@ -232,12 +256,12 @@ export class Session {
     return true;
   }
 
-  /** Whether a message with this packet identifier waits for the client's answer. */
+  /** Whether a message with this packet identifier waits for the client's acknowledgement. */
   hasSent(packetId: number): boolean {
     return this.#sent.has(packetId);
   }
 
-  /** Whether a QoS 2 message with this packet identifier came before and is not released. */
+  /** Whether a QoS 2 message with this packet identifier was received and is not released yet. */
   hasIncoming(packetId: number): boolean {
     return this.#incoming?.has(packetId) === true;
   }
@@ -249,7 +273,7 @@ export class Session {
     this.#observer.onIncoming(this, packetId, true);
   }
 
-  /** PUBREL, or a refused message. Returns false for an unknown packet identifier. */
+  /** Forgets a QoS 2 message after its PUBREL or its refusal. Returns false for an unknown packet identifier. */
   closeIncoming(packetId: number): boolean {
     if (this.#incoming?.delete(packetId) !== true) return false;
     this.#countIncoming(-1);
@@ -258,8 +282,8 @@ export class Session {
   }
 
   /**
-   * Removes and returns the messages of shared subscriptions that another member may get instead. A QoS 2 message that was sent stays: the client may
-   * have it (4.8.2).
+   * Removes and returns the messages of shared subscriptions that another member may get instead. A QoS 2 message that
+   * was sent stays, because the client may have it (4.8.2).
    */
   takeShared(isGone: (shared: string) => boolean): Delivery[] {
     const taken: Delivery[] = [];
@@ -274,7 +298,10 @@ export class Session {
     return taken;
   }
 
-  /** Drops the waiting messages that are too old. Others whose expiry was in doubt are in the queue again, so `proceed` should follow. */
+  /**
+   * Drops the unsent messages for which `isOld` is true. Other messages whose expiry was uncertain return to the queue,
+   * so `proceed` should follow.
+   */
   dropWaiting(isOld: (delivery: Delivery) => boolean): void {
     if (this.queuedCount === 0 && this.#doubted === undefined) return;
     for (const delivery of this.#takeWaiting(isOld)) this.#drop(delivery, 'expired');
@@ -284,7 +311,7 @@ export class Session {
     return this.#sent.get(packetId);
   }
 
-  /** All deliveries in order: first those that were sent. */
+  /** All deliveries in order, starting with the sent ones. */
   *deliveries(): Generator<Delivery, void> {
     yield* this.#sent.values();
     yield* this.#doubted ?? [];
@@ -299,7 +326,7 @@ export class Session {
     return [...(this.#incoming ?? [])];
   }
 
-  /** Puts back what a stored session had, in the order of `deliveries`. Only for a session without a connection. */
+  /** Restores the state of a stored session, in the order of `deliveries`. The session must have no connection. */
   restore(deliveries: Iterable<Delivery>, incomingIds: readonly number[]): void {
     for (const delivery of deliveries) {
       if (delivery.packetId === 0) {
@@ -331,7 +358,10 @@ export class Session {
     return taken;
   }
 
-  /** Returns false if the message has expired for sure, or if the limits leave no space for it. */
+  /**
+   * Moves an apparently expired message to `#doubted`. Returns false if it has certainly expired, or if the limits
+   * leave no space for it.
+   */
   #setAside(delivery: Delivery): boolean {
     const { queueMax, queueBytesMax } = this.#limits;
     const { payload } = delivery.message;
@@ -347,7 +377,10 @@ export class Session {
     return !isFull && this.#unacknowledged < receiveMax;
   }
 
-  /** Only for small messages that lose nothing by counting as sent: a sent message does not expire, and at QoS 2 it cannot go to another member. */
+  /**
+   * Whether the next message may be sent beyond `receiveMax`. That is allowed only for small messages that lose nothing
+   * by counting as sent: a sent message does not expire, and at QoS 2 it cannot go to another member.
+   */
   #maySendAhead({ receiveMax, aheadMax }: SessionLink): boolean {
     if (aheadMax === undefined || this.#unacknowledged >= receiveMax + aheadMax) return false;
     const next = this.#queue[this.#queueAt];
@@ -367,7 +400,7 @@ export class Session {
 
   #sendAgain(link: SessionLink): void {
     const delivery = this.#again.shift();
-    // It may have been taken back meanwhile.
+    // The delivery may have been acknowledged or taken back since `attach`.
     if (delivery === undefined || this.#sent.get(delivery.packetId) !== delivery) return;
     if (delivery.isReleased) {
       delivery.isCounted = false;
@@ -398,7 +431,7 @@ export class Session {
     this.#observer.onEnded(this, delivery);
   }
 
-  /** The next packet identifier that no sent message has. `receiveMax` and the limit of stored ones keep some free. */
+  /** The next packet identifier that is not in use. The limits on messages in flight ensure that one is free. */
   #nextId(): number {
     do {
       this.#lastId = this.#lastId >= packetIdMax ? 1 : this.#lastId + 1;
@@ -420,7 +453,7 @@ export class Session {
       freedBytes += oldest.message.keptBytes;
       this.#drop(oldest, 'queue-full');
     }
-    // A message that takes the place of a dropped one, and is no larger, needs no capacity.
+    // A message that replaces a dropped one, and is no larger, needs no extra capacity.
     const grows = this.queuedCount >= countBefore || delivery.message.keptBytes > freedBytes;
     const refusal = grows ? this.#findRefusal(delivery) : undefined;
     if (refusal !== undefined) {
@@ -430,7 +463,8 @@ export class Session {
     }
     this.#queue.push(delivery);
     this.#countQueued(delivery, 1);
-    // Messages at QoS 0 do not pass a stored session, and a shared message may go to another member.
+    // Nothing is held behind a stored message, because live QoS 0 messages bypass a stored session, or behind a shared
+    // one, which may go to another member.
     if (delivery.message.retain && delivery.stored === undefined && delivery.shared === undefined) {
       this.#held ??= new HeldChanges((replaced) => this.#observer.onDropped(this, replaced, 'not-reading'));
       this.#held.onQueued(delivery);
@@ -447,12 +481,18 @@ export class Session {
     return holding?.usage.findLastRefusal(holding.payer, keptBytes, isLossless(this.#limits));
   }
 
-  /** A message at QoS 0 does not take the place of one that its publisher knows as kept. */
+  /**
+   * Whether a full queue may drop its oldest message for this one. A message at QoS 0 never evicts one that was
+   * acknowledged to its publisher.
+   */
   #mayReplaceOldest({ qos }: Delivery): boolean {
     return this.#limits.whenFull === 'drop-oldest' && (qos > 0 || this.#queue[this.#queueAt]?.qos === 0);
   }
 
-  /** Messages that were set aside are the oldest ones. They use bytes of the queue, but none of its places. */
+  /**
+   * Takes the oldest set-aside message for eviction. These are older than all queued ones. They count towards
+   * `queueBytesMax`, but not `queueMax`.
+   */
   #shiftDoubted({ qos }: Delivery): Delivery | undefined {
     const oldest = qos > 0 && this.queuedCount < this.#limits.queueMax ? this.#doubted?.shift() : undefined;
     if (oldest !== undefined) this.#countQueued(oldest, -1);
@@ -464,7 +504,7 @@ export class Session {
     if (next === undefined) return undefined;
     this.#queueAt += 1;
     this.#countQueued(next, -1);
-    // The used part is cut off now and then, so that each message is moved once on average.
+    // The consumed prefix is removed only occasionally, so that each message is copied once on average.
     if (this.#queueAt === this.#queue.length || this.#queueAt > 64) this.#trim();
     return next;
   }
@@ -476,7 +516,10 @@ export class Session {
     this.#countProperties(delivery, sign);
   }
 
-  /** Many sessions can share a message, so its properties and a long topic count once for their owner. */
+  /**
+   * Accounts the properties and the topic of a message. Many sessions can share a message, so these count once per
+   * owner.
+   */
   #countProperties({ message }: Delivery, sign: 1 | -1): void {
     const textBytes = message.propertyBytes + 2 * message.topic.length;
     const bytes = findPropertiesCost(textBytes, message.properties?.userProperties?.length ?? 0);
@@ -495,7 +538,10 @@ export class Session {
     this.#sendHeld(delivery);
   }
 
-  /** Also on a full connection: it adds one message to each one that was queued. */
+  /**
+   * Sends the message that was held behind `queued`, even if the link is full. That adds at most one message per queued
+   * one.
+   */
   #sendHeld(queued: Delivery): void {
     const held = this.#held?.release(queued);
     if (held === undefined || this.#link?.publish(held, false) === true) return;
@@ -503,11 +549,17 @@ export class Session {
   }
 }
 
-/** The operator has lifted `queueMax`, and so prefers waiting publishers to dropped messages. */
+/**
+ * True if the operator has removed the `queueMax` limit, and so prefers backpressure on publishers to dropped messages.
+ */
 export function isLossless({ queueMax }: SessionLimits): boolean {
   return queueMax >= Number.MAX_SAFE_INTEGER;
 }
 
-/** Higher packet identifiers are free for messages that a connection sends outside its session. */
+/**
+ * Highest packet identifier of a session. Higher ones are reserved for messages that a connection sends outside its
+ * session.
+ */
 export const packetIdMax = 0xfeff;
+/** Largest payload that may be sent beyond `receiveMax`. */
 const aheadBytesMax = 4096;

@@ -8,19 +8,22 @@ import type { DeliveryTerms, PlainSubscription } from './slot/records.js';
 /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
 export type SharedStrategy = 'round-robin' | CurrentGroupStrategy;
 
-/** What the node that chooses a member knows. */
+/** The information with which a node chooses a member of a shared subscription. */
 export interface MemberView {
   readonly self: string;
   readonly strategy: SharedStrategy;
-  /** A random integer below `count`. */
+  /** Returns a random integer below `count`. */
   draw(count: number): number;
-  /** Messages that wait for the member, as far as this node sees them. */
+  /** Number of messages that wait for the member, as far as this node knows. */
   countPending(member: SharedMember): number;
-  /** The member is known to have no space for a message now. */
+  /** True if the member is known to have no capacity for a message now. */
   isBusy(member: SharedMember): boolean;
 }
 
-/** The members of one shared subscription in the whole cluster (MQTT 5, 4.8.2). A member that is away is chosen only if none is connected. */
+/**
+ * The members of one shared subscription in the whole cluster (MQTT 5, 4.8.2). A disconnected member is chosen only if
+ * no member is connected.
+ */
 export class SharedGroup {
   /** `$share/{group}/{filter}`. */
   readonly text: string;
@@ -69,7 +72,10 @@ export class SharedGroup {
     return this.#takeTurn(local.length > 0 ? local : members, view);
   }
 
-  /** Chooses for a message that another node may send again. Each node finds the same member, whichever members are connected then. */
+  /**
+   * Chooses deterministically, for a message that another node may resend. Every node picks the same member, regardless
+   * of which members are connected.
+   */
   chooseAlike(topic: string, messageId: string, { strategy }: MemberView): SharedMember | undefined {
     return byKey([...this.#members], strategy === 'by-key' ? topic : messageId);
   }
@@ -91,7 +97,7 @@ export class SharedGroup {
   }
 }
 
-/** How a member gets a message. */
+/** The QoS, retain flag and identifiers with which a member receives a message. */
 export function memberTerms({ qos, id, retainAsPublished, text }: PlainSubscription, message: Message): DeliveryTerms {
   return {
     qos: lesserQos(qos, message.qos),

@@ -11,7 +11,10 @@ import { serialToText } from './slot-journal.js';
 import { filterToPrefix } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
-/** Carries out the request of a node in those of its slots that this node serves. Returns one answer for each command. After much work it stops early. */
+/**
+ * Applies the commands of a request to those of its slots that this node serves. Returns one response per applied
+ * command, and stops early when the budget `workBytes` is spent.
+ */
 export function applyCommands(
   { source, commands }: CommandsRequest,
   node: string,
@@ -33,17 +36,20 @@ export function applyCommands(
   return answers;
 }
 
-/** One message can change thousands of sessions. This limit keeps the event loop free and the writes small. */
+/**
+ * Work budget of one call, in written bytes. One message can change thousands of sessions, so this keeps the event loop
+ * responsive and the writes small.
+ */
 const workBytes = 262_144;
-/** A command takes the time of this many bytes, besides those that it writes. */
+/** Fixed cost of a command, in addition to the bytes that it writes. */
 const commandBytes = 256;
-/** A retained message is also sorted in, counted and encoded again. */
+/** Fixed cost of a `retain` command, whose message is also inserted in order, accounted and encoded again. */
 const retainBytes = 1024;
 
 /** The slots of a request. */
 interface ServedSlots {
   readonly all: ReadonlyMap<number, BrokerSlot>;
-  /** Those that lack sessions, and so may keep messages for them. */
+  /** The slots with a gap, which may buffer messages for missing sessions. */
   readonly keeping: readonly BrokerSlot[];
 }
 
@@ -56,13 +62,13 @@ function probe(filter: string, slots: ServedSlots['all'], host: SlotHost): Answe
   };
 }
 
-/** One message in the slots of its request. */
+/** One published message, while it is applied to the slots of its request. */
 interface Publication {
   readonly message: Message;
   readonly stored: StoredMessage;
   readonly serial: Serial;
   readonly job: Serial | undefined;
-  /** Only for a job: the slots that must remember it. */
+  /** The slots that must record the job as seen. Undefined unless a job has published the message. */
   readonly changed: Set<BrokerSlot> | undefined;
 }
 
@@ -89,7 +95,8 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
   if (subscriptions.length === 0) return codes.noSubscribers;
   const terms = findTerms(session, subscriptions, message);
   const { queues } = slot.clients;
-  // Before the test for a repetition, whose first answer may have been the same. The publisher of a job waits for no answer.
+  // This precedes the duplicate check, because the first response may have been `busy` too. No publisher waits for the
+  // response to a job.
   if (job === undefined && queues.mustWithhold(session.clientId, message, terms, serial)) return codes.busy;
   if (isRepeated(slot, serial, job) || getsFromItsNode(slot, session, terms)) return codes.success;
   queues.deliver(session, message, stored, terms);
@@ -98,7 +105,10 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
   return codes.success;
 }
 
-/** The little capacity for missing sessions is for acknowledged messages. */
+/**
+ * Buffers a message for the missing sessions of a gap. QoS 0 is skipped, to reserve the small capacity for acknowledged
+ * messages.
+ */
 function keepForMissing({ message, stored, serial, job, changed }: Publication, slot: BrokerSlot): void {
   if (!slot.gaps.isKeeping || message.qos === 0 || isRepeated(slot, serial, job)) return;
   slot.gaps.keep(message, stored);
@@ -109,7 +119,7 @@ function isRepeated({ journal }: BrokerSlot, serial: Serial, job: Serial | undef
   return journal.hasSeen(serial) || (job !== undefined && journal.hasSeen(job));
 }
 
-/** A connected client gets a message at QoS 0 from its own node. */
+/** True if the client gets the message from its own node rather than the slot, as a connected client does at QoS 0. */
 function getsFromItsNode({ clients }: BrokerSlot, { clientId }: Session, { qos }: DeliveryTerms): boolean {
   return qos === 0 && clients.all.get(clientId)?.record.state === 'connected';
 }

@@ -25,15 +25,26 @@ import { loadStepsPerSlice, SlotRecords } from './slot-records.js';
 import { SlotRetained } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
-/** What a slot begins with. */
+/** The input from which a slot is loaded. */
 export interface SlotStart {
-  /** They MUST NOT change until the slot has read them. */
+  /** The stored records. They MUST NOT change until the slot has read them. */
   readonly records: Iterable<readonly [string, Uint8Array]>;
-  /** Set if nodes that are away may have more records. */
+  /** Set if absent nodes may have more records of the slot. */
   readonly absence?: Absence | undefined;
 }
 
-/** The state machine of one slot on its owner: sessions and retained messages. Its effects collect in `journal`. */
+/**
+ * The state machine of one slot on its owner. A slot holds the sessions, retained messages and delayed messages whose
+ * keys hash to it.
+ *
+ * The driver, `OwnedSlots`, runs `load` to completion. It then calls `setTime` and `apply` for commands, and `unload`
+ * when the node loses the slot. The slot does no I/O: its record changes, notices and jobs collect in `journal`.
+ *
+ * Invariants:
+ * - The next owner can rebuild the slot from its records.
+ * - Senders resend commands, so a command that the journal has seen gets a response, but takes no effect again.
+ * - A client's command takes effect only if it names the client's current connection.
+ */
 export class BrokerSlot {
   readonly journal: SlotJournal;
   readonly clients: SlotClients;
@@ -51,7 +62,10 @@ export class BrokerSlot {
     this.setTime(wallMs);
   }
 
-  /** Reads its records, and pauses when `isFull` says so. Until that has ended, only `unload` may be called. */
+  /**
+   * Loads the slot from its records, and yields whenever `isFull` returns true. Until it has finished, only `unload`
+   * may be called.
+   */
   *load({ records: all, absence }: SlotStart, isFull: IsFull = countSteps(loadStepsPerSlice)): Sliced<void> {
     const records = yield* SlotRecords.read(all, isFull);
     const messages = yield* records.index(keyMarks.message);
@@ -70,21 +84,21 @@ export class BrokerSlot {
     );
   }
 
-  /** The driver calls it before other methods. */
+  /** Sets the slot's clock. The driver calls this before other methods. */
   setTime(wallMs: number): void {
     const { journal } = this;
     journal.now = toMonotonicMs(Math.floor(wallMs));
     journal.expiryNow = toMonotonicMs(Math.floor(Math.min(wallMs, journal.host.majorityMs?.() ?? wallMs)));
   }
 
-  /** This node does not own the slot any more. */
+  /** Releases the slot's share of the node's counters and indexes. Called when this node no longer owns the slot. */
   unload(): void {
     this.clients.unload();
     this.retained.unload();
     this.delayed.unload();
   }
 
-  /** Removes what is too old. */
+  /** Removes expired messages and stale bookkeeping. */
   sweep(): void {
     this.journal.sweep();
     this.retained.sweep();
@@ -97,7 +111,7 @@ export class BrokerSlot {
     }
   }
 
-  /** Carries out a command of a node. A command that was carried out before is only answered. */
+  /** Applies a command from a node. A duplicate gets a response, but is not applied again. */
   apply(command: SlotCommand, serial: Serial, node: string): Answer {
     const { journal, clients, retained } = this;
     const job = 'job' in command ? command.job : undefined;
@@ -114,7 +128,10 @@ export class BrokerSlot {
     return { kind: 'checked', route: clients.subscriptions.route, isInformed: journal.host.isBroker(node), unknown };
   }
 
-  /** The session that the client asks for may be on a node that is not back yet. */
+  /**
+   * True if the client must wait, because the session that it wants to resume may be on a node that has not returned
+   * yet.
+   */
   #mustWait({ clientId, start, connection }: OpenCommand): boolean {
     if (!this.gaps.holdsClients || start !== 'resume') return false;
     const record = this.clients.all.get(clientId)?.record;
@@ -154,7 +171,7 @@ export class BrokerSlot {
     const { clients, journal } = this;
     const isNew = client.record.isStored && !session.subscriptions.has(subscription.text);
     if (isNew && client.holding?.findRefusal('filters') !== undefined) {
-      // The connection ends here, so that a repetition of this command is refused too.
+      // Close the connection, so that a duplicate of this command is refused too.
       clients.close(client);
       return codes.quota;
     }
@@ -164,7 +181,10 @@ export class BrokerSlot {
     return codes.success;
   }
 
-  /** The packet identifier and the message are stored in one step, so the message is published once, wherever the client repeats it. */
+  /**
+   * Handles a PUBLISH at QoS 2. The packet identifier and the message are stored in one write, so the message is
+   * published once, whichever node the client resends it to.
+   */
   #receive(
     client: SlotClient,
     { packetId, message }: Extract<ClientCommand, { kind: 'receive' }>,
@@ -175,7 +195,7 @@ export class BrokerSlot {
     if (envelope !== undefined) return this.#receiveDelayed(session, packetId, envelope);
     if (isRepeated || session.hasIncoming(packetId)) return codes.success;
     if (this.journal.isBusy || !hasCapacityForIncoming(client, session)) {
-      // The connection ends here, so that a repetition of this command is refused too.
+      // Close the connection, so that a duplicate of this command is refused too.
       this.clients.close(client);
       return codes.busy;
     }
@@ -184,7 +204,10 @@ export class BrokerSlot {
     return codes.success;
   }
 
-  /** The packet identifier tells a repetition: it is stored with the message, and released only after the answer. */
+  /**
+   * Handles a delayed message at QoS 2. Duplicates are detected by the packet identifier, which is stored with the
+   * message and released only after the response.
+   */
   #receiveDelayed(session: Session, packetId: number, envelope: Envelope): number {
     if (session.hasIncoming(packetId)) return codes.success;
     const code = this.delayed.add(envelope);
@@ -192,7 +215,10 @@ export class BrokerSlot {
     return code;
   }
 
-  /** A full state store takes the message of a job, because no client sends that again. */
+  /**
+   * Stores a retained or delayed message. Even a full state store accepts the retained message of a job, because no
+   * client would resend it.
+   */
   #retain({ message, job }: Extract<SlotCommand, { kind: 'retain' }>, serial: Serial, isRepeated: boolean): number {
     const envelope = findEnvelope(message);
     return envelope === undefined
@@ -204,7 +230,8 @@ export class BrokerSlot {
     const { clientId, terms, job } = command;
     const message = bytesToMessage(command.message, 0);
     if (message === undefined) return codes.unspecified;
-    // Nobody waits for the answer about a job, or about the retained message for a new subscription.
+    // Only a waiting publisher can be refused. Nobody waits for the response to a job, or to a retained message for a
+    // new subscription.
     if (job === undefined && !terms.retain && this.clients.queues.mustWithhold(clientId, message, terms, serial)) {
       return codes.busy;
     }
@@ -251,7 +278,7 @@ export class BrokerSlot {
     return done(codes.success);
   }
 
-  /** All sessions, or the one of a client id. */
+  /** Lists all sessions, or only the session of the client id `only`. */
   list(only: string | undefined): readonly ClientSummary[] {
     const { all } = this.clients;
     return (only === undefined ? [...all.values()] : [all.get(only)])
@@ -279,9 +306,13 @@ function acknowledge(
   else session.onPubcomp(packetId, now);
 }
 
-/** A stored session keeps the QoS 2 messages that are not released over all its connections. */
+/**
+ * Whether the session may hold another unreleased QoS 2 message. In a stored session, these accumulate across
+ * connections.
+ */
 function hasCapacityForIncoming({ holding }: SlotClient, session: Session): boolean {
   return session.incomingCount < fewIncomingMax || holding?.usage.hasCapacityToKeep(holding.payer.owner) !== false;
 }
 
+/** Number of unreleased QoS 2 messages that a session may have without a capacity check. */
 const fewIncomingMax = 64;

@@ -1,30 +1,31 @@
 import type { ConnectionRecord, DeliveryTerms, PlainSubscription, Serial, WillRecord, PacketUses } from './records.js';
 
-/** Names one connection of a client. */
+/** Identifies one connection of a client. */
 export interface OfConnection {
   readonly clientId: string;
   readonly connection: string;
 }
 
-/** A client has connected. */
+/** Reports that a client has connected. */
 export interface OpenCommand {
   readonly kind: 'open';
   readonly clientId: string;
   readonly connection: ConnectionRecord;
   readonly account: string | undefined;
-  /** `again`: an old connection that the slot has forgotten. It takes over no other connection. */
+  /** `again` registers an existing connection that the slot has forgotten. It never takes over another connection. */
   readonly start: 'clean' | 'resume' | 'again';
   readonly expiryMs: number;
   readonly will: WillRecord | undefined;
 }
 
 /**
- * An `open` whose connection id ends with this is answered with `takenOver` if another node has a connection of the client. It is a part
- * of the id because earlier releases cannot read a new field. Their slots take that connection over at once.
+ * Suffix of the connection id that makes an `open` tentative: the slot responds with `takenOver` if the client has a
+ * connection on another node. The mark is part of the id because earlier releases cannot read a new field. Their slots
+ * take that connection over immediately.
  */
 export const tentativeMark = '_';
 
-/** What a connected client does. `receive` and `release` are its PUBLISH at QoS 2 and its PUBREL. */
+/** A command of a connected client. `receive` and `release` are its PUBLISH at QoS 2 and its PUBREL. */
 export type ClientCommand = OfConnection &
   (
     | { readonly kind: 'close'; readonly expiryMs: number; readonly keepsWill: boolean }
@@ -40,18 +41,21 @@ export type ClientCommand = OfConnection &
     | { readonly kind: 'release'; readonly packetId: number }
   );
 
-/** A message on its way to a slot. */
+/** The encoded message in a command. */
 export interface CarriedMessage {
   readonly message: Uint8Array;
-  /** Set if a job sends it. Another node may run the same job again. */
+  /** Set if a job sends the message. It is used for deduplication, because another node may run the same job again. */
   readonly job: Serial | undefined;
 }
 
-/** A message for one client. */
+/** Delivers a message to one client. */
 export interface GiveCommand extends CarriedMessage {
   readonly kind: 'give';
   readonly clientId: string;
-  /** Of a shared message only `shared` counts: the subscription of the member decides the rest. */
+  /**
+   * How the client gets the message. For a shared message only `shared` is used, and the member's subscription
+   * determines the rest.
+   */
   readonly terms: DeliveryTerms;
 }
 
@@ -66,7 +70,10 @@ export type SlotCommand =
   | { readonly kind: 'list'; readonly clientId: string | undefined }
   | { readonly kind: 'kick'; readonly clientId: string; readonly endsSession: boolean };
 
-/** `publish` and `probe` are for all slots of their request. `probe` asks which of them may have retained messages for a filter. */
+/**
+ * Any command. `publish` and `probe` apply to all slots of their request. `probe` finds out which of them may have
+ * retained messages for a filter.
+ */
 export type Command =
   | SlotCommand
   | ({ readonly kind: 'publish' } & CarriedMessage)
@@ -76,23 +83,23 @@ export type Command =
 export interface SharedMember {
   readonly clientId: string;
   readonly connection: string;
-  /** `undefined` while the client is away. */
+  /** The node of the connection, or `undefined` while the client is disconnected. */
   readonly node: string | undefined;
   readonly connectedAt: number;
   readonly isStored: boolean;
   readonly subscription: PlainSubscription;
 }
 
-/** Which messages a slot wants. */
+/** Describes the messages that a slot needs to receive. */
 export interface SlotRoute {
   readonly slot: number;
-  /** Higher for a later route. */
+  /** Version of the route. A later route has a higher stamp. */
   readonly stamp: number;
   readonly filters: readonly string[];
   readonly members: readonly SharedMember[];
 }
 
-/** A client or its session, for an operator. */
+/** A client or its session, as shown to an operator. */
 export interface ClientSummary {
   readonly clientId: string;
   readonly connection: ConnectionRecord;
@@ -103,7 +110,10 @@ export interface ClientSummary {
   readonly inFlight: number;
 }
 
-/** What a node has dropped or refused for a client. `kind` is the counter; the other fields are those of the last time. */
+/**
+ * Counts one kind of drop or refusal for a client on a node. `kind` names the counter, and `lastAt`, `why` and `topic`
+ * describe the latest occurrence.
+ */
 export interface ClientReport {
   readonly kind: string;
   readonly count: number;
@@ -112,7 +122,9 @@ export interface ClientReport {
   readonly topic: string | undefined;
 }
 
-/** The answer to a command. `done` has a reason code of MQTT, and the route if some broker may not know it yet. */
+/**
+ * The response to a command. `done` has an MQTT reason code, and the slot's route if some broker may not know it yet.
+ */
 export type Answer =
   | { readonly kind: 'done'; readonly code: number; readonly route?: SlotRoute | undefined }
   | {
@@ -127,7 +139,7 @@ export type Answer =
   | {
       readonly kind: 'checked';
       readonly route: SlotRoute;
-      /** The owner knows the sender and will send it later routes. */
+      /** True if the owner knows the sender as a broker, and will send it later routes. */
       readonly isInformed: boolean;
       /** Connections whose client id the slot does not know. */
       readonly unknown: readonly string[];
@@ -140,9 +152,12 @@ export type Answer =
 export interface SendNotice {
   readonly kind: 'send';
   readonly connection: string;
-  /** Grows with each message of the session, so that a repeated notice is recognised. */
+  /** Increases with each message of the session, so that a duplicate notice is recognised. */
   readonly place: number;
-  /** The highest place that was sent before; 0 if the slot begins again with the oldest message in flight. */
+  /**
+   * The highest `place` that was sent before, so that a lost notice is detected. 0 if the slot restarts from the oldest
+   * message in flight.
+   */
   readonly previous: number;
   readonly packetId: number;
   readonly dup: boolean;
@@ -159,7 +174,7 @@ export interface DirectNotice {
   readonly tried: readonly string[];
 }
 
-/** What is sent to a node. */
+/** A message from a slot or broker to the node of a connection, or to all brokers. */
 export type Notice =
   | SendNotice
   | DirectNotice
@@ -182,33 +197,41 @@ export interface CommandsRequest {
   readonly commands: readonly NumberedCommand[];
 }
 
-/** Notices for one node. A repeated request has the same number. */
+/** Notices for one node. A resent request has the same number. */
 export interface NoticesRequest extends Serial {
   readonly kind: 'notices';
   readonly notices: readonly Notice[];
 }
 
-/** The messages at QoS 1 and 2 that no broker may acknowledge, because the slots of the sender have no capacity for them. It replaces the last one. */
+/**
+ * Announces which messages at QoS 1 and 2 no broker may acknowledge, because the sender's slots have no capacity for
+ * them. It replaces the sender's previous announcement.
+ */
 export interface HeldRequest {
   readonly kind: 'held';
-  /** All of them: a slot that lacks sessions can keep no more. */
+  /** True if all messages are affected, because a slot with missing sessions cannot buffer any more. */
   readonly isCrowded: boolean;
-  /** Those for the sessions whose queues fill the heap. */
+  /** The filters of the sessions whose queues fill the heap. */
   readonly filters: readonly string[];
-  /** The filters hold only for the clients of these owners. Without the list they hold for all. */
+  /** Limits `filters` to the clients of these quota owners. If undefined, they apply to all clients. */
   readonly owners: readonly string[] | undefined;
 }
 
-/** Asks for the next sessions or retained messages of all slots of a node, in order. The reply names these slots in `confirmed`. */
+/**
+ * Requests the next sorted page of sessions or retained messages from all slots of a node. The reply lists these slots
+ * in `confirmed`.
+ */
 export type ListRequest =
   | { readonly kind: 'sessions'; readonly after: string }
   | { readonly kind: 'messages'; readonly filter: string; readonly after: string };
 
 /**
- * What one broker sends to another. `describe` asks for the sessions of connections there. `wills` has the answer `codes.busy` for each client id whose earlier
- * connection has not ended with all its effects. `retained` has that answer if retained messages of the receiver are still on their way to these slots.
- * `receipts` has it for each client id whose stored QoS 2 messages have not reached all their sinks. `offline` is answered when the events of that name which
- * the receiver has published so far have arrived.
+ * A request from one broker to another.
+ * - `describe` requests the sessions of connections on the receiver.
+ * - `wills` returns `codes.busy` for each client id whose previous connection still has pending effects.
+ * - `retained` returns `codes.busy` if the receiver's retained messages for these slots are not stored yet.
+ * - `receipts` returns `codes.busy` for each client id whose stored QoS 2 messages have not reached all their sinks.
+ * - `offline` returns once the `offline` events that the receiver has published so far have arrived.
  */
 export type PeerRequest =
   | CommandsRequest
@@ -222,13 +245,16 @@ export type PeerRequest =
   | { readonly kind: 'receipts'; readonly clientIds: readonly string[] }
   | { readonly kind: 'offline' };
 
-/** The slots that have confirmed their commands, and the answers. Commands behind the last answer have not run. */
+/**
+ * The slots that have confirmed their commands, and one response per command. Commands after the last response were not
+ * applied.
+ */
 export interface PeerReply {
   readonly confirmed: readonly number[];
   readonly answers: readonly Answer[];
 }
 
-/** An answer with a reason code. */
+/** Creates a response with a reason code. */
 export function done(code: number): Answer {
   return { kind: 'done', code };
 }

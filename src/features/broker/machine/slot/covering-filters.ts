@@ -1,9 +1,10 @@
-/** Most filters in the route of a slot. */
+/** Maximum number of filters in the route of a slot. */
 export const coveringFiltersMax = 16;
 
 /**
- * Returns a short list of filters that match every topic of `filters` and of `filter`; the same list if it does so already. When the list is full, the
- * new filter is joined with the most similar one: `car/1/door` and `car/2/door` become `car/+/door`. Here a wildcard also matches a leading `$`.
+ * Returns a short list of filters that match every topic of `filters` and of `filter`, or `filters` itself if it
+ * already does. When the list is full, the new filter is merged with the most similar one: `car/1/door` and
+ * `car/2/door` become `car/+/door`. Here a wildcard also matches a leading `$`.
  */
 export function cover(filters: readonly string[], filter: string): readonly string[] {
   if (filters.some((known) => covers(known, filter))) return filters;
@@ -13,7 +14,10 @@ export function cover(filters: readonly string[], filter: string): readonly stri
   return [...filters.filter((known) => !covers(added, known)), added];
 }
 
-/** Whether `join` gives `wide` itself. It is asked for each filter of a session, so it makes no lists. */
+/**
+ * Whether `wide` covers `filter`, that is, whether `join` would return `wide`. It runs for each filter of a session, so
+ * it allocates nothing.
+ */
 function covers(wide: string, filter: string): boolean {
   let at = 0;
   for (let index = 0; index < wide.length; index += 1) {

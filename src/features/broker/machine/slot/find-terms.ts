@@ -5,7 +5,10 @@ import { lesserQos } from '../router.js';
 import type { Session, Subscription } from '../session.js';
 import type { DeliveryTerms } from './records.js';
 
-/** A session gets a message once, at the best quality of service and with the identifiers of all matching subscriptions (MQTT 5, 3.3.4). */
+/**
+ * Computes how a session receives a message: once, at the highest QoS and with the identifiers of all matching
+ * subscriptions (MQTT 5, 3.3.4).
+ */
 export function findTerms(session: Session, subscriptions: readonly Subscription[], message: Message): DeliveryTerms {
   let qos: Qos = 0;
   let seesRetain = false;
@@ -15,7 +18,7 @@ export function findTerms(session: Session, subscriptions: readonly Subscription
     seesRetain ||= one.retainAsPublished;
     if (one.id !== undefined) (ids ??= []).push(one.id);
   }
-  // Subscriptions at QoS 0 are in the tree only with `queueQos0`.
+  // Add the identifiers of QoS 0 subscriptions, which are in the filter tree only with `queueQos0`.
   for (const one of session.subscriptions.values()) {
     if (one.id === undefined || !matchesAtQos0(one, message) || subscriptions.includes(one)) continue;
     seesRetain ||= one.retainAsPublished;

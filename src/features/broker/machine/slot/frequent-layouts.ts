@@ -1,4 +1,7 @@
-/** What brokers send for each message of a stored session. These layouts name their fields, so they need no loop and no search for a property. */
+/**
+ * Hand-written layouts for what brokers send for each message of a stored session. They access fields by name, which
+ * avoids the loop and the dynamic property lookup of the generic layouts.
+ */
 import type { Answer, Command, NumberedCommand, SendNotice, SlotRoute } from './commands.js';
 import { bytes, flag, type Layout, oneOf, text } from './layout.js';
 import { serialLayout, termsLayout } from './records.js';
@@ -62,7 +65,7 @@ export const sendLayout: Layout<SendNotice> = {
   }),
 };
 
-/** The answer `done`. */
+/** The response `done`. */
 export function createDoneLayout(routeLayout: Layout<SlotRoute>): Layout<Extract<Answer, { kind: 'done' }>> {
   return {
     write: (writer, { code, route }) => {

@@ -1,27 +1,27 @@
 import { BytePool } from '../../../../base/byte-pool.js';
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 
-/** How a value is written and read. `read` never throws: it fails the reader. */
+/** The binary encoding of a value. `read` never throws: it marks the reader as failed. */
 export interface Layout<T> {
   write(writer: ByteWriter, value: T): void;
   read(reader: ByteReader): T;
-  /** See `shortLived`. */
+  /** If true, `encode` writes into pooled memory. See `shortLived`. */
   readonly isShortLived?: boolean;
 }
 
-/** An integer from 0. */
+/** A non-negative integer. */
 export const whole: Layout<number> = {
   write: (writer, value) => writer.varint(value),
   read: (reader) => reader.varint(),
 };
 
-/** A text. The limit is above the longest text of MQTT. */
+/** A string. Its size limit is above that of any MQTT string. */
 export const text: Layout<string> = {
   write: (writer, value) => writer.text(value),
   read: (reader) => reader.text(262_144),
 };
 
-/** Bytes that share the memory of what is read. */
+/** Bytes that are read as a view of the input, without copying. */
 export const view: Layout<Uint8Array> = {
   write: (writer, value) => writer.block(value),
   read: (reader) => reader.block(reader.remaining),
@@ -33,10 +33,9 @@ export const bytes: Layout<Uint8Array> = {
   read: (reader) => new Uint8Array(view.read(reader)),
 };
 
-/** True or false. */
 export const flag: Layout<boolean> = oneOf(false, true);
 
-/** One of a few values, written as its place in the list. */
+/** One of a few values, written as its index in the list. */
 export function oneOf<const T>(first: T, ...others: readonly T[]): Layout<T> {
   const all = [first, ...others];
   return {
@@ -84,8 +83,9 @@ export function fields<T extends object>(layouts: FieldLayouts<T>): Layout<T> {
 }
 
 /**
- * Objects of several kinds. A kind is written as its place in `layouts`, so new kinds go to the end. A frequent kind has a whole layout in place of its
- * fields, because code that names the fields is several times faster than a loop over them.
+ * A union of objects, discriminated by `kind`. A kind is written as its index in `layouts`, so new kinds must be
+ * appended. A frequent kind can have a complete layout instead of field layouts, because code that names the fields is
+ * several times faster than a loop over them.
  */
 export function kinds<T extends { readonly kind: string }>(layouts: {
   readonly [Kind in T['kind']]:
@@ -132,18 +132,21 @@ function anyFields<T extends object>(entries: readonly (readonly [string, Layout
   };
 }
 
-/** For what is copied and forgotten soon after `encode`. It shares its memory with others, because memory of its own costs more than the writing. */
+/**
+ * Marks a layout whose encoded bytes are copied and discarded soon after `encode`. They use pooled memory, because a
+ * separate allocation costs more than the encoding.
+ */
 export function shortLived<T>(layout: Layout<T>): Layout<T> {
   return { ...layout, isShortLived: true };
 }
 
-/** The first byte of every record, and of everything that brokers send to each other. */
+/** The format version. It is the first byte of every record, and of everything that brokers send to each other. */
 export const slotFormat = 1;
 
 const scratch = new ByteWriter(1024);
 const pool = new BytePool();
 
-/** Writes the format and a value. */
+/** Encodes the format version and a value. */
 export function encode<T>(layout: Layout<T>, value: T): Uint8Array {
   scratch.reset();
   const writer = layout.isShortLived === true ? pool.begin(2048) : scratch;
