@@ -1,8 +1,10 @@
 import { BoundedMap } from '../../../../base/collections/bounded-map.js';
 
 /**
- * The stored sessions that have subscribed lately, and the retained topics that they have got live since. The node of the connection sends the retained messages
- * of a subscription to the slot, and a newer message of another node can overtake them. It is not stored: it matters only while both are on their way.
+ * Tracks the stored sessions that have subscribed recently, and the retained topics on which they have since received a
+ * live message. The node of the connection sends the retained messages of a new subscription to the slot, and a newer
+ * message from another node can overtake them. This state is not stored, because it matters only while both are in
+ * flight.
  */
 export class NewSubscribers {
   readonly #all = new Map<string, { readonly at: number; topics: BoundedMap<string, true> | undefined }>();
@@ -11,7 +13,7 @@ export class NewSubscribers {
     this.#all.set(clientId, { at: now, topics: undefined });
   }
 
-  /** The session has got a message that replaces the retained one of its topic. */
+  /** Records that the session has received a message that replaces the retained one of its topic. */
   onReplaced(clientId: string, topic: string): void {
     const found = this.#all.get(clientId);
     if (found !== undefined) (found.topics ??= new BoundedMap(topicsMax)).set(topic, true);
@@ -26,6 +28,10 @@ export class NewSubscribers {
   }
 }
 
-/** The last topics are enough: the node of the connection leaves out those whose new message it has seen on the bus. */
+/**
+ * Number of recent topics that are tracked per session. That suffices, because the node of the connection omits topics
+ * whose new message it has seen on the bus.
+ */
 const topicsMax = 1000;
+/** How long a session is tracked after it has subscribed. */
 const newMs = 60_000;

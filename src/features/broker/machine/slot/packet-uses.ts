@@ -4,24 +4,31 @@ import { keyMarks, type PacketUses, recordLayouts } from './records.js';
 import type { SlotJournal } from './slot-journal.js';
 import type { SlotRecords } from './slot-records.js';
 
-/** Identifiers that differ by a multiple of this share a count. If both are in flight, the later one loses its name at a repetition. */
+/**
+ * Number of release counters. Identifiers that differ by a multiple of this share a counter. If two of them are in
+ * flight, a resend of the later one can get a different name.
+ */
 const groupCount = 64;
 
-/** The uses after a PUBREL. The slot and the node of the connection MUST both count each one. */
+/** Returns the counters after a PUBREL. The slot and the node of the connection MUST both count each one. */
 export function countRelease({ session, counts }: PacketUses, packetId: number): PacketUses {
   const next = Array.from({ length: groupCount }, (_, at) => (counts[at] ?? 0) + Number(at === packetId % groupCount));
   return { session, counts: next };
 }
 
 /**
- * Names the QoS 2 message that has a packet identifier now. A repetition gets the same name at any node, also if the slot never got the first try.
- * The next message with this identifier gets another name, because a PUBREL lies between them.
+ * Returns a deduplication id for the QoS 2 message that currently has this packet identifier. A resend gets the same id
+ * on any node, even if the slot never received the first attempt. The next message with this identifier gets another
+ * id, because a PUBREL lies between them.
  */
 export function nameMessage({ session, counts }: PacketUses, packetId: number): string {
   return `${session} ${packetId} ${counts[packetId % groupCount] ?? 0}`;
 }
 
-/** The uses of the packet identifiers of the stored sessions in a slot. They are written together with the opening and with each release. */
+/**
+ * Counts how often the stored sessions of a slot have used their packet identifiers. The counters are written together
+ * with the `open` and with each release.
+ */
 export class SlotPacketUses {
   readonly #journal: SlotJournal;
   readonly #all = new Map<string, PacketUses>();
@@ -37,7 +44,10 @@ export class SlotPacketUses {
     });
   }
 
-  /** The uses for the connection of a stored session. `undefined` while a broker of an earlier release may take part, which would count nothing. */
+  /**
+   * Returns the counters for a connection of a stored session. Returns `undefined` unless the slots are strict, because
+   * a broker of an earlier release may then take part, which would not count.
+   */
   open(clientId: string, connection: string): PacketUses | undefined {
     if (this.#journal.host.isStrict?.() !== true) return undefined;
     if (!this.#all.has(clientId)) this.#save(clientId, { session: connection, counts: [] });

@@ -75,7 +75,10 @@ const command = kinds<Command>({
   kick: { clientId: text, endsSession: flag },
 });
 
-/** An `opened` with `uses`. It is a kind of its own, because earlier releases read `opened`. */
+/**
+ * The wire form of an `opened` response with `uses`. It is a separate kind, so that earlier releases can still read
+ * `opened`.
+ */
 type Counted = Omit<Extract<Answer, { kind: 'opened' }>, 'kind'> & {
   readonly kind: 'counted';
   readonly uses: PacketUses;
@@ -118,7 +121,7 @@ const notice = kinds<Notice>({
   moved: { slot: whole },
 });
 
-/** A request on a link. */
+/** The encoding of a request between brokers. */
 export const requestLayout: Layout<PeerRequest> = shortLived(
   kinds<PeerRequest>({
     commands: {
@@ -139,7 +142,7 @@ export const requestLayout: Layout<PeerRequest> = shortLived(
   }),
 );
 
-/** A reply on a link. */
+/** The encoding of a reply between brokers. */
 export const replyLayout: Layout<PeerReply> = shortLived(
   fields<PeerReply>({ confirmed: list(whole), answers: list(answer) }),
 );

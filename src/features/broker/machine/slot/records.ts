@@ -22,7 +22,7 @@ import {
 } from './layout.js';
 import { bytesToMessage, qosLayout } from './stored-message.js';
 
-/** The first character of each key in a slot. Times in records are wall times. */
+/** The first character of the key of each kind of record in a slot. All times in records are wall times. */
 export const keyMarks = {
   client: 'c',
   subscription: 's',
@@ -57,33 +57,36 @@ export interface WillRecord {
   readonly delayMs: number;
 }
 
-/** What a slot knows of a client id. */
+/** The stored state of a client id. */
 export interface ClientRecord {
-  /** The present connection, or the last one. */
+  /** The current connection, or the last one. */
   readonly connection: ConnectionRecord;
-  /** `lost`: the node of the connection is gone. The client may still be connected there, in a partition. */
+  /** `lost` means that the node of the connection is gone. In a partition, the client may still be connected to it. */
   readonly state: 'connected' | 'away' | 'lost';
   readonly leftAt: number;
   /** The verified user, if the broker verifies users. */
   readonly account: string | undefined;
-  /** The slot has the session. Otherwise the node of the connection has it. */
+  /** True if the session is stored in the slot. Otherwise it lives on the node of the connection. */
   readonly isStored: boolean;
-  /** The connection continued an earlier session. */
+  /** True if the connection resumed an earlier session (Session Present). */
   readonly isPresent: boolean;
   readonly expiryMs: number;
   readonly will: WillRecord | undefined;
 }
 
-/** A subscription without the rights of its client. */
+/** A subscription without the permission check of its client. */
 export type PlainSubscription = Omit<Subscription, 'mayRead'>;
 
-/** Says whose a record is. After a partition, two users may have had the same client id. */
+/**
+ * The client that a record belongs to. It includes the account, because after a partition two users may have had the
+ * same client id.
+ */
 export interface OfClient {
   readonly clientId: string;
   readonly account: string | undefined;
 }
 
-/** How a client gets a message. */
+/** The QoS and options with which a client receives a message. */
 export interface DeliveryTerms extends DeliveryWishes {
   readonly qos: Qos;
 }
@@ -94,63 +97,62 @@ export interface DeliveryRecord extends OfClient, DeliveryTerms {
   readonly place: number;
   readonly packetId: number;
   readonly isReleased: boolean;
-  /** The connection for which the packet identifier counts. */
+  /** Id of the connection on which `packetId` is valid. */
   readonly sentOn: string;
 }
 
-/** Names a command or a job. The numbers of one source grow. */
+/** Identifies a command or a job. The numbers of one source increase. */
 export interface Serial {
   readonly source: string;
   readonly number: number;
 }
 
-/** Work that the owner of the slot has to do. */
+/** Work for the owner of the slot. It is stored, so that the next owner can repeat it. */
 export type Job =
   | { readonly kind: 'publish'; readonly message: Uint8Array; readonly willId: string | undefined }
   | { readonly kind: 'share'; readonly message: Uint8Array; readonly clientId: string; readonly shared: string }
   | { readonly kind: 'offline'; readonly clientId: string; readonly connection: ConnectionRecord };
 
-/** A job with its name and its place among the others. */
+/** A job with its id, and its position (`place`) in the order of jobs. */
 export interface JobRecord {
   readonly serial: Serial;
   readonly place: number;
   readonly job: Job;
 }
 
-/** The last number of a source that changed the slot. */
+/** The highest number of a source that has changed the slot. Commands up to it are duplicates. */
 export interface ProgressRecord {
   readonly number: number;
   readonly at: number;
 }
 
-/** The slot began while nodes with its records were away. */
+/** Records that the slot was started while nodes with its records were absent. */
 export interface GapRecord {
   readonly nodes: readonly string[];
   readonly since: number;
-  /** Until then no client is told that it has no session. */
+  /** Until this time, no client is informed that it has no session. */
   readonly waitsUntil: number;
-  /** A message was not kept. */
+  /** True if a message was lost because the buffer was full. */
   readonly isFull: boolean;
 }
 
-/** A message that waits for the sessions of a gap. */
+/** A message that is buffered for the missing sessions of a gap. */
 export interface KeptRecord {
   readonly place: number;
   /** The client id, if it is a message for one client. */
   readonly recipient: string | undefined;
-  /** The shared subscriptions that have got it. */
+  /** The shared subscriptions that have already received the message. */
   readonly groups: readonly string[];
 }
 
 /** How often a stored session has used its packet identifiers for QoS 2 messages. See `nameMessage`. */
 export interface PacketUses {
-  /** The id of a connection of this session, and of no other session. */
+  /** Identifies the session: the id of one of its connections. */
   readonly session: string;
-  /** The releases in each group of identifiers. */
+  /** Number of releases for each group of identifiers. */
   readonly counts: readonly number[];
 }
 
-/** See `ConnectionRecord`. */
 export const connectionLayout: Layout<ConnectionRecord> = fields<ConnectionRecord>({
   id: text,
   node: text,
@@ -161,10 +163,8 @@ export const connectionLayout: Layout<ConnectionRecord> = fields<ConnectionRecor
   receiveMax: whole,
 });
 
-/** See `WillRecord`. */
 export const willLayout: Layout<WillRecord> = fields<WillRecord>({ message: bytes, delayMs: whole });
 
-/** See `PlainSubscription`. */
 export const subscriptionLayout: Layout<PlainSubscription> = fields<PlainSubscription>({
   text,
   filter: text,
@@ -177,7 +177,6 @@ export const subscriptionLayout: Layout<PlainSubscription> = fields<PlainSubscri
 
 const idsLayout = list(whole);
 
-/** See `DeliveryTerms`. */
 export const termsLayout: Layout<DeliveryTerms> = {
   write: (writer, { qos, retain, subscriptionIds, shared }) => {
     writer.u8(qos);
@@ -242,12 +241,11 @@ function readOptionalText(reader: ByteReader): string | undefined {
   return reader.u8() === 0 ? undefined : text.read(reader);
 }
 
-/** See `Serial`. */
 export const serialLayout: Layout<Serial> = fields<Serial>({ source: text, number: whole });
 
 const ofClient: FieldLayouts<OfClient> = { clientId: text, account: optional(text) };
 
-/** The value of each kind of record. A message is in `stored-message.ts`. */
+/** The layout of the value of each kind of record. That of messages is in `stored-message.ts`. */
 export const recordLayouts: FieldLayouts<{
   client: ClientRecord;
   subscription: OfClient & { readonly at: number; readonly subscription: PlainSubscription };
@@ -293,23 +291,29 @@ export const recordLayouts: FieldLayouts<{
   uses: fields<PacketUses>({ session: text, counts: list(whole) }),
 };
 
-/** Both sides of a partition changed a record. Queues need no rule: each message has a record of its own, under its id. */
+/**
+ * Resolves a record that both sides of a partition have changed. Queues need no rule, because each message has its own
+ * record under its id.
+ */
 export function mergeRecords(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
   const values = sides.map(({ value }) => value).toSorted((left, right) => rank(key, right) - rank(key, left));
-  // A retained message builds on no earlier one. So the later one stays also if its side is partial, as it would in one broker.
+  // A retained message does not depend on earlier ones. So the later one wins even if its side is partial, as it would
+  // on a single broker.
   if (key.startsWith(keyMarks.retained) && !haveSamePayload(values)) dropped?.();
   return (key.startsWith(keyMarks.client) ? findLostClient(values) : undefined) ?? values[0];
 }
 
 /**
- * One side has published the will of an earlier connection and has seen nothing of the later one. So the later one counts as lost too, and its client
- * connects and announces itself again. `values` begins with the record that stays.
+ * Handles the case that one side has published the will of an earlier connection, and has not seen the later one. The
+ * later connection is then marked as lost too, so that its client reconnects and announces itself again. `values`
+ * begins with the winning record.
  */
 function findLostClient(values: readonly Uint8Array[]): Uint8Array | undefined {
   const [kept, ...others] = values.map((value) => decode(recordLayouts.client, value));
   if (kept?.state !== 'connected' || kept.will === undefined) return undefined;
   const lost = others.find((other) => other?.state === 'lost' && other.will === undefined);
-  // A stored session must not expire by this. It lasts as long as the one on the other side, which is still there.
+  // Marking it as lost must not make a stored session expire. It must last as long as the session on the other side,
+  // which still exists.
   if (lost === undefined || (kept.isStored && (!lost.isStored || kept.expiryMs < lost.expiryMs))) return undefined;
   return encode(recordLayouts.client, { ...kept, state: 'lost', leftAt: Math.max(lost.leftAt, kept.connection.at) });
 }
@@ -326,8 +330,9 @@ function rank(key: string, value: Uint8Array): number {
   return findRank[key.charAt(0)]?.(value) ?? 0;
 }
 
+/** Ranks the versions of a record, by the first character of its key. The highest rank wins a merge. */
 const findRank: Readonly<Record<string, (value: Uint8Array) => number | undefined>> = {
-  // The later connection stays. If a connection has ended on one side, it has ended.
+  // The later connection wins. For the same connection, an ended state wins over `connected`.
   [keyMarks.client]: (value) => {
     const record = decode(recordLayouts.client, value);
     return record && record.connection.at * 4 + ['connected', 'lost', 'away'].indexOf(record.state);

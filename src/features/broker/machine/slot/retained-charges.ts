@@ -4,20 +4,26 @@ import { findMqttTenant } from '../../../../base/tenant-names.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { SlotUsage } from './slot-host.js';
 
-/** The name that a retained message of this user gets; `undefined` without a quota, so that such messages cost nothing more. */
+/**
+ * Returns the user name to store with a retained message, for quota accounting. Returns `undefined` if no quota
+ * applies, so that the message does not grow.
+ */
 export function findRetainer(payer: Payer | undefined, user: string | undefined): string | undefined {
   if (payer === undefined) return undefined;
   return payer.quotas.retainedBytesMax === undefined ? findRetainer(payer.part, user) : (user ?? '');
 }
 
-/** What a stored message counts for `retainedBytesMax`, and for whom. */
+/** The bytes that a stored message counts towards `retainedBytesMax`, and who is charged. */
 export interface Charge {
   readonly user: string | undefined;
   readonly tenant: string | undefined;
   readonly bytes: number;
 }
 
-/** `undefined` if nobody pays. A tenant pays for all its topics, because its rules and its requests over HTTP retain messages too. */
+/**
+ * Returns the charge for a message, or `undefined` if nobody is charged. A tenant is charged for all its topics,
+ * because its rules and HTTP requests also retain messages.
+ */
 export function findCharge(message: Message | undefined): Charge | undefined {
   if (message === undefined) return undefined;
   const { topic, keptBytes, retainer: user } = message;
@@ -26,8 +32,8 @@ export function findCharge(message: Message | undefined): Charge | undefined {
 }
 
 /**
- * Counts the retained or the delayed messages of one slot for the quotas of their users and tenants. Only the slot sees every way in which a message ends, and it counts them
- * again when it is loaded.
+ * Charges the retained or delayed messages of one slot to the quotas of their users and tenants. This is done in the
+ * slot, because only it sees every way in which a message ends. The charges are recomputed when the slot is loaded.
  */
 export class RetainedCharges {
   readonly #users: SlotUsage | undefined;
@@ -38,7 +44,7 @@ export class RetainedCharges {
     this.#users = users;
   }
 
-  /** Says whether the quota has capacity for a message in place of the one with this key. */
+  /** Whether the quota has capacity for a message that replaces the one with this key. */
   allows(key: string, charge: Charge | undefined): boolean {
     if (charge === undefined || this.#users === undefined) return true;
     const { user, tenant, bytes } = charge;
@@ -49,12 +55,12 @@ export class RetainedCharges {
       growth <= 0 || this.#users?.usage.findRefusal(one, 'retained', growth) === undefined;
     const ownGrowth = growthOf(earlier?.account.name === nameOf(charge));
     if (tenant === undefined) return hasCapacity(payer, ownGrowth);
-    // The earlier message on this topic was the tenant's too, whichever login had retained it.
+    // The earlier message on this topic was also charged to the tenant, whichever login retained it.
     const { part, ...whole } = payer;
     return hasCapacity(whole, growthOf(true)) && (part === undefined || hasCapacity(part, ownGrowth));
   }
 
-  /** Counts a message, or none, in place of the one with this key. */
+  /** Replaces the charge for this key. `undefined` removes it. */
   set(key: string, charge: Charge | undefined): void {
     this.#release(key);
     if (charge === undefined || this.#users === undefined) return;

@@ -16,7 +16,23 @@ import { findTextCost, heapCosts, type Payer, type Quotas } from '../../../../cl
 import { findTenant } from '../../../../base/tenant-names.js';
 import type { SlotUsage } from './slot-host.js';
 
-/** The client ids of one slot: which connection each has, when its will is published, and when its session ends. */
+/**
+ * The state machine of the client ids in one slot: which connection each has, when its will is published, and when its
+ * session ends. `BrokerSlot` calls it for commands, and the driver's tick for deadlines.
+ *
+ * A client is in one of these states:
+ * - `connected`, after `open`.
+ * - `away`, after its connection was closed, kicked or taken over.
+ * - `lost`, if its node is gone or no longer lists the connection.
+ *
+ * In `away` and `lost`, the will is published after its delay, or when the session ends. A clean session ends with its
+ * connection, but the record of a lost one remains for `lostMs`.
+ *
+ * Invariants:
+ * - A client id has at most one connection. `open` ends the previous one first.
+ * - The will is removed from the record in the same commit that adds its job.
+ * - After a load, nothing is sent to a connection until its node has sent `check`.
+ */
 export class SlotClients {
   readonly all: Map<string, SlotClient> = new Map();
   readonly queues: SlotQueues;
@@ -25,7 +41,7 @@ export class SlotClients {
   readonly #journal: SlotJournal;
   /** The connected clients of each node. */
   readonly #byNode = new Map<string, Set<SlotClient>>();
-  /** The sessions that have left a group during their connection. */
+  /** Sessions that have unsubscribed from a shared subscription during their current connection. */
   readonly #leavers = new WeakSet<Session>();
   /** No will is due and no session ends before this time. */
   #dueAt = Number.POSITIVE_INFINITY;
@@ -37,12 +53,15 @@ export class SlotClients {
     this.uses = new SlotPacketUses(journal);
   }
 
-  /** The wall time of the next will or end of a session. */
+  /** Wall time of the next will or session expiry. */
   get dueAt(): number {
     return this.#dueAt;
   }
 
-  /** Sessions send nothing until the node of their connection has called `check`: that node may be on the other side of a partition. */
+  /**
+   * Loads the clients, subscriptions and queues. Sessions send nothing until the node of their connection has sent
+   * `check`, because that node may be on the other side of a partition.
+   */
   *load(records: SlotRecords, messages: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;
     yield* journal.read(
@@ -67,7 +86,10 @@ export class SlotClients {
     }
   }
 
-  /** A merge can bring the will of an earlier connection, which the present one has not waited for. So its client must announce itself again. A slot that has only moved disconnects nobody. */
+  /**
+   * Disconnects a client whose current connection has not waited for the pending will of an earlier one, so that it
+   * announces itself again. Only a merge causes that. A slot that has merely moved disconnects nobody.
+   */
   #checkWill(job: Job): void {
     if (job.kind !== 'publish' || job.willId === undefined) return;
     const client = this.all.get(findEndedClient(job) ?? '');
@@ -86,7 +108,7 @@ export class SlotClients {
     }
   }
 
-  /** The client, if this is its present connection. */
+  /** Returns the client, if the given connection is its current one. */
   findConnected({ clientId, connection }: OfConnection): SlotClient | undefined {
     const client = this.all.get(clientId);
     return client?.record.state === 'connected' && client.record.connection.id === connection ? client : undefined;
@@ -107,17 +129,17 @@ export class SlotClients {
     return { kind: 'opened', isPresent, isStored, subscriptions, ...(uses && { uses }) };
   }
 
-  /** The connection has ended. */
+  /** Records that the connection has ended. */
   close(client: SlotClient, changes: Partial<ClientRecord> = {}): void {
     client.session?.detach();
     this.#update(client, { state: 'away', leftAt: this.#journal.now, ...changes });
-    // A node that has failed could not drop the will of a revoked login.
+    // The will of a revoked login is dropped here, because a failed node could not do it.
     if (this.#journal.host.isWillRevoked?.(client.clientId, client.record) === true) this.dropWill(client);
     this.subscriptions.onConnection(client);
     this.#expire(client);
   }
 
-  /** Ends the connection, if there is one. */
+  /** Ends the connection, if there is one, and notifies its node. */
   disconnect(client: SlotClient, why: 'taken-over' | 'kicked' | 'lost'): void {
     const { connection, state } = client.record;
     if (state !== 'connected') return;
@@ -148,11 +170,14 @@ export class SlotClients {
     this.#update(client, { will: undefined });
   }
 
-  /** Compares the connections of a node with the records. Returns those whose client id is unknown. */
+  /**
+   * Reconciles the records with the connections that a node reports. Returns the connections whose client id is
+   * unknown.
+   */
   check(node: string, connections: readonly OfConnection[], isRepeated: boolean): readonly string[] {
     const listed = new Set(connections.map(({ connection }) => connection));
     for (const client of this.#byNode.get(node) ?? []) {
-      // A repeated list is older than the records.
+      // The list in a duplicate command is older than the records, so it disconnects nobody.
       if (isRepeated || listed.has(client.record.connection.id)) this.queues.attach(client);
       else this.disconnect(client, 'lost');
     }
@@ -169,7 +194,9 @@ export class SlotClients {
     return unknown;
   }
 
-  /** Does what is due. */
+  /**
+   * Disconnects the clients of nodes that are gone, redistributes shared messages, and handles due wills and expiries.
+   */
   tick(isGone: (node: string) => boolean): void {
     for (const [node, clients] of this.#byNode) {
       if (clients.size === 0) this.#byNode.delete(node);
@@ -181,7 +208,7 @@ export class SlotClients {
     for (const client of this.all.values()) this.#expire(client);
   }
 
-  /** If a member is away and another one is connected, that one gets the messages of the shared subscription. */
+  /** Passes a disconnected member's messages of a shared subscription to other members, if one of them is connected. */
   handOver({ clientId, record, session }: SlotClient, shared: string): void {
     if (record.state === 'connected' || session === undefined || session.sentCount + session.queuedCount === 0) return;
     if (this.#journal.host.hasConnectedMember(shared, clientId)) this.#shareAll(session, (text) => text === shared);
@@ -192,14 +219,20 @@ export class SlotClients {
     this.subscriptions.delete(client, text);
   }
 
-  /** The connection has ended. The other members get the messages of the groups that it has left, which its client may no longer be allowed to read. */
+  /**
+   * Called when a connection has ended. Passes the messages of the groups that the client has left to their other
+   * members, because it may no longer be allowed to read them.
+   */
   handOverLeft({ clientId, session }: SlotClient): void {
     if (session === undefined || !this.#leavers.delete(session)) return;
     const { host } = this.#journal;
     this.#shareAll(session, (text) => !session.subscriptions.has(text) && host.hasMember(text, clientId));
   }
 
-  /** Gives a message to another member. Without one the shared subscription has ended, and its messages with it (MQTT 5, 4.8.2). */
+  /**
+   * Passes a message to another member. If there is none, the shared subscription has ended, and its messages are
+   * dropped (MQTT 5, 4.8.2).
+   */
   share(shared: string, message: Message, except: string): void {
     const clientId = this.#journal.host.chooseMember(shared, message, except)?.clientId;
     if (clientId !== undefined) {
@@ -226,7 +259,10 @@ export class SlotClients {
     return refusal === undefined ? undefined : codes.quota;
   }
 
-  /** The client may have given this attempt up long ago, and the recorded connection may be its next one. */
+  /**
+   * Refuses a tentative `open` if the client is connected to a live broker. The client may have abandoned this attempt
+   * long ago, and the recorded connection may be its next one.
+   */
   #findRival({ clientId, connection: { id } }: OpenCommand): number | undefined {
     const record = this.all.get(clientId)?.record;
     if (record?.state !== 'connected' || !id.endsWith(tentativeMark)) return undefined;
@@ -235,7 +271,7 @@ export class SlotClients {
 
   #open({ clientId, connection, account, start, expiryMs, will }: OpenCommand): void {
     const earlier = this.all.get(clientId);
-    // The clocks of the nodes differ, and a merge must still see which connection was later.
+    // Node clocks differ, but a merge must still see which connection was later.
     const at = Math.max(connection.at, (earlier?.record.connection.at ?? 0) + 1);
     if (earlier !== undefined) {
       this.disconnect(earlier, 'taken-over');
@@ -256,7 +292,7 @@ export class SlotClients {
     };
     const client = kept ?? this.#add(clientId, record);
     this.#update(client, record);
-    // A connection that is recorded again has its CONNACK already.
+    // A connection that is registered again already has its CONNACK, so it waits for no will.
     if (start !== 'again') this.#journal.awaitWills(clientId, record.connection);
     if (client.session !== undefined) this.queues.renew(client.session);
     this.subscriptions.onConnection(client);
@@ -308,7 +344,7 @@ export class SlotClients {
       new SessionPayer(users, record.account, findTenant(clientId)),
       record.isStored ? 'stored' : 'memory',
     );
-    // The client id is also in the keys of its records.
+    // The client id counts twice, because it is also in the keys of its records.
     const textBytes = findTextCost(clientId, clientId, record.connection.user);
     holding?.add('sessions', record.isStored ? 1 : 0, heapCosts.session + textBytes);
     const client: SlotClient = { clientId, record, session: undefined, holding };
@@ -326,6 +362,7 @@ export class SlotClients {
     this.#journal.write(keyMarks.client + client.clientId, encode(recordLayouts.client, client.record));
   }
 
+  /** Lowers `#dueAt` to the next deadline of a disconnected client. */
   #plan(record: ClientRecord): void {
     this.#dueAt = Math.min(
       this.#dueAt,
@@ -334,6 +371,7 @@ export class SlotClients {
     );
   }
 
+  /** Adds a client to, or removes it from, the session counters and `#byNode`. */
   #count(client: SlotClient, sign: 1 | -1): void {
     const { counters } = this.#journal.host;
     const { state, connection } = client.record;
@@ -345,7 +383,7 @@ export class SlotClients {
   }
 }
 
-/** A session outlives the changes of its account, so it asks for the quotas each time. */
+/** The payer of a session. It looks the quotas up on each access, because a session outlives changes of its account. */
 class SessionPayer implements Payer {
   readonly owner: string;
   readonly #users: SlotUsage;
@@ -368,7 +406,7 @@ class SessionPayer implements Payer {
   }
 }
 
-/** False for a record that only says that a clean session was lost. */
+/** False for a record that only remembers the lost connection of a clean session. */
 export function hasSession({ isStored, state }: ClientRecord): boolean {
   return isStored || state === 'connected';
 }

@@ -12,15 +12,16 @@ import type { SlotJournal } from './slot-journal.js';
 import { recordSteps } from './slot-records.js';
 import { bytesToMessage } from './stored-message.js';
 
-/** No client or program can publish on such a topic, because it has a wildcard. */
+/** Topic prefix of envelopes. It contains a wildcard, so no client or program can publish on such a topic. */
 const envelopePrefix = '$SYS/delayed#/';
 
-/** What the keys of delayed messages begin with. */
+/** Key prefix of the records of delayed messages. */
 export const delayedKeyPrefix: string = keyMarks.retained + envelopePrefix;
 
 /**
- * Wraps a delayed message into a retained one, which a broker of an earlier release can take and keep. The topics sort by `dueAt`, a wall time,
- * and then by `id`. Ids of one source MUST grow in length or in value. `account` is the verified user, whose revocation ends the message.
+ * Wraps a delayed message in a retained message, the envelope, which a broker of an earlier release can accept and
+ * store. Envelope topics sort by `dueAt`, a wall time, and then by `id`. The ids of one source MUST increase in length
+ * or in value. `account` is the verified user, whose revocation drops the message.
  */
 export function toEnvelope(message: Uint8Array, dueAt: number, id: string, account?: string): MessageFields {
   const topic = `${envelopePrefix}${String(Math.ceil(dueAt)).padStart(timeDigits, '0')}/${id.padStart(32, '-')}`;
@@ -32,7 +33,7 @@ export interface Envelope extends Pick<MessageFields, 'topic' | 'payload' | 'ret
   readonly bytes: Uint8Array;
 }
 
-/** Reads the bytes of a message, if it is an envelope. */
+/** Decodes a message, and returns it only if it is an envelope. */
 export function findEnvelope(bytes: Uint8Array): Envelope | undefined {
   const message = bytesToMessage(bytes, 0);
   return message?.topic.startsWith(envelopePrefix) === true
@@ -44,18 +45,18 @@ interface DelayedRecord {
   readonly key: string;
   readonly value: Uint8Array;
   readonly account: string | undefined;
-  /** The wall time when the slot took it. */
+  /** Wall time at which the slot accepted the message. */
   readonly at: number;
 }
 
-/** The messages of one slot that wait for their time. Each then becomes a job, in the same write that removes it. */
+/** The delayed messages of one slot. When one is due, it becomes a job in the same write that removes it. */
 export class SlotDelayed {
   readonly #journal: SlotJournal;
   readonly #holding: Holding | undefined;
   readonly #charges: RetainedCharges;
   /** Sorted by key, so the first one is due first. */
   #records = new SortedRecords<DelayedRecord>();
-  /** What `load` has counted, until it has sorted them. */
+  /** Records that `load` has counted but not sorted yet. `unload` must uncount them too. */
   #loading: DelayedRecord[] = [];
 
   constructor(journal: SlotJournal) {
@@ -84,8 +85,11 @@ export class SlotDelayed {
   }
 
   /**
-   * Keeps the envelope of a command that may be repeated. Returns a reason code. A repeated message that is not here was published or refused. So the
-   * slot stores the last refusal of each source, and takes a message again if it may have been refused: twice is better than never.
+   * Stores the envelope of a command that may be a duplicate. Returns a reason code.
+   *
+   * If a duplicate's message is not stored here, it was either published or refused. The slot therefore records the
+   * last refusal of each source, and accepts a message again if it may have been refused: a duplicate is better than a
+   * loss.
    */
   addOnce(envelope: Envelope, { source, number }: Serial, isRepeated: boolean): number {
     const journal = this.#journal;
@@ -97,7 +101,7 @@ export class SlotDelayed {
     return code;
   }
 
-  /** Keeps an envelope, unless it is here already. Returns a reason code. */
+  /** Stores an envelope, unless it is already stored. Returns a reason code. */
   add({ topic, payload, retainer, bytes }: Envelope): number {
     const { host, now } = this.#journal;
     const key = keyMarks.retained + topic;
@@ -116,13 +120,13 @@ export class SlotDelayed {
     return codes.success;
   }
 
-  /** The wall time of the next message. */
+  /** Wall time at which the next message is due. */
   get dueAt(): number {
     const first = this.#records.findFirst('');
     return first === undefined ? Number.POSITIVE_INFINITY : keyToTime(first.key);
   }
 
-  /** Publishes what is due. The rest follows at the next call, if there is much. */
+  /** Publishes up to `tickMessagesMax` due messages. The rest follows on the next call. */
   tick(): void {
     const journal = this.#journal;
     for (let count = 0; count < tickMessagesMax && !journal.isBusy; count += 1) {
@@ -137,7 +141,10 @@ export class SlotDelayed {
     }
   }
 
-  /** Drops and reports the messages that were taken before the revocation of their user. `findRevokedAt` gives a wall time, or 0. */
+  /**
+   * Drops and reports the messages that were accepted before their user was revoked. `findRevokedAt` returns a wall
+   * time, or 0.
+   */
   revoke(findRevokedAt: (account: string) => number): void {
     const all = [...this.#records.from('')];
     for (const { key, value, account, at } of all) {
@@ -191,9 +198,12 @@ function keyToTime(key: string): number {
   return Number(key.slice(delayedKeyPrefix.length, delayedKeyPrefix.length + timeDigits));
 }
 
-/** Otherwise small messages of one user would fill `delayedMax`, far below its quota. */
+/**
+ * Minimum charge per message. Without it, small messages of one user could fill `delayedMax` while far below the user's
+ * quota.
+ */
 const chargeBytesMin = 1024;
 const timeDigits = 15;
 const tickMessagesMax = 500;
-/** Most stored messages do not name their user, so all of them are one owner for the heap. */
+/** The heap guard treats all delayed messages as one owner, because most do not record their user. */
 const delayedPayer = { owner: 'publishers of delayed messages', quotas: noQuotas };

@@ -12,35 +12,52 @@ import { serialToText, type SlotJournal } from './slot-journal.js';
 import { recordSteps, type SlotRecords } from './slot-records.js';
 import { bytesToMessage } from './stored-message.js';
 
-/** The nodes that may have records of a slot, and until when its clients wait for them. */
+/** The absent nodes that may have records of a slot, and until when its clients wait for them. */
 export type Absence = Pick<GapRecord, 'nodes' | 'waitsUntil'>;
 
-/** `waiting`: no message may be lost, see also `holdsClients`. `keeping`: messages are kept up to the limit. `full`: no more messages are kept. `closed`: no node is missing. */
+/**
+ * - `waiting`: no message may be lost, so publishers are held back at the limit. See also `holdsClients`.
+ * - `keeping`: messages are buffered up to the limit.
+ * - `full`: no more messages are buffered.
+ * - `closed`: no node is missing.
+ */
 export type GapState = 'waiting' | 'keeping' | 'full' | 'closed';
 
 interface Gap {
   readonly id: string;
   record: GapRecord;
-  /** By message id, the oldest first. */
+  /** The buffered messages by id, oldest first. */
   readonly kept: Map<string, KeptRecord>;
-  /** The subscriptions that get their messages directly, see `subscriptionKey`. */
+  /** The subscriptions that receive their messages directly, by `subscriptionKey`. */
   readonly known: Set<string>;
 }
 
 /**
- * A slot has a gap if it began while nodes with its records were away. It cannot know their subscriptions, so it keeps every message, and notes the
- * subscriptions that it does know. Any other subscription that it finds after a merge has missed these messages. A slot has several gaps only if
- * several sides of a merge had one.
+ * Buffers messages for sessions that a slot does not know about.
+ *
+ * A slot has a gap if it was started while nodes with its records were absent. It cannot know their subscriptions, so
+ * it buffers every message at QoS 1 and 2, and records the subscriptions that it does know. When the nodes return,
+ * placement merges the records and the slot is loaded again. Every subscription that was not recorded has missed the
+ * buffered messages, and `start` delivers them.
+ *
+ * `tick` derives the `GapState` from the time and from the nodes that are back. The state is `closed` once all are back
+ * for `mergedMs`. The buffer is deleted after they are back for `forgetMs`, or when the gap is older than `gapMsMax`.
+ *
+ * A slot has several gaps only if several sides of a merge had one. New messages go only to `#current`.
  */
 export class SlotGaps {
   state: GapState = 'closed';
-  /** A merge has brought members of shared subscriptions. Publishers choose the member, so they must learn of them before their next confirmation. */
+  /**
+   * True if a merge has restored members of shared subscriptions. Publishers choose the member, so they must learn of
+   * them before their next confirmation.
+   */
   hasReturnedMembers = false;
   readonly #journal: SlotJournal;
   readonly #clients: SlotClients;
   readonly #gaps = new Map<string, Gap>();
-  /** The gap that takes new messages. */
+  /** The gap that buffers new messages. Undefined if the slot has no gap. */
   #current: Gap | undefined;
+  /** Number of buffered messages in all gaps. `#bytes` is their size. */
   #count = 0;
   #bytes = 0;
 
@@ -54,7 +71,7 @@ export class SlotGaps {
     return [...this.#gaps.values()].flatMap(({ record }) => record.nodes);
   }
 
-  /** Messages that wait for the missing sessions. */
+  /** Number of messages that are buffered for the missing sessions. */
   get keptCount(): number {
     return this.#count;
   }
@@ -63,22 +80,25 @@ export class SlotGaps {
     return this.state === 'waiting' || this.state === 'keeping';
   }
 
-  /** A message was not kept. */
+  /** True if a message was lost because the buffer was full. */
   get hasOverflowed(): boolean {
     return [...this.#gaps.values()].some(({ record }) => record.isFull);
   }
 
-  /** Unknown clients are not admitted. They are if the node may as well be the first one of a new cluster. */
+  /**
+   * True if clients without a known session must wait. They are admitted if only seeds are missing, because this node
+   * could be the first of a new cluster.
+   */
   get holdsClients(): boolean {
     return this.state === 'waiting' && this.nodes.some((node) => node !== unmet);
   }
 
-  /** Publishers must wait, because their messages cannot be kept. */
+  /** True if publishers must wait, because the buffer is at its limit. */
   get isCrowded(): boolean {
     return this.state === 'waiting' && this.#hasKept(1);
   }
 
-  /** Takes its records. It MUST run before the queues are loaded: they remove the messages that nobody waits for. */
+  /** Loads the records of the gaps. This MUST run before the queues are loaded, which removes unreferenced messages. */
   *load(records: SlotRecords, messages: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;
     yield* journal.read(records, 'gap', recordLayouts.gap, (record, id) => void this.#add(id, record));
@@ -98,7 +118,10 @@ export class SlotGaps {
     });
   }
 
-  /** After the clients are loaded: gives the sessions that have returned what they have missed, and opens a gap for an absence. */
+  /**
+   * Called after the clients are loaded. Delivers the missed messages to sessions that have returned, and opens a gap
+   * if there is an `absence`.
+   */
   *start(loading: Loading, absence: Absence | undefined): Sliced<void> {
     for (const gap of this.#gaps.values()) yield* this.#catchUp(gap, loading);
     if (absence !== undefined) this.#open(absence);
@@ -112,7 +135,7 @@ export class SlotGaps {
     this.tick();
   }
 
-  /** A stored subscription gets its messages directly from now on. */
+  /** Records that a subscription receives its messages directly from now on. */
   onSubscribed(clientId: string, text: string): void {
     const key = subscriptionKey(clientId, text);
     for (const { id, known } of this.#gaps.values()) {
@@ -121,7 +144,7 @@ export class SlotGaps {
     }
   }
 
-  /** Keeps a message for the missing sessions, or for one of them. */
+  /** Buffers a message for all missing sessions, or only for `recipient`. */
   keep({ topic }: Message, stored: StoredMessage, recipient?: string): void {
     const journal = this.#journal;
     const gap = this.#current;
@@ -138,13 +161,13 @@ export class SlotGaps {
     journal.write(keptKey(gap, stored.id), encode(recordLayouts.kept, record));
   }
 
-  /** Follows the time and the nodes that come back. */
+  /** Updates the state from the time and from the nodes that have returned. */
   tick(): void {
     if (this.#current === undefined) return;
     const { now, host } = this.#journal;
     const records = Array.from(this.#gaps.values(), ({ record }) => record);
     const ageMs = Math.min(...records.map(({ since }) => now - since));
-    // The age counts too, because the list of brokers may still have the missing nodes when a gap opens.
+    // The gap's age is included, because the list of brokers may still contain the missing nodes when a gap opens.
     const awaited = [...new Set(this.nodes)].filter((node) => !host.isLost(node));
     const presentMs = awaited.map((node) => host.findPresentMs(node));
     const backMs = Math.min(ageMs, ...presentMs);
@@ -303,7 +326,7 @@ export class SlotGaps {
     this.#clients.queues.release(id);
   }
 
-  /** The gap of a key, and the rest of the key. */
+  /** Splits a key into its gap and the remainder. */
   #split(key: string): readonly [Gap | undefined, string] {
     const at = key.indexOf('\0');
     return [this.#gaps.get(key.slice(0, at)), key.slice(at + 1)];
@@ -321,13 +344,15 @@ interface KeptMessage {
   readonly stored: StoredMessage;
 }
 
-/** A session that a merge has brought, or has brought subscriptions for. */
+/** A session with subscriptions that a merge has restored (`missed`). */
 interface Returned {
   readonly session: Session;
   readonly missed: readonly Subscription[];
-  /** Its subscriptions that got their messages during the gap. */
+  /** The session's subscriptions that received their messages during the gap. */
   readonly served: readonly Subscription[];
-  /** The ids of its messages: the earlier owner may have stored a message without confirming it. */
+  /**
+   * The ids of the messages in the session's queue. The previous owner may have stored a message without confirming it.
+   */
   readonly queued: ReadonlySet<string | undefined>;
 }
 
@@ -339,14 +364,23 @@ function keptKey(gap: Gap, messageId: string): string {
   return `${keyMarks.kept}${gap.id}\0${messageId}`;
 }
 
-/** Stands for the nodes behind the seeds, whose names an empty data folder does not have. No node can have this name. */
+/**
+ * Placeholder for the nodes behind the seeds, whose names a node with an empty data directory does not know. It is not
+ * a valid node name.
+ */
 export const unmet = '(seeds that have not answered)';
-/** After this time the missing nodes count as gone for good. */
+/** Maximum age of a gap. After it, the missing nodes count as permanently gone. */
 export const gapMsMax = 86_400_000;
-/** The records of a node that has been back this long are merged, so the slot works as usual. */
+/** Time after the return of a node by which its records are assumed to be merged, so that the slot works normally. */
 export const mergedMs = 10_000;
-/** The kept messages stay for longer, because a large merge is slow. */
+/**
+ * Time after the return of the nodes at which the buffer is deleted. It exceeds `mergedMs`, because a large merge is
+ * slow.
+ */
 const forgetMs = 60_000;
 const keptBytesMax = 16 * 1024 * 1024;
-/** While publishers are held back, a slot still takes what is on its way, and what no client can repeat: this many times its limits. */
+/**
+ * Factor by which the buffer may exceed its limits while publishers are held back. It makes room for messages in
+ * flight, and for those that no client can resend.
+ */
 const overdraft = 4;

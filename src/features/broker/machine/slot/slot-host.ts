@@ -10,7 +10,9 @@ export interface StoredSubscriber {
   readonly slot: number;
   readonly session: Session;
   readonly subscription: Subscription;
-  /** Set by the tree of the node, until it has removed this subscriber. */
+  /**
+   * True once the subscriber is deleted. It may stay in the node's filter tree a little longer, but no longer matches.
+   */
   isEnded: boolean;
 }
 
@@ -33,7 +35,7 @@ export interface SlotLimits extends SessionLimits {
   readonly retainedBytesMax: number;
 }
 
-/** What the slots of one node count together. */
+/** Counters that all slots of one node share. */
 export interface SlotCounters {
   sessions: number;
   sessionsAway: number;
@@ -44,41 +46,44 @@ export interface SlotCounters {
   delayedBytes: number;
 }
 
-/** Counts what the users hold in the slots of one node. */
+/** Quota accounting for what users hold in the slots of one node. */
 export interface SlotUsage {
   readonly usage: Usage;
   payerOf(user: string | undefined, tenant: string | undefined): Payer;
 }
 
-/** What the slots of one node share. */
+/** The state and services that all slots of one node share. */
 export interface SlotHost {
-  /** Without it nothing is counted. */
+  /** Quota accounting. If undefined, nothing is accounted. */
   readonly users?: SlotUsage | undefined;
   readonly limits: SlotLimits;
   readonly counters: SlotCounters;
-  /** One tree for all slots, so that a message is matched once. */
+  /** One filter tree for all slots, so that a message is matched only once. */
   readonly subscribers: {
     add(filter: string, subscriber: StoredSubscriber): void;
     delete(filter: string, subscriber: StoredSubscriber): void;
-    /** Each session once. */
+    /** Returns the sessions that match a topic, without duplicates. */
     find(topic: string): readonly MatchingSession[];
   };
-  /** Bytes of all changes so far. */
+  /** Total size of all changes so far. `applyCommands` measures its work by it. */
   writtenBytes: number;
   nameJob(slot: number): Serial;
-  /** The slots are strict, so all brokers have replication. */
+  /** True if the slots are strict, which implies that all brokers have replication. */
   readonly isStrict?: () => boolean;
-  /** The state store of a replica of the slot is full. */
+  /** True if the state store of a replica of the slot is full. */
   readonly isStoreFull?: (slot: number) => boolean;
   /** Whether the login of a connection has been revoked since it left its will. */
   readonly isWillRevoked?: (clientId: string, record: ClientRecord) => boolean;
-  /** See `doubtMs`, `dueNowMs` and `majorityMs` of the cautious time. Without them the time of the slot is believed. */
+  /**
+   * Guards against a wrong clock: see the functions `doubtMs`, `dueNowMs` and `majorityMs`. If these members are
+   * undefined, the slot trusts its own time.
+   */
   readonly doubtMs?: (sinceMs: number) => number;
   readonly dueNowMs?: () => number;
   readonly majorityMs?: () => number;
   /** Whether the node is known to run a broker. */
   isBroker(node: string): boolean;
-  /** How long a broker has been in the cluster without a break; 0 if it is away. */
+  /** How long a broker has been in the cluster without interruption, or 0 if it is absent. */
   findPresentMs(node: string): number;
   /** Whether an operator has declared that the node will not come back. */
   isLost(node: string): boolean;
@@ -89,11 +94,14 @@ export interface SlotHost {
   hasMember(shared: string, except: string): boolean;
   hasConnectedMember(shared: string, except: string): boolean;
   chooseMember(shared: string, message: Message, except: string): SharedMember | undefined;
-  /** `clientId` is empty for a message that was kept for missing sessions. */
+  /** Reports a dropped message. `clientId` is empty for a message that was buffered for missing sessions. */
   onDropped(why: DropReason, clientId: string, topic?: string): void;
   onRetainRefused(message: Message): void;
-  /** A session ends with `messageCount` messages, because its client has stayed away for `expiryMs`. */
+  /**
+   * Reports that a session has expired with `messageCount` messages, because its client was disconnected for
+   * `expiryMs`.
+   */
   onExpired(clientId: string, expiryMs: number, messageCount: number): void;
-  /** `clientId` is empty if it is not known. */
+  /** Reports data that cannot be decoded. `clientId` is empty if it is unknown. */
   onUnreadable(what: string, clientId: string): void;
 }

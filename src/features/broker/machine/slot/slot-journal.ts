@@ -17,10 +17,13 @@ import type { SlotHost } from './slot-host.js';
 import { recordSteps, type SlotRecords } from './slot-records.js';
 import { findPublisher } from './stored-message.js';
 
-/** What a slot has done. The driver MUST store the changes in one step, and act on the rest only when they are confirmed. */
+/**
+ * The pending effects of a slot. The driver MUST store the changes atomically, and dispatch the notices and jobs only
+ * after the write is confirmed.
+ */
 export interface SlotEffects {
   readonly changes: Map<string, Uint8Array | undefined>;
-  /** `holdsBack`: the next connection of this client id waits until the notice has arrived. */
+  /** Notices to send. The next connection of the client id `holdsBack` waits until the notice has arrived. */
   readonly notices: { readonly node: string; readonly notice: Notice; readonly holdsBack?: string | undefined }[];
   readonly jobs: JobRecord[];
 }
@@ -28,20 +31,32 @@ export interface SlotEffects {
 type RecordKind = keyof typeof keyMarks;
 type VisitRecord<T> = (value: T, key: string) => void;
 
-/** Collects the effects of a slot, and remembers which commands and jobs it has seen. */
+/**
+ * The bookkeeping that all parts of a `BrokerSlot` share. They record changes, notices and jobs here instead of doing
+ * I/O, and the driver collects these with `take`. The journal also holds the slot's clock, its stamps, and the progress
+ * of each source of commands.
+ *
+ * Invariants:
+ * - The progress of a source is stored with the changes that it caused, so the next owner also recognises duplicates.
+ * - A job has a record from `addJob` until `finishJob`. `load` runs all stored jobs again, in their order.
+ * - Stamps only increase, also across owners, because the stored stamp is ahead of every stamp in use.
+ */
 export class SlotJournal {
   readonly slot: number;
   readonly host: SlotHost;
   /** The wall time. Sessions and messages in a slot use it as their clock, because they move between nodes. */
   now: MonotonicMs = toMonotonicMs(0);
-  /** The time by which messages expire. */
+  /** The time against which messages expire. It is never ahead of `now`, or of the clocks of most nodes. */
   expiryNow: MonotonicMs = toMonotonicMs(0);
+  /** The highest number seen from each source. */
   readonly #progress = new Map<string, ProgressRecord>();
-  /** By client id: the connections whose wills are open jobs. */
+  /** The ids of the connections whose wills are unfinished jobs, by client id. */
   readonly #wills = new Map<string, Set<string>>();
   #effects: SlotEffects | undefined;
+  /** The last stamp that was issued. `#storedStamp` is the upper bound in the slot's record. */
   #stamp = 0;
   #storedStamp = 0;
+  /** Number of unfinished jobs. `#jobBytes` is the size of their messages. */
   #jobCount = 0;
   #jobBytes = 0;
 
@@ -58,7 +73,7 @@ export class SlotJournal {
     return this.#effects !== undefined;
   }
 
-  /** The changes that the driver has not taken yet. */
+  /** Number of changes that the driver has not taken yet. */
   get changeCount(): number {
     return this.#effects?.changes.size ?? 0;
   }
@@ -68,23 +83,27 @@ export class SlotJournal {
     return [...(this.#effects?.jobs ?? [])];
   }
 
-  /** Too many jobs are open to accept another message as a job. */
+  /** True if there are too many unfinished jobs to accept another message as a job. */
   get isBusy(): boolean {
     return this.#jobCount >= jobsMax || this.#jobBytes >= jobBytesMax;
   }
 
-  /** Takes its own records. Open jobs run again, in their order. */
+  /** Loads the stamp, the progress and the jobs. Unfinished jobs run again, in their order. */
   *load(records: SlotRecords): Sliced<void> {
     yield* this.read(records, 'stamp', recordLayouts.stamp, (stamp) => void (this.#stamp = stamp));
     this.#storedStamp = this.#stamp;
     yield* this.read(records, 'progress', recordLayouts.progress, ({ number, at }, source) => {
-      // All nodes may have been off for long. Their jobs run again now and must be recognised.
+      // Refresh the time, because the whole cluster may have been down for long. Its jobs now run again, and must be
+      // recognised as duplicates.
       this.#progress.set(source, { number, at: Math.max(at, this.now - progressMs / 2) });
     });
     yield* this.readInOrder(records, 'job', recordLayouts.job, (job) => this.#run(job));
   }
 
-  /** Visits the records of one kind, with their keys without the mark. Unreadable records are reported and stay as they are. */
+  /**
+   * Visits the records of one kind, with the prefix removed from their keys. Unreadable records are reported and left
+   * in place.
+   */
   *read<T>(records: SlotRecords, kind: RecordKind, layout: Layout<T>, visit: VisitRecord<T>): Sliced<void> {
     for (const [key, bytes] of records.of(keyMarks[kind])) {
       const value = decode(layout, bytes);
@@ -94,7 +113,7 @@ export class SlotJournal {
     }
   }
 
-  /** The same in the order of their places. */
+  /** Like `read`, but in the order of `place`. */
   *readInOrder<T extends { readonly place: number }>(
     records: SlotRecords,
     kind: RecordKind,
@@ -119,7 +138,10 @@ export class SlotJournal {
     this.#open().notices.push({ node, notice, holdsBack });
   }
 
-  /** A number that is higher than all earlier ones of the slot. It follows the time in microseconds, so that it also orders two sides of a partition. */
+  /**
+   * Returns a number that is higher than all earlier ones of the slot. It tracks the wall time in microseconds, so that
+   * it also orders the two sides of a partition.
+   */
   nextStamp(): number {
     this.#stamp = Math.max(this.#stamp + 1, this.now * 1000);
     return this.#stamp;
@@ -133,14 +155,17 @@ export class SlotJournal {
     if (!this.hasSeen(serial)) this.#setProgress(serial);
   }
 
-  /** Stores that a new connection waits for the open wills of its client id, so that the next owner of the slot knows it too. */
+  /**
+   * Records that a new connection waits for the pending wills of its client id, so that the next owner of the slot
+   * knows it too.
+   */
   awaitWills(clientId: string, { at }: ConnectionRecord): void {
     for (const willId of this.#wills.get(clientId) ?? []) {
       this.#setProgress({ source: toWaitSource(willId), number: at });
     }
   }
 
-  /** See `awaitWills`. */
+  /** Whether `awaitWills` has recorded that this connection waits for the will. */
   isAwaited(willId: string, { at }: ConnectionRecord): boolean {
     return this.#progress.get(toWaitSource(willId))?.number === at;
   }
@@ -162,22 +187,28 @@ export class SlotJournal {
     this.#forgetProgress(toWaitSource(job.willId));
   }
 
-  /** True if something that began at `sinceMs` has reached `endMs`, also by the cautious time. Only then it may be removed. */
+  /**
+   * True if something that began at `sinceMs` has reached `endMs`, even allowing for the uncertainty of the clock. Only
+   * then may it be removed.
+   */
   isOver(sinceMs: number, endMs: number): boolean {
     return endMs <= this.now && endMs <= this.now - (this.host.doubtMs?.(sinceMs) ?? 0);
   }
 
-  /** True if a message may be removed for its expiry. That comes from the clock of another node, so a stamp of the slot says nothing about it. */
+  /**
+   * True if a message has certainly expired. Its expiry comes from another node's clock, so the slot's stamps cannot
+   * narrow the uncertainty.
+   */
   hasExpired({ expiresAt }: { readonly expiresAt?: number | undefined }): boolean {
     return expiresAt !== undefined && this.isOver(-Infinity, expiresAt);
   }
 
-  /** Forgets sources that have been silent for long. */
+  /** Forgets the sources that have been silent for `progressMs`. */
   sweep(): void {
     for (const [source, { at }] of this.#progress) if (this.isOver(at, at + progressMs)) this.#forgetProgress(source);
   }
 
-  /** The effects since the last call; `undefined` if there are none. */
+  /** Removes and returns the effects since the last call, or `undefined` if there are none. */
   take(): SlotEffects | undefined {
     if (this.#stamp > this.#storedStamp) {
       this.#storedStamp = this.#stamp + stampsAhead;
@@ -220,8 +251,9 @@ export interface SlotChange {
 }
 
 /**
- * The changes as one write, or as several if they are too large for one, such as when hundreds of full queues end together. Then the new records come first,
- * so that a failure between two writes can repeat a message but not lose it.
+ * Returns the changes as one write, or as several if they are too large, such as when hundreds of full queues end
+ * together. New records then come before deletions and progress, so that a failure between two writes can duplicate a
+ * message but not lose it.
  */
 export function changesToWrites(changes: SlotEffects['changes']): SlotChange[][] {
   const all: SlotChange[] = [];
@@ -253,7 +285,10 @@ function isLate({ key, value }: SlotChange): boolean {
   return value === undefined || key.startsWith(keyMarks.progress);
 }
 
-/** A record of progress, because earlier releases know and remove those, and a merge keeps that of the later connection. */
+/**
+ * The source under which `awaitWills` stores a wait. It is a progress record, because earlier releases know and remove
+ * those, and a merge keeps the one of the later connection.
+ */
 function toWaitSource(willId: string): string {
   return `${willId} awaited`;
 }
@@ -263,22 +298,28 @@ export function serialToText({ source, number }: Serial): string {
   return `${source}:${number.toString(36)}`;
 }
 
-/** The client id, if the job tells of the end of a connection. */
+/** Returns the client id, if the job announces the end of a connection: a will or an offline event. */
 export function findEndedClient(job: Job): string | undefined {
   if (job.kind === 'offline') return job.clientId;
   return job.kind === 'publish' && job.willId !== undefined ? findPublisher(job.message) : undefined;
 }
 
-/** The client id, if the job is a QoS 2 message of a client. */
+/** Returns the client id, if the job publishes a client's QoS 2 message. */
 export function findSender(job: Job): string | undefined {
   return job.kind === 'publish' && job.willId === undefined ? findPublisher(job.message) : undefined;
 }
 
-/** How long a repeated command is recognised. */
+/** How long a duplicate command is recognised. */
 const progressMs = 3_600_000;
-/** One message makes thousands of short records of deliveries. Each takes the time of this many more bytes. */
+/**
+ * Extra cost of a delivery record in `writtenBytes`. One message can create thousands of these short records, whose
+ * size understates the work.
+ */
 const deliveryBytes = 256;
-/** The record of the stamp is this far ahead, so a busy slot writes it ten times a second. The next owner goes on from there. */
+/**
+ * How far the stored stamp runs ahead, so that a busy slot writes it only ten times a second. The next owner continues
+ * from the stored value.
+ */
 const stampsAhead = 100_000;
 const jobsMax = 65_536;
 const jobBytesMax = 64 * 1024 * 1024;

@@ -3,7 +3,7 @@ import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerSlot } from './broker-slot.js';
 import type { Answer, ClientSummary, ListRequest, PeerReply } from './commands.js';
 
-/** One sorted page of all given slots. The work is limited, so a page may be empty although more follow. */
+/** Reads one sorted page across all given slots. The work is bounded, so a page may be empty although more follow. */
 export function readSlots(slots: readonly BrokerSlot[], request: ListRequest): PeerReply {
   const answer = request.kind === 'sessions' ? readSessions(slots, request.after) : readMessages(slots, request);
   return { confirmed: slots.map(({ journal }) => journal.slot), answers: [answer] };
@@ -23,7 +23,10 @@ function readSessions(slots: readonly BrokerSlot[], after: string): Answer {
   return { kind: 'sessions', clients, next: undefined };
 }
 
-/** Slots keep their sessions without an order. Only ids that may still be among the first are sorted. */
+/**
+ * Returns the first `itemsMax` client ids after `after`. Slots do not keep sessions in order, so this sorts only the
+ * ids that may still be among the first.
+ */
 function findFirstIds(slots: readonly BrokerSlot[], after: string): readonly (readonly [string, BrokerSlot])[] {
   let first: (readonly [string, BrokerSlot])[] = [];
   let end: string | undefined;

@@ -17,17 +17,17 @@ import { recordSteps, type SlotRecords } from './slot-records.js';
 import { bytesToMessage } from './stored-message.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
 
-/** A client id in a slot. */
+/** The in-memory state of a client id in a slot. */
 export interface SlotClient {
   readonly clientId: string;
   record: ClientRecord;
   /** The stored session. A clean session has one here only for its shared subscriptions. */
   session: Session | undefined;
-  /** What it costs its user. */
+  /** Accounts the client's memory to the quota of its user. */
   readonly holding: Holding | undefined;
 }
 
-/** The client that a loaded record belongs to; `undefined` if a merge has left the record behind. */
+/** Returns the client that a loaded record belongs to, or `undefined` if a merge has orphaned the record. */
 export function findClientOf(
   clients: ReadonlyMap<string, SlotClient>,
   { clientId, account }: OfClient,
@@ -36,16 +36,25 @@ export function findClientOf(
   return client === undefined || isOtherAccount(client.record.account, account) ? undefined : client;
 }
 
-/** True for two verified users that differ. */
+/** True if both users are verified and they differ. */
 export function isOtherAccount(left: string | undefined, right: string | undefined): boolean {
   return left !== undefined && right !== undefined && left !== right;
 }
 
-/** Keeps the messages of the sessions in a slot as records: one for each message, and a small one for each session that waits for it. */
+/**
+ * Stores the queues of the sessions in a slot. It observes each `Session`, and writes its changes to the journal. It
+ * also attaches sessions to their connections, and turns their packets into `send` notices.
+ *
+ * A message is stored once, with a small delivery record for each session that waits for it. The message's record is
+ * reference counted, and deleted with its last delivery or hold.
+ *
+ * A packet identifier is valid only for the connection that its record names. On load, other deliveries return to the
+ * queue, or are dropped if they were already released.
+ */
 export class SlotQueues implements SessionObserver {
   readonly #journal: SlotJournal;
   readonly #clients: ReadonlyMap<string, SlotClient>;
-  /** How many sessions wait for each message. */
+  /** Reference count of each stored message: its deliveries and its holds. */
   readonly #waiting = new Map<string, number>();
 
   constructor(journal: SlotJournal, clients: ReadonlyMap<string, SlotClient>) {
@@ -58,9 +67,11 @@ export class SlotQueues implements SessionObserver {
   }
 
   /**
-   * True if the message of a client must get no acknowledgement, because its broker has not heard in time that this session has no capacity.
-   * That answer may be lost, and a repeated command is not carried out. So the slot stores the last such command of each source, and
-   * withholds each repetition up to it.
+   * True if a client's message must not be acknowledged, because this session has no capacity and the publisher's
+   * broker did not learn that in time.
+   *
+   * The response may be lost, and a duplicate command is not applied. The slot therefore stores the last withheld
+   * command of each source, and withholds every duplicate up to it.
    */
   mustWithhold(clientId: string, { publisher }: Message, { qos }: DeliveryTerms, serial: Serial): boolean {
     if (qos === 0 || publisher === '' || !this.isStrict) return false;
@@ -72,7 +83,7 @@ export class SlotQueues implements SessionObserver {
     return true;
   }
 
-  /** Fills the sessions, and removes what belongs to none. */
+  /** Restores the queues and the unreleased QoS 2 identifiers of the sessions, and deletes orphaned records. */
   *load(records: SlotRecords, stored: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;
     const messages = new Map<string, { readonly message: Message; readonly stored: StoredMessage }>();
@@ -107,12 +118,14 @@ export class SlotQueues implements SessionObserver {
     session.deliver(delivery, this.#journal.expiryNow);
   }
 
-  /** Stores a message that no session waits for yet, until `release`. */
+  /**
+   * Adds a reference to a message, and stores the message if this is the first one. `release` removes the reference.
+   */
   hold({ id, bytes }: StoredMessage): void {
     if (this.#countWaiting(id, 1) === 1) this.#journal.write(keyMarks.message + id, bytes);
   }
 
-  /** Like `hold`, in memory only. */
+  /** Like `hold`, for a message that is already stored. */
   restoreHold(id: string): void {
     this.#countWaiting(id, 1);
   }
@@ -136,7 +149,7 @@ export class SlotQueues implements SessionObserver {
     session.attach(
       {
         receiveMax,
-        // Each step through a long queue waits for the followers and the disk, so larger steps are faster.
+        // Each step through a long queue waits for the followers and the disk, so sending ahead is faster.
         aheadMax: Math.min(3 * receiveMax, 192),
         isFull: false,
         publish: (delivery, dup) => send(delivery, dup, delivery.stored?.bytes),
@@ -149,7 +162,10 @@ export class SlotQueues implements SessionObserver {
     );
   }
 
-  /** The session has a new connection: its packet identifiers count for this one now. */
+  /**
+   * Called when the session has a new connection. Rewrites its records, so that their packet identifiers are valid for
+   * that connection.
+   */
   renew(session: Session): void {
     for (const delivery of session.deliveries()) {
       if (delivery.packetId === 0) break;
@@ -169,7 +185,7 @@ export class SlotQueues implements SessionObserver {
     });
   }
 
-  /** The session has ended. */
+  /** Deletes the records of a session that has ended. */
   clear(session: Session): void {
     for (const delivery of session.deliveries()) this.onEnded(session, delivery);
     if (session.incomingCount > 0) this.#journal.write(keyMarks.incoming + session.clientId, undefined);
@@ -201,14 +217,15 @@ export class SlotQueues implements SessionObserver {
   }
 
   onDropped({ clientId }: Session, { message }: Delivery, why: DropReason): void {
-    // The node of the connection counts what it or its client refuses.
+    // Refusals by the client or its node are counted on that node.
     if (why !== 'refused') this.#journal.host.onDropped(why, clientId, message.topic);
   }
 
   #restore(record: DeliveryRecord, message: Message, stored: StoredMessage): boolean {
     const client = findClientOf(this.#clients, record);
     if (client?.session === undefined || !client.record.isStored) return false;
-    // What was in flight on the other side of a partition goes back to the queue, unless the client has it.
+    // A message that was in flight on the other side of a partition returns to the queue, unless the client already has
+    // it.
     const isInFlight =
       record.sentOn === client.record.connection.id && client.session.findSent(record.packetId) === undefined;
     if (record.isReleased && !isInFlight) return false;
@@ -251,12 +268,15 @@ export class SlotQueues implements SessionObserver {
   }
 }
 
-/** No text of MQTT has the character 0. */
+/** NUL is a safe separator, because MQTT strings cannot contain it. */
 function deliveryKey(messageId: string, clientId: string): string {
   return `${keyMarks.delivery}${clientId}\0${messageId}`;
 }
 
-/** A record of progress, because earlier releases know and remove those. */
+/**
+ * The serial under which a withheld command is stored. It is a progress record, because earlier releases know and
+ * remove those.
+ */
 function toWithheld({ source, number }: Serial): Serial {
   return { source: `${source} withheld`, number };
 }

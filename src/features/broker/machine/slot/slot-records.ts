@@ -1,15 +1,15 @@
 import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 
-/** About 1,000 short filters. */
+/** Work budget of one time slice while a slot loads. It covers about 1,000 short filters. */
 export const loadStepsPerSlice = 10_000;
-/** Reading a record, and keeping what it says. */
+/** Cost in steps of decoding one record and adding it to the slot's state. */
 export const recordSteps = 8;
 
 type Entry = readonly [key: string, value: Uint8Array];
 
-/** The records with which a slot begins, by their kind, and the count of the steps that reading them takes. */
+/** The records from which a slot is loaded, grouped by kind, with the step budget for loading them. */
 export class SlotRecords {
-  /** All parts of a slot pause when it says so. */
+  /** Counts steps, and returns true when the load must yield. All parts of a slot share it. */
   readonly isFull: IsFull;
   readonly #byMark = new Map<string, Entry[]>();
 
@@ -17,7 +17,7 @@ export class SlotRecords {
     this.isFull = isFull;
   }
 
-  /** The records MUST NOT change until it has ended. */
+  /** Groups the records by kind. They MUST NOT change until this has finished. */
   static *read(all: Iterable<Entry>, isFull: IsFull): Sliced<SlotRecords> {
     const records = new SlotRecords(isFull);
     for (const entry of all) {
@@ -28,17 +28,17 @@ export class SlotRecords {
     return records;
   }
 
-  /** The records whose keys begin with one of `keyMarks`. */
+  /** The records whose keys begin with `mark`, one of `keyMarks`. */
   of(mark: string): readonly Entry[] {
     return this.#byMark.get(mark) ?? [];
   }
 
-  /** True also if there are no records. */
+  /** True if there are no records of any other kind. */
   hasOnly(mark: string): boolean {
     return this.#byMark.size === Number(this.#byMark.has(mark));
   }
 
-  /** The records of one mark by their keys without the mark. */
+  /** Maps the records of one kind by their keys without the prefix. */
   *index(mark: string): Sliced<ReadonlyMap<string, Uint8Array>> {
     const values = new Map<string, Uint8Array>();
     for (const [key, value] of this.of(mark)) {
