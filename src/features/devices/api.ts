@@ -15,7 +15,10 @@ export interface Devices extends SecretRotations {
   list(query?: DeviceQuery): Promise<DevicePage>;
   /** How many devices are in each state. */
   count(filter?: DeviceFilter): Promise<Readonly<Record<DeviceState, number>>>;
-  /** The present states, then each change. It never gives a device the same state twice in a row. A slow reader gets only the newest states. */
+  /**
+   * Yields the current states, then each change. It never yields the same state of a device twice in a row. A slow
+   * reader gets only the newest states.
+   */
   watch(
     options?: DeviceFilter & {
       /** Ends the wait. */
@@ -24,15 +27,21 @@ export interface Devices extends SecretRotations {
   ): AsyncIterable<DeviceStatus>;
   /** Adds a device to the directory, or changes the given fields of its entry. */
   put(device: DeviceName, entry?: DeviceEntry): Promise<'added' | 'changed' | 'unchanged'>;
-  /** Says what `put` would do, or rejects as it would. It changes nothing. */
+  /** A dry run of `put`: returns what it would do, or rejects as it would. Changes nothing. */
   tryPut(device: DeviceName, entry?: DeviceEntry): Promise<DevicePutTrial>;
-  /** The entries of all devices that match, as `put` takes them, sorted by name. It has no secrets, and no devices without an entry. */
+  /**
+   * The entries of all matching devices, in the form that `put` takes, sorted by name. Secrets and devices without an
+   * entry are omitted.
+   */
   export(filter?: DeviceExportFilter): AsyncIterable<ExportedDevice>;
-  /** Forgets a device and disconnects it. With `history`, it also deletes all that `node.history` has of it. Returns false if it was not known. */
+  /**
+   * Removes a device and disconnects it. With `history`, also deletes its data in `node.history`. Returns false if it
+   * was not known.
+   */
   remove(
     device: DeviceName,
     options?: {
-      /** Also deletes all that `node.history` has of the device. */
+      /** Also deletes the device's data in `node.history`. */
       readonly history?: boolean;
     },
   ): Promise<boolean>;
@@ -45,14 +54,14 @@ export interface Devices extends SecretRotations {
     input?: unknown,
     options?: DeviceCommandOptions,
   ): Promise<DeviceCommandResult>;
-  /** Sends a command to all devices that match, while the caller reads one outcome for each. */
+  /** Sends a command to all matching devices, as the caller reads the outcomes, one per device. */
   commandAll(
     filter: DeviceFilter,
     name: string,
     input?: unknown,
     options?: DeviceCommandOptions,
   ): AsyncIterable<DeviceCommandOutcome & { readonly device: string }>;
-  /** Waits for the end of a kept command, on any node. Rejects like `command`. */
+  /** Waits for the result of a queued (`kept`) command, on any node. Rejects like `command`. */
   result(
     device: DeviceName,
     id: string,
@@ -61,7 +70,10 @@ export interface Devices extends SecretRotations {
       readonly signal?: AbortSignal;
     },
   ): Promise<DeviceCommandResult>;
-  /** Cancels a kept command. Returns true if it will never be sent. If it is being sent at this moment, the call waits for the end of that attempt. */
+  /**
+   * Cancels a queued (`kept`) command. Returns true if it will never be sent. If it is being sent at this moment, the
+   * call waits for the end of that attempt.
+   */
   cancel(device: DeviceName, id: string): Promise<boolean>;
   /** The last value of each property. */
   read(device: DeviceName): Promise<DeviceValues>;
@@ -70,13 +82,19 @@ export interface Devices extends SecretRotations {
   /** The last connects, refusals, unreadable and dropped messages, commands and failures of rules, oldest first. */
   log(device: DeviceName): Promise<readonly DeviceLogEntry[]>;
   /**
-   * Sets the values that devices should have. `target` is `product/id`, `product/*` or `label=value`. Only the given properties change, and `null`
-   * removes one. Do not change `values` until the promise settles. Rejects with `invalid-value` if the model refuses a value, and with `not-found` for a device that nobody has seen or added.
+   * Sets the desired values of devices. `target` is `product/id`, `product/*` or `label=value`. Only the given
+   * properties change, and `null` removes one. Do not change `values` until the promise settles. Rejects with
+   * `invalid-value` if the model refuses a value, and with `not-found` for a device that was never seen or added.
    */
   want(target: string, values: Readonly<Record<string, unknown>>, options?: WantOptions): Promise<WantedValues>;
-  /** Removes all desired values of a target. The devices keep what they have. Returns false if there were none. */
+  /**
+   * Removes all desired values of a target. The devices keep their current values. Returns false if there were none.
+   */
   unwant(target: string): Promise<boolean>;
-  /** What was set for one target, or else for all products and labels. `get` has what follows from it for a device. */
+  /**
+   * The desired values of one target, or else of all products and labels. `get` returns the resulting values for a
+   * device.
+   */
   wanted(target?: string): Promise<readonly WantedValues[]>;
   /** A hook for listeners. The user name is `product/id`, and the password is the device's secret `password`. With `isToken`, the password is its secret `accessToken`. */
   readonly authenticate: Authenticate;
@@ -94,7 +112,7 @@ export interface DeviceStatus {
   readonly state: DeviceState;
   /** When this state began, in milliseconds since 1970. */
   readonly sinceMs?: number;
-  /** The node that has the device, or had it last. */
+  /** The node to which the device is connected, or was last connected. */
   readonly node?: string;
   /** Why it is not online, such as `left`, `lost` or `node-lost`. */
   readonly reason?: string;
@@ -104,7 +122,7 @@ export interface DeviceStatus {
   readonly edge?: string;
 }
 
-/** What the directory knows of a device; 16 KiB at most. */
+/** The stored details of a device in the directory; 16 KiB at most. */
 export interface DeviceEntry {
   /** `product/id` of the device that it sits behind; empty for none. */
   readonly parent?: string;
@@ -113,7 +131,7 @@ export interface DeviceEntry {
   readonly labels?: Readonly<Record<string, string>>;
   /** If the product declares settings, `put` converts strings to their types, and refuses what does not fit. */
   readonly settings?: Readonly<Record<string, unknown>>;
-  /** Only logins read them. */
+  /** The device's secrets. Only logins read them. */
   readonly secrets?: Readonly<Record<string, string>>;
   /** A disabled device cannot log in. */
   readonly disabled?: boolean;
@@ -121,18 +139,21 @@ export interface DeviceEntry {
 
 /** State and entry of a device, without its secrets. */
 export interface DeviceInfo extends DeviceStatus, Omit<DeviceEntry, 'secrets'> {
-  /** It has an entry in the directory. */
+  /** Whether the device has an entry in the directory. */
   readonly registered: boolean;
   readonly secretNames?: readonly string[];
   /** The last refusal of its login, its messages or its children, for one hour. Its log has the earlier ones. */
   readonly refused?: { readonly timeMs: number; readonly why: string };
-  /** Commands that wait for it. */
+  /** Commands that are queued for the device. */
   readonly kept?: readonly { readonly id: string; readonly name: string; readonly untilMs: number }[];
-  /** Missing if there is no desired value. When its `version` or `state` changes, the device has an event on `/device-state/{product}/{device}`. */
+  /**
+   * The desired state, if the device has desired values. When its `version` or `state` changes, an event is published
+   * on `/device-state/{product}/{device}`.
+   */
   readonly wanted?: DeviceWanted;
 }
 
-/** The values that one device should have: its own, and those of its labels and its product. */
+/** The desired state of one device: its own desired values, merged with those of its labels and its product. */
 export interface DeviceWanted {
   /** Grows when the values change. */
   readonly version: number;
@@ -142,15 +163,18 @@ export interface DeviceWanted {
   readonly why?: string;
 }
 
-/** What was set for one device, product or label. */
+/** The desired values that were set for one device, product or label. */
 export interface WantedValues {
   readonly target: string;
   readonly values: Readonly<Record<string, unknown>>;
-  /** The options of the properties that have some. */
+  /** The options of the properties that have any. */
   readonly options?: Readonly<Record<string, WantOptions>>;
   /** When it last changed, in milliseconds since 1970. */
   readonly changedMs: number;
-  /** Only from `want` for a label: the given properties that no model has. Only devices whose product lists no properties get them. */
+  /**
+   * The given properties that no model has. Set only by `want` for a label. Only devices whose product lists no
+   * properties get them.
+   */
   readonly unlisted?: readonly string[];
 }
 
@@ -168,7 +192,7 @@ export interface DeviceFilter {
   readonly wanted?: WantedState;
 }
 
-/** Asks for one page of devices. */
+/** A query for one page of devices. */
 export interface DeviceQuery extends DeviceFilter {
   /** `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut. `refused` selects those with that field, also unknown ones. */
   readonly state?: DeviceState | 'disconnected' | 'refused';
@@ -176,7 +200,7 @@ export interface DeviceQuery extends DeviceFilter {
   readonly search?: string;
   /** From 1 to 1000. @defaultValue 100 */
   readonly limit?: number;
-  /** `next` of the page before. */
+  /** The `next` of the previous page. */
   readonly after?: string;
 }
 
@@ -207,7 +231,10 @@ export interface DevicePutTrial {
   readonly result: 'added' | 'changed' | 'unchanged';
   /** The fields that would get another value, such as `labels.site` or `secrets.password`. */
   readonly changes: readonly string[];
-  /** The free quota, for a new device of a tenant with a `registeredDevicesMax`: how many devices still fit, this one included. */
+  /**
+   * For a new device of a tenant with a `registeredDevicesMax`: how many devices the quota still allows, including this
+   * one.
+   */
   readonly room?: number;
 }
 
@@ -219,9 +246,12 @@ export interface DeviceCommandOptions {
   readonly timeoutMs?: number;
   /** `sent` returns when the device has acknowledged the message. @defaultValue 'replied' */
   readonly wait?: 'replied' | 'sent';
-  /** `keep` sends the command when the device returns. It replaces a kept command of the same name. @defaultValue 'fail' */
+  /**
+   * `keep` queues the command until the device returns. It replaces a queued command of the same name. @defaultValue
+   * 'fail'
+   */
   readonly ifOffline?: 'fail' | 'keep';
-  /** How long a command is kept; up to 30 days. @defaultValue 1h */
+  /** How long a command stays queued; up to 30 days. @defaultValue 1h */
   readonly keep?: Duration;
   /** `keep` in milliseconds. */
   readonly keepMs?: number;
@@ -236,8 +266,8 @@ export type DeviceCommandResult =
   | { readonly status: 'kept'; readonly id: string };
 
 /**
- * Why a command failed. `refused`: the device said no. `no-answer`: it was sent, and time ran out. `unknown-answer`: the device or its node went
- * away meanwhile, so it may have run. With all other reasons it was not sent.
+ * Why a command failed. `refused`: the device refused it. `no-answer`: it was sent, and timed out. `unknown-answer`:
+ * the device or its node went away meanwhile, so it may have run. With all other reasons it was not sent.
  */
 export type DeviceCommandFailure =
   | 'offline'
@@ -252,7 +282,7 @@ export type DeviceCommandFailure =
   | 'replaced'
   | 'cancelled';
 
-/** The result of a command, or its failure. `output` is what a refusing device said. */
+/** The result of a command, or its failure. `output` is the reply of a device that refused it. */
 export type DeviceCommandOutcome =
   | DeviceCommandResult
   | {
@@ -262,7 +292,7 @@ export type DeviceCommandOutcome =
       readonly output?: unknown;
     };
 
-/** The good values of a report, as they become latest values. */
+/** The valid values of a report, which become the device's latest values. */
 export interface KeptReport {
   readonly properties: Readonly<Record<string, unknown>>;
   /** The time that readers see. */
@@ -277,7 +307,10 @@ export interface DeviceValues {
   readonly timesMs: Readonly<Record<string, number>>;
 }
 
-/** Which reports to read. A time is a date, milliseconds since 1970, an ISO text, or a duration before now such as `2h`. */
+/**
+ * Which reports to read. A time is a date, milliseconds since 1970, an ISO string, or a duration before now such as
+ * `2h`.
+ */
 export interface DeviceHistoryOptions {
   /** The start of the range of time. @defaultValue one hour before `to` */
   readonly from?: Date | number | string;
@@ -311,32 +344,44 @@ export interface DeviceLogEntry {
   readonly text: string;
 }
 
-/** `parent`: the entry of a child must name its parent. `entry`: only if it has secrets or a parent. */
+/** When the entry of a child must name its parent. `parent`: always. `entry`: only if it has secrets or a parent. */
 export type ChildCheck = 'parent' | 'entry';
 
-/** The answer of the directory to a device that connects. */
+/** The directory's decision about a device that connects. */
 export type DeviceVerdict = 'admitted' | 'bad-credentials' | 'not-authorized' | 'unavailable';
 
-/** A gateway's way to one device. */
+/** The interface through which the device host reaches one device at its gateway. */
 export interface DevicePort {
   readonly clientId: string;
   readonly remote: string;
   /** The parent. The device goes offline with it, unless it has `onlineForMs`. */
   readonly via?: DeviceRef | undefined;
-  /** For transports without a connection. The product's value comes first. */
+  /**
+   * How long the device stays online without a connection, for connectionless transports. The product's value takes
+   * precedence.
+   */
   readonly onlineForMs?: number | undefined;
-  /** The topic of the message that has brought the device online. A profile finds the topic of its commands with it. */
+  /** The topic of the message that brought the device online. A profile derives the command topic from it. */
   readonly topic?: string | undefined;
-  /** The client asked for no commands. It loses against a connection that another node opens at about the same time. */
+  /**
+   * True if the client has not subscribed to commands. It then yields to a connection that another node opens at about
+   * the same time.
+   */
   readonly givesWay?: boolean | undefined;
-  /** A reply has come from a client at another node. */
+  /** Passes on a reply that a client has sent to another node. */
   answer?(reply: PortReply): void;
   /**
-   * Resolves with the output. MUST reject with `unavailable`, `overloaded`, `too-large` or `invalid-value` only if nothing was sent; with `remote`
-   * or `rejected` if the device refused; with `link-lost` if it went away; with `deadline-exceeded` or `cancelled` if time ran out.
+   * Sends a command, and resolves with its output. It MUST reject with:
+   * - `unavailable`, `overloaded`, `too-large` or `invalid-value` only if nothing was sent.
+   * - `remote` or `rejected` if the device refused.
+   * - `link-lost` if the device went away.
+   * - `deadline-exceeded` or `cancelled` if time ran out.
    */
   command(command: PortCommand): Promise<unknown>;
-  /** The host has ended the device here, and has told the cluster. The gateway MUST forget it. After `moved` and `kicked` it disconnects it. */
+  /**
+   * Called when the host has taken the device offline on this node and notified the cluster. The gateway MUST forget
+   * the device, and after `moved` and `kicked` also disconnect it.
+   */
   drop(reason: 'moved' | 'kicked' | 'silent' | 'parent-offline' | 'reported'): void;
 }
 
@@ -345,7 +390,7 @@ export interface PortReply {
   readonly commandId?: string | undefined;
   readonly success: boolean;
   readonly output: unknown;
-  /** Further parts of the reply follow. */
+  /** True if further parts of the reply follow. */
   readonly more?: boolean | undefined;
 }
 
@@ -359,16 +404,25 @@ export interface PortCommand {
 
 /** A device that is online at this node. */
 export interface AttachedDevice {
-  /** A message of the device has arrived. */
+  /** Records that a message of the device has arrived. */
   heard(): void;
-  /** The order of a report or event that arrives now. `ownMs` is the time that the device has given it. */
+  /** Assigns the order of a report or event that arrives now. `ownMs` is the device's own timestamp. */
   nextOrder(ownMs: number | undefined): ReportOrder;
-  /** Keeps the properties of a report as the latest values. */
+  /** Stores the properties of a report as the latest values. */
   keep(report: KeptReport): void;
-  /** Like `keep`, for a report that may still be refused. Its values are shown until the result MUST be called with the outcome. */
+  /**
+   * Like `keep`, for a report that may still be refused. Its values are visible meanwhile. The returned function MUST
+   * be called with the outcome.
+   */
   offer(report: KeptReport): (isAccepted: boolean) => void;
-  /** Resolves with true when these values survive this node. `undefined` without replication. With `lingers`, they may wait for a larger batch. */
+  /**
+   * Resolves with true once the latest values would survive a failure of this node. Returns `undefined` without
+   * replication. With `lingers`, they may wait for a larger batch.
+   */
   backUp?(lingers?: boolean): Promise<boolean> | undefined;
-  /** Its connection has ended. With `onlineForMs` it stays online, unless the reason is `reported` (it said so). */
+  /**
+   * Called when the device's connection has ended. With `onlineForMs` it stays online, unless the reason is `reported`
+   * (it announced that it is offline).
+   */
   close(reason: string): void;
 }

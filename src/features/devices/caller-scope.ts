@@ -7,10 +7,12 @@ import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js'
 import type { DeviceFilter } from './api.js';
 import { markUnsent } from './directory/command-outcome.js';
 
-/** A caller that acts for a user limits the call to the user's devices, as in the right `devices`. */
+/**
+ * An input with a `scope`, which limits a call on behalf of a user to the devices of that user's `devices` permission.
+ */
 export type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };
 
-/** The input with the devices of the caller. A scope that the input brings does not count. */
+/** Adds the caller's scope to an input, and overrides any scope that it already has. */
 export function inScope<Input>(input: Input, { deviceScope }: Asker): Scoped<Input> {
   return { ...input, scope: deviceScope };
 }
@@ -20,7 +22,7 @@ export function callInScope<Input, Output>(input: Input, request: RelayRequest<I
   return request.call(inScope(input, request.caller));
 }
 
-/** Leaves out the products of tenants of which the caller can have no device. */
+/** Omits the products of the tenants in which the caller's scope has no devices. */
 export function productsInScope<Model extends { readonly name: string }>(
   models: readonly Model[],
   { deviceScope }: Asker,
@@ -30,7 +32,7 @@ export function productsInScope<Model extends { readonly name: string }>(
   return models.filter(({ name }) => tenants.has(findTenant(name)));
 }
 
-/** Reads labels given as `name=value`, and adds the scope. */
+/** Parses labels given as `name=value`, and adds the caller's scope. */
 export function toFilter<Input extends { readonly label?: readonly string[] }>(
   { label, ...rest }: Input,
   asker: Asker,
@@ -42,7 +44,10 @@ export function toFilter<Input extends { readonly label?: readonly string[] }>(
   return inScope({ ...rest, ...(given === undefined ? {} : { labels: Object.fromEntries(given) }) }, asker);
 }
 
-/** Sends a command in the name of the caller. The wait for the device ends first, because its error says more. */
+/**
+ * Sends a command on behalf of the caller. The call's timeout exceeds the device's, because the device's timeout error
+ * is more informative.
+ */
 export function askForCommand<W extends Wire>(
   { node, caller }: OperationRequest,
   wire: W,
@@ -52,7 +57,7 @@ export function askForCommand<W extends Wire>(
   return markUnsent(ask(node.rpc, wire, input, { timeoutMs, headers: { 'scalebus-user': caller.name } }));
 }
 
-/** Ends when the caller loses the right, or gets other devices. */
+/** Follows a stream method, and fails when the caller loses the permission or its scope changes. */
 export function followInScope<W extends Wire>(
   { node, clock, caller }: OperationRequest,
   right: 'view' | 'manage',

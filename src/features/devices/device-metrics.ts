@@ -16,7 +16,10 @@ export const deviceMetrics = {
     'scalebus_devices_unsent',
     'Devices on this node whose state or values are not yet in their record',
   ),
-  /** `invalid`: messages with a wrong value. `unknown`: fields and events that the model lacks. `commandsRefused`: commands. */
+  /**
+   * `invalid`: messages with a wrong value. `unknown`: fields and events that are not in the model. `commandsRefused`:
+   * commands.
+   */
   productEvents: declareCounter<'product' | 'event'>(
     'scalebus_product_events_total',
     'Mismatches with the product model, by event',

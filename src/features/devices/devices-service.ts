@@ -13,7 +13,7 @@ import type { NodeDevices } from './directory/node-devices.js';
 import type { NodeListeners } from './fleet-operations.js';
 import type { AboutDevice, devicesContract } from './operations.js';
 
-/** Serves `node.devices`. A call with a scope reaches only the devices in it. */
+/** Serves `node.devices` over RPC. A call with a scope reaches only the devices in it. */
 export function devicesHandlers(
   devices: NodeDevices,
   products: Products,
@@ -70,13 +70,16 @@ export function devicesHandlers(
   };
 }
 
-/** Says whether a scope has every device that a product or a label can ever have. */
+/** Whether a scope includes every device that a product or label target can ever match. */
 function covers(scope: readonly string[] | undefined, target: string): boolean {
   const all = toClusterName(findTenant(target), '*');
   return scope?.some((selector) => selector === '*' || selector === all || selector === target) ?? true;
 }
 
-/** The account is in a header, because an earlier release refuses an input with a field that it does not know. */
+/**
+ * Adds the calling account and the signal to the options of a command. The account travels in a header, because an
+ * earlier release refuses an input with an unknown field.
+ */
 function sign(options: SignedOptions, { signal, headers }: CallContext): SignedOptions {
   return { ...options, signal, [commandedBy]: headers[userHeader] };
 }

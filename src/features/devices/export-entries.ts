@@ -2,7 +2,10 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import { eachPage } from '../../host/operations/paging.js';
 import type { DeviceExportFilter, DevicePage, DeviceQuery, ExportedDevice, ExportedDevices } from './api.js';
 
-/** The entries of a page. A device that was only seen has none, and an import would give it one. */
+/**
+ * Converts a page to its exported entries. Devices that were only seen are omitted, because an import would create
+ * entries for them.
+ */
 export function pageToExport({ devices, next }: DevicePage): ExportedDevices {
   const exported = devices
     .filter(({ registered }) => registered)
@@ -13,7 +16,7 @@ export function pageToExport({ devices, next }: DevicePage): ExportedDevices {
   return withoutUndefined({ devices: exported, next });
 }
 
-/** `devices.export`. */
+/** Implements `devices.export`. */
 export async function* exportEntries(
   list: (query: DeviceQuery) => Promise<DevicePage>,
   filter: DeviceExportFilter = {},

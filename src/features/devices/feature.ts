@@ -66,7 +66,10 @@ async function whileCounted<T>(counts: Map<string, number>, name: string, work: 
   }
 }
 
-/** No generator, because that could not be ended while it waits for an item. */
+/**
+ * Returns an iterable that calls `open` on the first `next`. It is not an async generator, which could not be ended
+ * while it waits for an item.
+ */
 function iterateLater<T>(open: () => Promise<AsyncIterable<T>>): AsyncIterable<T> {
   return closeOnUnsubscribe<AsyncIterable<T>>({
     [Symbol.asyncIterator]: () => {

@@ -18,7 +18,7 @@ import { anyState, filter, service } from './operation-inputs.js';
 
 type Call<Input, Output> = Wire<MethodDefinition<'call', Input, Output>>;
 
-/** The methods of the directory that a table uses. */
+/** The methods of the directory that the device table uses. */
 export interface TableWires {
   readonly list: Call<Scoped<DeviceQuery> | undefined, DevicePage>;
   readonly read: Call<Scoped<{ readonly device: string }>, DeviceValues>;
@@ -26,7 +26,7 @@ export interface TableWires {
 
 /** A device with some of its latest values. */
 export interface DeviceTableRow extends Omit<DeviceInfo, 'settings'> {
-  /** The text `…` stands for a long value. */
+  /** The latest values. A long value is replaced by the string `…`. */
   readonly values: Readonly<Record<string, unknown>>;
   /** The time of its newest value. */
   readonly reportedMs?: number;
@@ -38,13 +38,13 @@ export interface DeviceTableRow extends Omit<DeviceInfo, 'settings'> {
 export interface DeviceTablePage {
   readonly devices: readonly DeviceTableRow[];
   readonly next?: string;
-  /** The devices to which the caller is limited, as in the right `devices`. */
+  /** The devices to which the caller's `devices` permission is limited. */
   readonly scope?: readonly string[];
 }
 
 /** The listeners of one node. */
 export interface NodeListeners {
-  /** The host by which other nodes reach it. A tenant does not get it. */
+  /** The host name by which other nodes reach this node. It is not shown to tenants. */
   readonly nodeHost?: string;
   readonly listeners: readonly MqttDeviceListener[];
 }
@@ -52,9 +52,9 @@ export interface NodeListeners {
 /** Where MQTT devices can connect. */
 export interface FleetListeners {
   readonly listeners: readonly (MqttDeviceListener & { readonly node: string; readonly nodeHost?: string })[];
-  /** Nodes that have not answered, or are of an earlier release. */
+  /** Nodes that did not respond, or run an earlier release. */
   readonly missing: readonly string[];
-  /** Stands before `product/id` in the user name of a device. */
+  /** The prefix before `product/id` in the user name of a device. */
   readonly userPrefix: string;
 }
 
@@ -62,12 +62,12 @@ const [usualRows, rowsMax] = [50, 100];
 const readsPerTurn = 10;
 const valuesMax = 16;
 const valueLengthMax = 200;
-/** A node that has failed must not hold up the values of the devices of other nodes for long. */
+/** Timeout of each read. It is short, so that a failed node does not hold up the values from other nodes. */
 const readMs = 3000;
 
 const listeners = defineWire(service, 'listeners', call<void, NodeListeners>(idempotent));
 
-/** What the pages of devices need beside the plain methods of the directory. */
+/** The operations that the device pages of the console need, besides the plain methods of the directory. */
 // oxlint-disable-next-line typescript/explicit-module-boundary-types -- the contract follows from these types
 export function createFleetOperations({ list, read }: TableWires) {
   return [

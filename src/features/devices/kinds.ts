@@ -14,10 +14,10 @@ import { finishNow, finishWithPauses } from '../../base/time/slices.js';
 import { createYield } from '../../base/time/turns.js';
 
 const { name: _name, ...ownFields } = productFields.shape;
-/** A product up to this length is read in one step. */
+/** Source length up to which a product is parsed synchronously. Longer ones are parsed with pauses. */
 const shortLengthMax = 8192;
 
-/** What is known about the resources of devices without a node. */
+/** The fields and checks of the device resources that work without a node. */
 export const documentKinds: Readonly<Record<string, DocumentKind>> = {
   product: { fields: group(ownFields), check: (document) => void finishNow(readProductDocument(document)) },
   listener: {
@@ -46,7 +46,7 @@ function createProductKind(node: HostNode): ResourceKind {
   const checked = new WeakMap<ResourceDocument, ProductModel>();
   const modelOf = (document: ResourceDocument): ProductModel => {
     const model = checked.get(document) ?? finishNow(readProductDocument(document));
-    // The check reads no variable, because the node that checks a document need not have it.
+    // Variables are resolved here rather than in `check`, because the node that checks a document may not have them.
     const provisioning = new DocumentField(document.fields, [], document.texts).part('provisioning');
     readProvisioning(provisioning, model, document.tenant === undefined ? process.env : {});
     return model;
@@ -66,7 +66,7 @@ function createProductKind(node: HostNode): ResourceKind {
           remove();
           remove = addProducts(node, [model]);
         },
-        // Listeners that are no resources may stop later.
+        // When the node stops, the product stays, because listeners that are not resources may stop later.
         stop: (reason) => (reason === 'node-stops' ? undefined : remove()),
       };
     },

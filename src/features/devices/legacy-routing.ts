@@ -1,4 +1,4 @@
-/** Keeps requests from nodes up to release 23bcc59, which know neither desired state nor the history. */
+/** Routes requests away from nodes up to release 23bcc59, which support neither desired state nor the history. */
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { byTag, findCapable } from '../../host/capabilities.js';
@@ -6,10 +6,10 @@ import { byTag, findCapable } from '../../host/capabilities.js';
 /** The tag of a service whose node can delete the history of a device. */
 export const historyTag = 'removes-history';
 
-/** The tag of a service whose node knows desired state. */
+/** The tag of a service whose node supports desired state. */
 export const wantedTag = 'wanted-state';
 
-/** `findAble` of a method that takes a filter. */
+/** The `findAble` of methods that take a filter. A filter by desired state needs a node that supports it. */
 export async function findForFilter(
   input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,
@@ -17,7 +17,7 @@ export async function findForFilter(
   return readField(input, 'wanted') === undefined ? undefined : findWithWanted(await instances());
 }
 
-/** The nodes that know desired state; `undefined` if all do. Throws `incompatible` if none does. */
+/** The nodes that support desired state, or `undefined` if all do. Throws `incompatible` if none does. */
 export function findWithWanted(instances: readonly ServiceInstance[]): readonly string[] | undefined {
   const able = findCapable(instances, byTag(wantedTag));
   if (able.length === instances.length) return undefined;
@@ -25,7 +25,10 @@ export function findWithWanted(instances: readonly ServiceInstance[]): readonly 
   throw new ClusterError('incompatible', 'no node that keeps devices knows desired state: upgrade the nodes first');
 }
 
-/** An older node would remove the device, and keep its history without a word. */
+/**
+ * The nodes that can serve a `remove` with `history`. An older node would remove the device and silently keep its
+ * history.
+ */
 export async function findHistoryRemovers(
   input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,

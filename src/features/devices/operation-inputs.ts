@@ -33,7 +33,7 @@ export const stateFlag = flag(
   choice(['online', 'offline', 'silent', 'unknown', 'disconnected', 'refused']),
 );
 
-/** The same as an input, which the directory checks. */
+/** The device state as an operation input. The directory validates it. */
 export const anyState = optional(
   'online, offline, silent, unknown, disconnected (offline, or silent without a connection), or refused (in the last hour)',
   unchecked<DeviceState | 'disconnected' | 'refused'>(anyText),

@@ -4,7 +4,7 @@ import type { MoveOrder } from '../admin-rows.js';
 import type { ConnectedClient } from '../broker-context.js';
 import type { BrokerPeers } from '../cluster/broker-peers.js';
 
-/** Time for a moved client to connect again. ESP-IDF waits 10 s, and most other clients less. */
+/** Time allowed for a moved client to reconnect. ESP-IDF waits 10 s, and most other clients less. */
 export const returnMs = 15_000;
 
 /** Disconnects clients so that they connect to other brokers. */
@@ -12,8 +12,9 @@ export class ClientMover {
   readonly #clock: Clock;
   readonly #peers: Pick<BrokerPeers, 'others'>;
   readonly #clients: ReadonlySet<ConnectedClient>;
-  /** By client id: ends the time for which the devices of a moved client stay online. */
+  /** For each moved client id, a function that ends the grace period in which its devices stay online. */
   readonly #graces = new Map<string, () => void>();
+  /** Round-robin position among the addresses to which clients are referred. */
   #count = 0;
 
   constructor(clock: Clock, peers: Pick<BrokerPeers, 'others'>, clients: ReadonlySet<ConnectedClient>) {
@@ -22,12 +23,15 @@ export class ClientMover {
     this.#clients = clients;
   }
 
-  /** Takes the oldest connections, so a client that comes back is the last to move again. Returns how many it found. */
+  /**
+   * Disconnects up to `count` clients, and returns how many. It takes the oldest connections, so a client that
+   * reconnects is the last to move again.
+   */
   move({ count, to, withWills }: MoveOrder, cause: 'stop' | 'rebalance'): number {
     let moved = 0;
     for (const client of this.#clients) {
       if (moved >= count) break;
-      // Nobody would send the QoS 0 messages of a backlog again.
+      // Skip a client with a backlog, because nobody would resend its QoS 0 messages.
       if (client.hasBacklog || (client.hasWill && !withWills)) continue;
       this.#beginGrace(client);
       if (cause === 'stop') this.closeForStop(client, to);
@@ -43,7 +47,7 @@ export class ClientMover {
     else client.close(codes.useAnotherServer, 'this node stops', reference);
   }
 
-  /** The earlier connection of this client must let go of its devices. */
+  /** Ends the grace period of a client that has reconnected, so that its previous connection releases its devices. */
   onConnected(clientId: string): void {
     this.#graces.get(clientId)?.();
   }
@@ -74,7 +78,10 @@ export class ClientMover {
   }
 }
 
-/** The addresses of one kind of listener. A broker advertises its listeners with spaces between them, and may leave out `mqtt://`. */
+/**
+ * The addresses of a broker's listeners with the given scheme. A broker advertises its URLs separated by spaces, and
+ * may omit `mqtt://`.
+ */
 function findAddresses(urls: string | undefined, scheme: string): readonly string[] {
   return (urls?.split(' ') ?? []).flatMap((url) => {
     const [address = '', kind = 'mqtt'] = url.split('://').toReversed();

@@ -4,10 +4,13 @@ import type { Broker } from '../broker.js';
 import { MovePace } from '../machine/move-pace.js';
 import { moveStepMs, readLoads } from './broker-loads.js';
 
-/** Any cluster admits so many at once. They stay until the broker stops. */
+/** Number of clients that any cluster can admit concurrently. This many stay connected until the broker stops. */
 const fewClients = 200;
 
-/** Moves the clients of a node that is about to stop, while all its parts still serve those that remain. See docs/decisions/0140-moving-clients.md. */
+/**
+ * Moves the clients off a node that is about to stop, while the node still fully serves the remaining ones. See
+ * docs/decisions/0140-moving-clients.md.
+ */
 export class Evacuation {
   readonly #node: HostNode;
   readonly #broker: Broker;
@@ -25,7 +28,10 @@ export class Evacuation {
     return this.#running !== undefined;
   }
 
-  /** See `Evacuate`. */
+  /**
+   * Starts the evacuation, or brings its deadline forward. Returns `undefined` if there are too few clients to need
+   * one. See `Evacuate`.
+   */
   run(extraMs: number): Promise<void> | undefined {
     const { clients, limits } = this.#broker;
     const untilMs = this.#node.parts.clock.now() + extraMs + limits.moveClientsMs;

@@ -9,24 +9,34 @@ import { returnMs } from './client-mover.js';
 
 type Outcome = RebalanceReport['outcome'];
 
+/** The number of clients of one broker, at the start and now. */
 interface Share {
   readonly node: string;
   readonly before: number;
   clients: number;
-  /** How many more it may disconnect. It begins as the number that can move, so no client has to move twice. */
+  /**
+   * Number of clients that the broker may still disconnect. It starts as the number of movable clients, so that no
+   * client has to move twice.
+   */
   budget: number;
 }
 
-/** A node may be above the mean by this share, or by `toleratedClients`. */
+/** A node may exceed the mean by this fraction, or by `toleratedClients`. */
 const toleratedShare = 0.1;
 const toleratedClients = 5;
-/** For each node. The first round is small, because it finds out whether clients move at all. */
+/** Clients to move per node in the first round. That round is small, because it tests whether clients move at all. */
 const firstRoundSize = 50;
 const roundGrowth = 4;
-/** A round is useless if a smaller share of its clients reaches the emptier nodes. */
+/**
+ * Minimum fraction of a round's clients that must reach the less loaded nodes. Below it, the rebalance ends as
+ * `sticky`.
+ */
 const progressMin = 0.05;
 
-/** One run of `client rebalance`. A broker cannot choose where a client reconnects, so it works in rounds, and looks at the result of each. */
+/**
+ * One run of `client rebalance`. A broker cannot choose where a client reconnects, so this works in rounds and checks
+ * the result of each.
+ */
 export class Rebalance {
   readonly #node: HostNode;
   readonly #withWills: boolean;
@@ -46,7 +56,7 @@ export class Rebalance {
     this.#pace = new MovePace(now);
   }
 
-  /** Rejects with `unavailable` unless all brokers answer at first. */
+  /** Rejects with `unavailable` unless all brokers respond to the first query. */
   async run(): Promise<RebalanceReport> {
     const { nodes, loads } = await readLoads(this.#node, 5000);
     this.#shares = nodes.map((node) => {
@@ -116,7 +126,7 @@ export class Rebalance {
     const { clock } = this.#node.parts;
     const untilMs = clock.now() + returnMs;
     let isBack = false;
-    // The numbers of a broker that has not answered are out of date.
+    // `queued` can mean that a broker did not respond, and then its count is stale.
     do isBack = (await this.#look()) !== 'queued' && countClients(this.#shares) >= total;
     while (!isBack && clock.now() < untilMs && this.#findEarlyEnd() === undefined);
   }

@@ -8,23 +8,23 @@ import { Message } from '../../../io/mqtt/machine/message.js';
 import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.js';
 import { toLevel } from './sys-values.js';
 
-/** What the events need. */
 export interface SysClientEventsDeps {
   readonly bus: BusApi;
   readonly clock: Clock;
   /** The option `sysClientEvents`. */
   readonly isOn: boolean;
-  /** Gives a message to the subscribers on this node. */
+  /** Delivers a message to the subscribers on this node. */
   readonly publishHere: (message: Message) => void;
-  /** Some shared subscription of the cluster may want such a message. */
+  /** True if some shared subscription in the cluster could match such a message. */
   readonly hasGroups: () => boolean;
-  /** Gives a message to one member of each shared subscription. */
+  /** Delivers a message to one member of each shared subscription. */
   readonly publishShared: (message: Message) => void;
 }
 
 /**
- * The messages of EMQX on `$SYS/brokers/{node}/clients/{clientId}/connected` and `disconnected`. A node makes them from the events on
- * `/mqtt-client` while one of its clients wants them. Shared subscriptions get them from the node that publishes the event, so only once.
+ * Publishes the EMQX messages on `$SYS/brokers/{node}/clients/{clientId}/connected` and `disconnected`. A node derives
+ * them from the events on `/mqtt-client` while one of its clients subscribes to them. Shared subscriptions get them
+ * only from the node that publishes the event, so only once.
  */
 export class SysClientEvents {
   readonly #deps: SysClientEventsDeps;
@@ -35,7 +35,7 @@ export class SysClientEvents {
     this.#deps = deps;
   }
 
-  /** A client of this node has a new filter, or one less. */
+  /** Called when a client of this node adds or removes a filter. */
   onFilter(filter: string, change: 1 | -1): void {
     if (!this.#deps.isOn || !filter.startsWith('$SYS/') || !clientFilters.some((own) => filtersOverlap(filter, own))) {
       return;
@@ -51,7 +51,7 @@ export class SysClientEvents {
     }
   }
 
-  /** This node publishes an event of a client. */
+  /** Called when this node publishes an event about a client. */
   onOwnEvent(isOnline: boolean, createValue: () => unknown): void {
     if (this.#deps.isOn && this.#deps.hasGroups()) this.#deps.publishShared(this.#toMessage(isOnline, createValue()));
   }
@@ -80,7 +80,7 @@ export class SysClientEvents {
       ts,
       ...(isOnline ? { connack: 0, connected_at: ts } : { reason: reasons.get(reason) ?? reason, disconnected_at: ts }),
     };
-    // The payload has the whole id.
+    // The id is truncated in the topic. The payload has it in full.
     const client = toLevel(Array.from(clientid).slice(0, 256).join(''));
     return new Message({
       topic: `$SYS/brokers/${toLevel(read('node') ?? '')}/clients/${client}/${isOnline ? 'connected' : 'disconnected'}`,
@@ -93,7 +93,7 @@ export class SysClientEvents {
 
 const clientFilters = ['$SYS/brokers/+/clients/+/connected', '$SYS/brokers/+/clients/+/disconnected'];
 
-/** The words of EMQX, which programs compare. */
+/** Maps our disconnect reasons to the strings of EMQX, which programs compare against. */
 const reasons: ReadonlyMap<string, string> = new Map([
   ['it disconnected', 'normal'],
   ['the connection was lost', 'tcp_closed'],

@@ -5,16 +5,18 @@ import { Message } from '../../../io/mqtt/machine/message.js';
 import type { BrokerPeers } from '../cluster/broker-peers.js';
 import { type SysFacts, SysValues } from './sys-values.js';
 
-/** What the topics need. */
 export interface SysTopicsDeps extends Pick<SysFacts, 'counters' | 'traffic'> {
   readonly clock: Clock;
   readonly peers: Pick<BrokerPeers, 'self' | 'others'>;
   readonly periodMs: number;
-  /** Keeps a message and gives it to the subscribers on this node. */
+  /** Retains a message on this node, and delivers it to the local subscribers. */
   readonly publish: (message: Message) => void;
 }
 
-/** Publishes the state of the broker below `$SYS`, under the names that mosquitto and EMQX have. Only what has changed is published again. */
+/**
+ * Publishes the state of the broker below `$SYS`, under the topics of mosquitto and EMQX. Only changed values are
+ * published again.
+ */
 export class SysTopics {
   readonly #deps: SysTopicsDeps;
   readonly #startedAt: MonotonicMs;

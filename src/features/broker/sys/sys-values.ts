@@ -2,7 +2,7 @@ import { timeToText } from '../../../base/date-text.js';
 import { packageVersion } from '../../../base/version.js';
 import type { BrokerCounters } from '../broker-counters.js';
 
-/** Bytes of admitted clients, as packets and as payloads. They only grow. */
+/** Byte counters of admitted clients, for whole packets and for payloads. They only grow. */
 export interface Traffic {
   bytesIn: number;
   bytesOut: number;
@@ -10,7 +10,7 @@ export interface Traffic {
   payloadOut: number;
 }
 
-/** What the topics below `$SYS` are made from. */
+/** The input from which the `$SYS` values are computed. */
 export interface SysFacts {
   readonly counters: Readonly<BrokerCounters>;
   readonly traffic: Readonly<Traffic>;
@@ -24,14 +24,16 @@ export interface SysFacts {
 
 type Values = Readonly<Record<string, string | number>>;
 
-/** Works out the topics of mosquitto and of EMQX. It keeps the highest values and the moving averages between two readings. */
+/**
+ * Computes the `$SYS` values of mosquitto and EMQX. It keeps the maxima and moving averages from one call to the next.
+ */
 export class SysValues {
   readonly #highest = new Map<string, number>();
   /** The last total of each load, and its averages for each of `loadMinutes`. */
   readonly #loads = new Map<string, { readonly total: number; readonly averages: readonly number[] }>();
   #readAtMs = 0;
 
-  /** The value of each topic. */
+  /** Returns the current value of each topic. */
   read(facts: SysFacts): ReadonlyMap<string, string> {
     const groups: readonly (readonly [string, Values])[] = [
       ['$SYS/broker/', this.#readMosquitto(facts)],
@@ -75,7 +77,7 @@ export class SysValues {
     };
   }
 
-  /** Each load is an amount in a minute, as an exponential average. */
+  /** Computes the loads. Each is a rate per minute, as an exponential moving average. */
   #readLoads({ counters, traffic, uptimeMs }: SysFacts): Values {
     const { connected, refused, postponed, messagesIn, messagesOut } = counters;
     const totals = {
@@ -136,7 +138,10 @@ export class SysValues {
 
 const loadMinutes = [1, 5, 15] as const;
 
-/** A name as one level of a topic. It must not reach the topics of another name, so `%`, `/` and wildcards are escaped. */
+/**
+ * Converts a name to one topic level. `%`, `/` and wildcards are escaped, so that it cannot reach the topics of another
+ * name.
+ */
 export function toLevel(name: string): string {
   return name.replaceAll(/[%/+#]/g, encodeURIComponent);
 }

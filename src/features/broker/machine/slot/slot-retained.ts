@@ -17,20 +17,20 @@ import type { Holding } from '../../../../cluster/access/usage.js';
 interface RetainedRecord {
   readonly key: string;
   readonly value: Uint8Array;
-  /** Of its message, so that a sweep decodes nothing. */
+  /** The expiry of the message, cached so that a sweep decodes nothing. */
   readonly expiresAt: number | undefined;
 }
 
 /**
- * The retained messages of one slot (MQTT 5, 3.3.1.3), sorted by topic. A reader continues after the last topic that it has seen, so the slot keeps
- * nothing for it and may move between two pages.
+ * The retained messages of one slot (MQTT 5, 3.3.1.3), sorted by topic. A reader continues after the last topic that it
+ * has seen, so the slot has no state for it and may move between two pages.
  */
 export class SlotRetained {
   readonly #journal: SlotJournal;
   #records = new SortedRecords<RetainedRecord>();
-  /** False if no message has an expiry: then a sweep has nothing to do. */
+  /** False if no message has an expiry, so that a sweep has nothing to do. */
   #mayExpire = true;
-  /** What this slot has added to the counters of the node. */
+  /** This slot's share of the node's counters. */
   readonly #counted = { count: 0, bytes: 0 };
   readonly #holding: Holding | undefined;
   readonly #charges: RetainedCharges;
@@ -62,8 +62,8 @@ export class SlotRetained {
   }
 
   /**
-   * Replaces the message of a topic; an empty payload removes it. Returns a reason code. A repeated command changes nothing.
-   * `refusable` is the serial of the command, if a full state store may refuse it.
+   * Replaces the message of a topic, or removes it if the payload is empty. Returns a reason code. A duplicate command
+   * changes nothing. `refusable` is the serial of the command, if a full state store may refuse it.
    */
   set(bytes: Uint8Array, isRepeated: boolean, refusable?: Serial): number {
     const { host, now } = this.#journal;
@@ -82,7 +82,7 @@ export class SlotRetained {
       host.onRetainRefused(message);
       return codes.quota;
     }
-    // MQTT 3.1.1 would acknowledge any other refusal.
+    // The code is `busy`, because with any other refusal an MQTT 3.1.1 client would get an acknowledgement.
     if (refusable !== undefined && this.#mustWithhold(refusable, isRepeated, value, earlier)) return codes.busy;
     if (isRepeated) return codes.success;
     if (earlier !== undefined) this.#count(earlier, -1);
@@ -100,12 +100,12 @@ export class SlotRetained {
     if (record !== undefined) this.#remove(record);
   }
 
-  /** False if no topic begins with `prefix`, see `filterToPrefix`. */
+  /** False if no key begins with `prefix`, which comes from `filterToPrefix`. */
   mayHave(prefix: string): boolean {
     return this.#records.findFirst(prefix)?.key.startsWith(prefix) === true;
   }
 
-  /** The next topics that may match a filter. */
+  /** Up to `count` topics after `after` that may match the filter. */
   topicsAfter(filter: string, after: string, count: number): readonly string[] {
     const topics: string[] = [];
     for (const { key } of this.#findCandidates(filter, after)) if (topics.push(key.slice(1)) >= count) break;
@@ -118,7 +118,7 @@ export class SlotRetained {
     return record && decode(recordLayouts.retained, record.value)?.message;
   }
 
-  /** The next messages for a filter. The work is limited, so a page may be empty although more follow. */
+  /** Reads the next page of messages for a filter. The work is bounded, so a page may be empty although more follow. */
   read(filter: string, after: string): Answer {
     const hasWildcard = /[+#]/.test(filter);
     const messages: Uint8Array[] = [];
@@ -137,7 +137,7 @@ export class SlotRetained {
     return { kind: 'page', messages, next: undefined };
   }
 
-  /** Removes the messages that have expired. If they are very many, later sweeps remove the rest. */
+  /** Removes up to `sweepMessagesMax` expired messages. Later sweeps remove the rest. */
   sweep(): void {
     if (!this.#mayExpire) return;
     this.#mayExpire = false;
@@ -150,7 +150,7 @@ export class SlotRetained {
     for (const record of expired) this.#remove(record);
   }
 
-  /** The records after a topic that begin as a filter does. */
+  /** The records after the topic `after` that share the filter's literal prefix. */
   *#findCandidates(filter: string, after: string): Generator<RetainedRecord, void> {
     const [prefix, next] = [filterToPrefix(filter), `${keyMarks.retained}${after}\0`];
     for (const record of this.#records.from(prefix > next ? prefix : next)) {
@@ -159,7 +159,10 @@ export class SlotRetained {
     }
   }
 
-  /** The refusal of a full store is noted, because a repeated command stores nothing, also if there is capacity by then. */
+  /**
+   * True if a full store must refuse the message. The refusal is recorded, because a duplicate command stores nothing,
+   * and so must be refused even if there is capacity by then.
+   */
   #mustWithhold(serial: Serial, isRepeated: boolean, value: Uint8Array, earlier: Uint8Array | undefined): boolean {
     const journal = this.#journal;
     if (isRepeated) return journal.hasSeen(serialToRefusal(serial));
@@ -168,7 +171,9 @@ export class SlotRetained {
     return true;
   }
 
-  /** A node that took over slots may be above its limits. Its messages can still be replaced. */
+  /**
+   * Checks the node's limits. A node that has taken over slots may exceed them, but its messages can still be replaced.
+   */
   #hasSpace(value: Uint8Array, earlier: Uint8Array | undefined): boolean {
     const { counters, limits } = this.#journal.host;
     if (earlier === undefined && counters.retained >= limits.retainedMax) return false;
@@ -203,12 +208,15 @@ function valueToMessage(value: Uint8Array): Message | undefined {
   return record && bytesToMessage(record.message, 0);
 }
 
-/** What the keys of all retained messages for a filter begin with. `a/#` also matches `a`. */
+/**
+ * The key prefix of all retained messages that match a filter. It omits the slash before `#`, because `a/#` also
+ * matches `a`.
+ */
 export function filterToPrefix(filter: string): string {
   return keyMarks.retained + filter.replace(/(?:\+|\/?#).*/s, '');
 }
 
-/** Most stored messages do not name their user, so all of them are one owner for the heap. */
+/** The heap guard treats all retained messages as one owner, because most do not record their user. */
 const retainedPayer = { owner: 'publishers of retained messages', quotas: noQuotas };
 const sweepMessagesMax = 5000;
 const pageBytes = 32_768;

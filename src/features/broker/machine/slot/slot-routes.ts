@@ -2,11 +2,14 @@ import { FilterTree } from '../../../../io/mqtt/machine/filter-tree.js';
 import { SharedGroup } from '../shared-group.js';
 import type { SlotRoute } from './commands.js';
 
-/** The routes of all slots, as one broker knows them. A slot whose route is in doubt gets every message. */
+/** The routes of all slots, as one broker knows them. A slot whose route is uncertain gets every message. */
 export class SlotRoutes {
   readonly #routes = new Map<number, SlotRoute>();
   readonly #doubted = new Set<number>();
-  /** Filters and topics get a first level here, so that wildcards match topics with `$`. */
+  /**
+   * Maps filters to slots. Filters and topics are prefixed with `/`, so that wildcards also match topics that begin
+   * with `$`.
+   */
   readonly #slots = new FilterTree<number>();
   readonly #groups = new Map<string, SharedGroup>();
   readonly #groupTree = new FilterTree<SharedGroup>();
@@ -14,17 +17,20 @@ export class SlotRoutes {
   #doubtedList: readonly number[] | undefined;
   #filterCount = 0;
 
-  /** Slots of which a route has come. */
+  /** Number of slots whose route has been received. */
   get size(): number {
     return this.#routes.size;
   }
 
-  /** Some shared subscription exists. */
+  /** True if any shared subscription exists. */
   get hasGroups(): boolean {
     return this.#groups.size > 0;
   }
 
-  /** The slot may have another owner. After a partition its stamps may be lower. */
+  /**
+   * Marks a route as uncertain, because the slot may have a new owner. The stamp is reset, because the new owner's
+   * stamps may be lower after a partition.
+   */
   doubt(slot: number): void {
     const known = this.#routes.get(slot);
     if (known !== undefined) this.#routes.set(slot, { ...known, stamp: 0 });
@@ -39,7 +45,7 @@ export class SlotRoutes {
     this.#slotsOfTopic.clear();
   }
 
-  /** Takes a route, unless a later one is known. */
+  /** Stores a route, unless a later one is known. */
   set(route: SlotRoute): void {
     const known = this.#routes.get(route.slot);
     if (known !== undefined && known.stamp > route.stamp) return;

@@ -8,14 +8,15 @@ import type { SlotJournal } from './slot-journal.js';
 import type { SlotClient } from './slot-queues.js';
 import { findFilterCost } from '../../../../cluster/access/machine/quotas.js';
 
-/** The subscriptions in a slot, and the route that follows from them. */
+/** The subscriptions in a slot, and the route that is derived from them. */
 export class SlotSubscriptions {
   /** The shared subscriptions, with their clients. */
   readonly members: Map<Subscription, SlotClient> = new Map();
   readonly #journal: SlotJournal;
   readonly #subscribers = new Map<Subscription, StoredSubscriber>();
+  /** A short list of filters that covers all of `#subscribers`. It may also cover removed ones. */
   #filters: readonly string[] = [];
-  /** Subscriptions that have ended since the filters were made. */
+  /** Number of subscriptions that were removed since `#filters` was last rebuilt. */
   #removedCount = 0;
   #wantsAll = false;
   #route: SlotRoute | undefined;
@@ -25,7 +26,7 @@ export class SlotSubscriptions {
     this.#route = { slot: journal.slot, stamp: 0, filters: [], members: [] };
   }
 
-  /** The same object until something changes. */
+  /** The slot's route. It stays the same object until something changes, so callers can compare by identity. */
   get route(): SlotRoute {
     if (this.#removedCount > this.#subscribers.size) {
       this.#filters = [];
@@ -41,7 +42,7 @@ export class SlotSubscriptions {
     });
   }
 
-  /** A slot that lacks subscriptions needs every message. */
+  /** Sets whether the route matches every message, as it must while subscriptions are missing. */
   wantAll(wantsAll: boolean): void {
     if (wantsAll !== this.#wantsAll) this.renewRoute();
     this.#wantsAll = wantsAll;
@@ -51,14 +52,17 @@ export class SlotSubscriptions {
     this.#route = undefined;
   }
 
-  /** The client has come or gone. */
+  /**
+   * Called when a client connects or disconnects. That changes the route if it is a member of a shared subscription.
+   */
   onConnection({ session }: SlotClient): void {
     for (const { group } of session?.subscriptions.values() ?? []) if (group !== undefined) this.renewRoute();
   }
 
   add(client: SlotClient, session: Session, subscription: PlainSubscription): void {
     const { clientId, record } = client;
-    // Most devices repeat their subscriptions at each login. Only a merge after a partition needs the newer time, and strict slots never merge.
+    // Skip the write, because most devices repeat their subscriptions at each login. Only a merge after a partition
+    // needs the newer time, and strict slots never merge.
     if (
       this.#journal.host.isStrict?.() === true &&
       isSame(subscription, session.subscriptions.get(subscription.text))
@@ -81,7 +85,9 @@ export class SlotSubscriptions {
     this.#journal.write(subscriptionKey(client.clientId, text), undefined);
   }
 
-  /** Like `delete` for each one. It settles the counts once, because a session can have very many. */
+  /**
+   * Deletes all subscriptions of a session. It updates the counters only once, because a session can have very many.
+   */
   deleteAll(client: SlotClient, session: Session): void {
     const start = subscriptionKey(client.clientId, '');
     for (const text of session.subscriptions.keys()) this.#journal.write(start + text, undefined);

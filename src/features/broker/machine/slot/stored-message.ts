@@ -6,7 +6,6 @@ import { readProperties } from '../../../../io/mqtt/machine/read-properties.js';
 import { writeProperties } from '../../../../io/mqtt/machine/write-packet.js';
 import { decode, encode, flag, type Layout, oneOf, optional, text, view, whole } from './layout.js';
 
-/** A quality of service. */
 export const qosLayout: Layout<Qos> = oneOf<Qos>(0, 1, 2);
 
 const time = optional(whole);
@@ -31,7 +30,7 @@ const layout: Layout<MessageFields> = {
     const retain = flag.read(reader);
     const publisher = text.read(reader);
     const at = time.read(reader);
-    // Headers of a program can have texts that MQTT forbids. Such a message goes on without its properties.
+    // A program's headers can contain strings that MQTT forbids. Such a message is delivered without its properties.
     const read = readProperties(reader, 'publish');
     const retainer = typeof read === 'string' || reader.remaining === 0 ? undefined : text.read(reader);
     reader.rest();
@@ -49,7 +48,10 @@ const layout: Layout<MessageFields> = {
   },
 };
 
-/** A message as slots keep it. Slots count in wall time: `offsetMs` is the wall time minus the time of the message's clock. */
+/**
+ * Encodes a message for a slot. Slots use wall time, so `offsetMs` is the wall time minus the time of the message's
+ * clock.
+ */
 export function messageToBytes(message: MessageFields, offsetMs: number): Uint8Array {
   return encode(layout, shift(message, offsetMs));
 }
@@ -78,7 +80,9 @@ export function findPublisher(bytes: Uint8Array): string | undefined {
   return decode(publisherLayout, bytes);
 }
 
-/** The message with a user property of the broker. A property of this name that the client wrote is removed. */
+/**
+ * Returns the message with a user property that the broker sets. A property of that name from the client is removed.
+ */
 export function withUserProperty(message: MessageFields, name: string, value: string): Message {
   const others = message.properties?.userProperties?.filter(([other]) => other !== name) ?? [];
   return new Message({ ...message, properties: { ...message.properties, userProperties: [...others, [name, value]] } });
