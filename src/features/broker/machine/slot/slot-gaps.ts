@@ -16,6 +16,7 @@ import { bytesToMessage } from './stored-message.js';
 export type Absence = Pick<GapRecord, 'nodes' | 'waitsUntil'>;
 
 /**
+ * How a slot treats messages for its missing sessions.
  * - `waiting`: no message may be lost, so publishers are held back at the limit. See also `holdsClients`.
  * - `keeping`: messages are buffered up to the limit.
  * - `full`: no more messages are buffered.
