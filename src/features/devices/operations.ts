@@ -72,7 +72,7 @@ import {
   toOwnPage,
 } from './tenant-calls.js';
 
-/** A call about one device. */
+/** The input of a call about one device. */
 export type AboutDevice<More = unknown> = Scoped<{ readonly device: string } & More>;
 
 type Command = Omit<DeviceCommandOptions, 'signal'> & { readonly name: string; readonly input?: unknown };
@@ -83,7 +83,7 @@ const list = {
 };
 const watch = defineWire(service, 'watch', stream<Scoped<DeviceFilter> | undefined, DeviceStatus>());
 const get = defineWire(service, 'get', call<AboutDevice, DeviceInfo>(idempotent));
-/** With `withOrders` it gives `OrderedValues`. */
+/** Reads the latest values. With `withOrders`, the result is `OrderedValues`. */
 const read = defineWire(
   service,
   'read',
@@ -113,11 +113,11 @@ const remove = {
   findAble: findHistoryRemovers,
 };
 
-/** Gives the products of a node. */
+/** Returns the products of a node. */
 export const productsWire = defineWire(service, 'products', call<void, readonly ProductModel[]>(idempotent));
-/** For commands that register devices. */
+/** The `put` method, for CLI commands that register devices. */
 export const putWire = put;
-/** For commands that name devices. */
+/** The `list` method, for CLI commands that select devices. */
 export const listWire = list;
 
 const view = { right: ['view', 'devices'] } as const;
@@ -139,7 +139,7 @@ const changeOne = {
   audit: ['device'],
 } as const;
 
-/** What people and tools can ask about devices. */
+/** The device operations of the command line, the HTTP API and the built-in service. */
 export const operations = [
   defineGroup('device', 'list, import and command devices'),
   defineOperation({
@@ -323,7 +323,7 @@ export const operations = [
         if (Object.keys(given).length > 0) {
           throw new ClusterError('invalid-options', "with --label, give '*' or 'product/*' as the device");
         }
-        // Longer than the command, so that its reason arrives.
+        // The call's timeout exceeds the command's, so that the command's own error arrives.
         const result = await work.ask(command, { device: target, ...sent }, { timeoutMs: timeoutMs + 15_000 });
         return work.print(result, outcomeToText(result));
       }
@@ -364,7 +364,7 @@ export const operations = [
         const others = kept.map((one) => one.name).join(', ') || 'none';
         throw new ClusterError('not-found', `no command ${given} is kept for device ${name}; it has ${others}`);
       }
-      // An attempt that is under way has a timeout of its own.
+      // `cancel` waits for an attempt in progress, which has its own timeout.
       if (!(await work.ask(cancel, { device: name, id: found.id }, { timeoutMs: work.timeoutMs + 30_000 }))) {
         throw new ClusterError('conflict', `command ${given} has ended meanwhile, and the device may have got it`);
       }

@@ -4,7 +4,10 @@ import { toClusterName } from '../../base/tenant-names.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { toName } from './directory/device-name.js';
 
-/** Counts a new device for the heap guard, or rejects with `overloaded`. A registered one can always be changed, so that it can be disabled. */
+/**
+ * Runs `put` and accounts a new device in the heap guard, or rejects with `overloaded`. A registered device can always
+ * be changed, so that it can be disabled.
+ */
 export async function putWithinHeap<Result extends string>(
   device: string,
   { usage, caller: { principal } }: OperationRequest,

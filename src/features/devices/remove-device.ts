@@ -7,21 +7,22 @@ import { loadDevices } from './api/directory.js';
 import { type RecordedHistory, recordedHistory } from './api/recorded-history.js';
 import { toName } from './directory/device-name.js';
 
-/** `devices.remove`. */
+/** Implements `devices.remove`. */
 export async function removeDevice(host: FeatureHost, device: DeviceName, options?: object): Promise<boolean> {
   const directory = await loadDevices(host);
   const name = toName(device);
   const withHistory = readField(options, 'history') ?? false;
   checkFlag('history', withHistory);
   const recorded = withHistory === true ? await loadRecorded(host) : undefined;
-  // If this fails, the device is still there for another try. The second removal takes what it has reported meanwhile.
+  // The history is removed first, so that after a failure the device still exists for a retry. The second removal
+  // deletes what it has reported meanwhile.
   await recorded?.remove(name);
   const wasKnown = await directory.remove(name);
   await recorded?.remove(name);
   return wasKnown;
 }
 
-/** What the feature `history` adds. It is loaded at the first use. */
+/** Loads the extension that the feature `history` provides, on first use. */
 export async function loadRecorded(host: FeatureHost): Promise<RecordedHistory> {
   return must((await host.loadExtensions(recordedHistory))[0], 'the feature history');
 }

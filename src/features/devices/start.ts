@@ -38,7 +38,7 @@ import { deviceMetrics } from './device-metrics.js';
 import { uptimeOf } from './api/uptime.js';
 import { historyTag, wantedTag } from './legacy-routing.js';
 
-/** Lets a node own device records and use all devices. */
+/** Starts the device directory on a node, so that it can own device records and access all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
   const { parts, bus } = node;
   const { clock, logger, secrets, deviceSlots: slots = 1024 } = node.environment;
@@ -90,7 +90,8 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     for (const { name, epoch } of now) members.set(name, epoch);
     devices.onMembersChanged();
   });
-  // Another node may have missed this one, although this one missed nobody.
+  // A new link also counts as a change: the peer may have considered this node gone, although the member list here
+  // never changed.
   const unlisten = parts.links().listen(({ link }) => {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
@@ -110,7 +111,10 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   return { directory: devices, stop };
 }
 
-/** The log is read before the directory starts, so that the first reader gets the values from before a crash. */
+/**
+ * Opens the value log, if replication is on. It is read before the directory starts, so that the first reader gets the
+ * values from before a crash.
+ */
 async function openDurable(
   node: FeatureHost,
   context: DirectoryContext,
@@ -122,7 +126,10 @@ async function openDurable(
   return { publisher, store: state, log: await ValueLog.open(context, logs, wire) };
 }
 
-/** The result asks each node once for its versions. A node that was away has missed connections, and with a slow clock its own would pass for earlier ones. */
+/**
+ * Returns a function that fetches the last device version once from each new node. A node that was away has missed
+ * connections, and with a slow clock its own new connections would otherwise appear older than those.
+ */
 function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices): () => void {
   const holders = new Holders(node);
   let asked = new Set<string>();
@@ -163,9 +170,9 @@ function historySourcesOf(node: FeatureHost, ofBridge: HistorySources['ofBridge'
   };
 }
 
-/** Loads desired state if this node has had it before, or as soon as another node has it. */
+/** Loads the desired-state code if this node has stored desired state, or as soon as another node has it. */
 function watchWanted(node: FeatureHost, { wantedGate }: NodeDevices): Unlisten {
-  // The gate reports a failure.
+  // The promise can be ignored, because the gate reports failures itself.
   const open = (): void => void wantedGate.open();
   if (node.storage !== undefined && hasStoredRole(node.storage.state, wishRole)) open();
   return watchRole(node.clusterParts.placementTable, wishRole, open);
@@ -187,7 +194,7 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
     holders: new Holders(node),
     onMissed: ({ name, reason, atMs, overlap }) => {
       if (overlap !== undefined) return overlaps.add(overlap);
-      // The device may have come back with its new secret long ago, so its session stays.
+      // The device may have reconnected with its new secret long ago, so its session is preserved.
       const late = { atMs, isCheckedHere: false };
       deviceRevocationsOf(node).revoke(name, {
         why: `its device ${reason}`,
@@ -201,10 +208,10 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
   });
 }
 
-/** Lets other nodes reach the devices of this one. */
+/** Registers the service through which other nodes reach the devices of this node. */
 function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins): void {
   const { host, index, queries, wantedGate } = devices;
-  // First, because a node with only the other service counts as one of an earlier release.
+  // This is registered first, because a node that has only the holder service is taken for an earlier release.
   serveSecrets(node, devices);
   const { held } = host;
   node.rpc.register(
@@ -226,7 +233,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
           isByProgram,
           late,
         });
-        // The update that it is offline would bring its record back.
+        // Without this, the pending offline update would recreate the record of the removed device.
         if (reason === 'was removed') held.onRemoved(name, atMs, isLate);
         if (reason === 'was removed') usageOf(node).left.unregister(name);
       },

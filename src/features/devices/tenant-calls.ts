@@ -7,20 +7,20 @@ import type { Scoped } from './caller-scope.js';
 
 type AboutDevice = Scoped<{ readonly device: string }>;
 
-/** The input of a method about one device, for a tenant. */
+/** Translates a tenant's input for a method about one device to cluster-wide names. */
 export function toClusterDevice<Input extends AboutDevice>(input: Input, tenant: string): Input {
   return { ...input, device: readName(tenant, input.device), scope: toClusterScope(input, tenant) };
 }
 
-/** A method about one device whose answer has no names. */
+/** The tenant translation of a method about one device whose result contains no names. */
 export const deviceOfTenant = { input: toClusterDevice, output: unchanged };
 
-/** A filter or a query of a tenant. Its scope keeps the directory to the tenant's devices. */
+/** Translates a tenant's filter or query. Its scope confines the directory to the tenant's devices. */
 export function toClusterQuery(given: Scoped<DeviceQuery> | undefined, tenant: string): Scoped<DeviceQuery> {
   return { ...toClusterNames(given ?? {}, tenant), scope: toClusterScope(given ?? {}, tenant) };
 }
 
-/** The input of `commandAll` for a tenant. */
+/** Translates a tenant's input for `commandAll`. */
 export function toClusterCommand<Input extends Scoped<{ readonly filter: DeviceQuery }>>(
   input: Input,
   tenant: string,
@@ -28,7 +28,7 @@ export function toClusterCommand<Input extends Scoped<{ readonly filter: DeviceQ
   return { ...input, filter: toClusterNames(input.filter, tenant), scope: toClusterScope(input, tenant) };
 }
 
-/** The input of `history` for a tenant. */
+/** Translates a tenant's input for `history`. */
 export function toClusterHistory<Input extends AboutDevice & { readonly stream?: string }>(
   input: Input,
   tenant: string,
@@ -37,7 +37,7 @@ export function toClusterHistory<Input extends AboutDevice & { readonly stream?:
   return { ...toClusterDevice(input, tenant), ...(stream !== undefined && { stream: readName(tenant, stream) }) };
 }
 
-/** The input of `put` for a tenant. */
+/** Translates a tenant's input for `put`. */
 export function toClusterEntry<Input extends AboutDevice & { readonly entry?: DeviceEntry }>(
   input: Input,
   tenant: string,
@@ -47,7 +47,10 @@ export function toClusterEntry<Input extends AboutDevice & { readonly entry?: De
   return { ...toClusterDevice(input, tenant), ...entry };
 }
 
-/** A status, an info or an outcome with the tenant's names; `undefined` if its device is not the tenant's. */
+/**
+ * Translates a status, info or outcome to the tenant's own names. Returns `undefined` if the device does not belong to
+ * the tenant.
+ */
 export function findOwnRow<Row extends Pick<DeviceStatus, 'device'>>(row: Row, tenant: string): Row | undefined {
   const device = findOwnName(tenant, row.device);
   if (device === undefined) return undefined;
@@ -58,18 +61,18 @@ export function findOwnRow<Row extends Pick<DeviceStatus, 'device'>>(row: Row, t
   return { ...row, ...Object.fromEntries(texts), device };
 }
 
-/** A page of `list` for a tenant. */
+/** Translates a page of `list` to the tenant's own names. */
 export function toOwnPage({ devices, next }: DevicePage, tenant: string): DevicePage {
   const own = devices.flatMap((info) => findOwnRow(info, tenant) ?? []);
   return next === undefined ? { devices: own } : { devices: own, next: toOwnName(next) };
 }
 
-/** The log of a device for a tenant. */
+/** Translates the log of a device to the tenant's own names. */
 export function toOwnLog(entries: readonly DeviceLogEntry[], tenant: string): readonly DeviceLogEntry[] {
   return entries.map((entry) => ({ ...entry, text: toOwnText(tenant, entry.text) }));
 }
 
-/** `products` for a tenant. */
+/** The tenant translation of `products`, which returns only the tenant's products. */
 export const productsOfTenant: TenantCall<void, readonly ProductModel[]> = {
   input: unchanged,
   output: (models, tenant) =>
@@ -79,7 +82,7 @@ export const productsOfTenant: TenantCall<void, readonly ProductModel[]> = {
     }),
 };
 
-/** The scope of a caller of a tenant, which has only devices of that tenant. */
+/** Translates the scope of a tenant's caller. The result contains only devices of that tenant. */
 export function toClusterScope({ scope = ['*'] }: Scoped<object>, tenant: string): readonly string[] {
   return scope.map((selector) => readName(tenant, selector));
 }

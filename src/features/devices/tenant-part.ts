@@ -8,7 +8,10 @@ import { noRecord } from './directory/device-record.js';
 import { roleName } from './directory/idle-records.js';
 import type { NodeDevices } from './directory/node-devices.js';
 
-/** The devices of tenants, with their secrets, values and kept commands, and the desired values of their products and labels. */
+/**
+ * Finds the device data of tenants: devices with their secrets, values and queued commands, and the desired values of
+ * products and labels.
+ */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
@@ -24,7 +27,10 @@ export function extend(host: FeatureHost): TenantPart {
   };
 }
 
-/** No list has a record with only commands. The empty record of a removed device stays, so that no old replica brings the device back. */
+/**
+ * Scans the records directly, because a record that has only commands appears in no list. A removed device leaves an
+ * empty record as a tombstone, so that no stale replica brings it back.
+ */
 async function searchRecords({ parts }: FeatureHost, devices: NodeDevices, search: TenantSearch): Promise<void> {
   const { records } = devices;
   const remove = async (name: string): Promise<void> => {

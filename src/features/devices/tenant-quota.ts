@@ -3,7 +3,9 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { QuotaUse } from '../../host/tenant-part.js';
 import { loadDevices } from './api/directory.js';
 
-/** How many devices a tenant has of its `registeredDevicesMax`. It is the count by which a new device is refused. */
+/**
+ * Reports how much of its `registeredDevicesMax` a tenant uses. The same count decides whether a new device is refused.
+ */
 export function extend(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse | undefined> {
   return async ({ name, registeredDevicesMax: limit }) => {
     if (limit === undefined) return undefined;

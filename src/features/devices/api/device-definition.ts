@@ -1,13 +1,13 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import type { DeviceLogin, Framing } from './device.js';
 
-/** A protocol as two functions. Each of them throws to refuse one frame or command; the text of the error is the reason. */
+/** A protocol as two functions. Each may throw to refuse one frame or command; the error's message is the reason. */
 export interface ProtocolDefinition<State = Record<string, unknown>> {
   /** The product of devices that are named by their id alone. @defaultValue 'device' */
   readonly product?: string;
-  /** For logs. @defaultValue the product */
+  /** The name in logs. @defaultValue the product */
   readonly name?: string;
-  /** How TCP bytes are cut, if the listener does not say it. */
+  /** How a TCP stream is split into frames, unless the listener specifies it. */
   readonly frame?: Framing;
   /** The first message of each connection must have `login`. @defaultValue false */
   readonly needsLogin?: boolean;
@@ -15,13 +15,13 @@ export interface ProtocolDefinition<State = Record<string, unknown>> {
   readonly filters?: readonly string[];
   /** Which device each of these topics belongs to, for the permissions at a broker. */
   readonly topics?: readonly TopicOwner[];
-  /** The frame is the function's own copy. */
+  /** Decodes one frame. `frame` is a copy that the function may keep. */
   decode(frame: Uint8Array, context: DecodeContext<State>): FrameMessage | readonly FrameMessage[] | undefined;
-  /** Without it the devices have no commands. */
+  /** Encodes a command. Without it, the devices have no commands. */
   encode?(command: FrameCommand<State>): Uint8Array | string | CommandFrame;
 }
 
-/** What `decode` knows besides the bytes. */
+/** The context of a frame that is passed to `decode`. */
 export interface DecodeContext<State> {
   /** The frame as UTF-8. */
   readonly text: string;
@@ -34,20 +34,24 @@ export interface DecodeContext<State> {
   readonly state: Partial<State>;
 }
 
-/** What a frame says about one device. All given fields apply; a device alone is a sign of life. */
+/**
+ * The content of a frame about one device. All given fields apply. A message with only a device counts as a heartbeat.
+ */
 export interface FrameMessage {
   /** The device that the frame is about. @defaultValue the device that has logged in */
   readonly device?: string | number;
   readonly product?: string;
   /** The parent that carries the message: its id, or `true` for the device that has logged in. */
   readonly via?: string | number | true;
-  /** The connection is this device. `refusal` is sent if the directory says no. */
+  /** Logs the connection in as this device. `refusal` is sent if the directory refuses it. */
   readonly login?: true | (Omit<DeviceLogin, 'device'> & { readonly refusal?: Uint8Array | string });
   readonly online?: boolean;
   readonly properties?: Readonly<Record<string, unknown>>;
   readonly event?: string;
   readonly data?: unknown;
-  /** The answer to the command with this id; without an id, to the one that was sent last. With `more`, further parts follow. */
+  /**
+   * The reply to the command with this id or, without an id, to the last one sent. With `more`, further parts follow.
+   */
   readonly reply?: {
     readonly id?: string | number;
     readonly output?: unknown;
@@ -70,19 +74,22 @@ export interface FrameCommand<State> {
   readonly via: string | undefined;
   readonly name: string;
   readonly input: unknown;
-  /** Counts the commands of the connection from 1. Make the id from it. */
+  /** Numbers the commands of the connection, from 1. Derive the command id from it. */
   readonly sequence: number;
   readonly state: Partial<State>;
 }
 
-/** A command with details. With bytes or a string alone, the next reply without an id is the answer. */
+/**
+ * An encoded command with options. If `encode` returns only bytes or a string, the next reply without an id belongs to
+ * the command.
+ */
 export interface CommandFrame {
   readonly frame: Uint8Array | string;
   /** The id that the reply will have. */
   readonly id?: string | number;
   /** False: the device sends no reply. @defaultValue true */
   readonly reply?: boolean;
-  /** For MQTT. @defaultValue {product}/{device}/command/{name} */
+  /** The MQTT topic of the command. @defaultValue {product}/{device}/command/{name} */
   readonly topic?: string;
   /** Longest wait for the reply. */
   readonly timeoutMs?: number;

@@ -13,14 +13,16 @@ export { findOwnRow } from '../tenant-calls.js';
 export { findCapturedName, findStateName, stateTopic } from '../directory/device-name.js';
 export { findGoodValues } from '../directory/good-values.js';
 
-/** Like `node.devices.get`, but rejects with `unavailable` while the entry of the device may be on nodes that are out of reach. */
+/** Like `node.devices.get`, but rejects with `unavailable` while the device's entry may be on unreachable nodes. */
 export async function readWholeInfo(node: HostNode, name: string): Promise<DeviceInfo & { isWantedUnknown: boolean }> {
   const info = await (await loadDevices(node)).getWithDoubts(name);
   if (!info.mayLackEntry || node.cluster.partition.lostCount === 0) return info;
   throw new ClusterError('unavailable', 'the entry of the device may be on nodes that are out of reach');
 }
 
-/** Pages of the devices that selectors such as `site=north` name. It starts the directory only if no node runs it. */
+/**
+ * Yields pages of the devices that match selectors such as `site=north`. Starts the directory only if no node runs it.
+ */
 export async function* eachSelected(
   node: HostNode,
   scope: readonly string[],
@@ -36,12 +38,12 @@ export function hasDirectory({ rpc }: HostNode): boolean {
   return rpc.instances(devicesContract).length > 0;
 }
 
-/** Like `node.devices.read`, but it starts no directory on this node. */
+/** Like `node.devices.read`, but does not start the directory on this node. */
 export function readLatest({ rpc }: HostNode, device: string): Promise<OrderedValues> {
   return rpc.client(devicesContract).read({ device, withOrders: true });
 }
 
-/** Writes into the log of a device that a rule has failed for it. */
+/** Writes the failure of a rule to the log of a device. */
 export async function logRuleFailure(node: HostNode, name: string, text: string): Promise<void> {
   if (hasDirectory(node)) (await loadDevices(node)).host.log(nameToRef(name), 'rule', text);
 }

@@ -2,7 +2,13 @@ import type { Unlisten } from '../../../base/listeners.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 
-/** `none`: without a user name. `device`: with its name and its secret `password`. `token`: with its secret `accessToken` as the user name. `other`: such as with an account or a certificate. */
+/**
+ * How a device logs in.
+ * - `none`: without a user name.
+ * - `device`: with its name and its secret `password`.
+ * - `token`: with its secret `accessToken` as the user name.
+ * - `other`: in another way, such as with an account or a certificate.
+ */
 export type ListenerLogin = 'none' | 'device' | 'token' | 'other';
 
 /** An address at which a node accepts MQTT devices. */
@@ -14,7 +20,7 @@ export interface MqttDeviceListener {
   /** The names of its protocols, such as `json`. */
   readonly protocols: readonly string[];
   readonly logins: readonly ListenerLogin[];
-  /** A client must show a certificate. */
+  /** True if clients must present a certificate. */
   readonly needsCertificate: boolean;
 }
 
@@ -23,7 +29,7 @@ export function deviceListenersOf(node: HostNode): Set<MqttDeviceListener> {
   return hostOf(node).keep('listeners of devices', () => new Set<MqttDeviceListener>());
 }
 
-/** Shows a listener to operators, until the result is called. */
+/** Shows a listener to operators, until the returned function is called. */
 export function showDeviceListener(
   node: HostNode,
   listener: Omit<MqttDeviceListener, 'protocols'>,

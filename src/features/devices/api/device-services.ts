@@ -4,7 +4,7 @@ import type { FirmwareOrder } from './firmware-order.js';
 
 export type { FirmwareOrder } from './firmware-order.js';
 
-/** A part of a file. It is shorter than was asked only at the end of the file. */
+/** A part of a file. It is shorter than requested only at the end of the file. */
 export interface FilePart {
   readonly bytes: Uint8Array;
   readonly offset: number;
@@ -12,26 +12,27 @@ export interface FilePart {
 }
 
 /**
- * What a device can ask the cluster. A gateway asks only for a device that the client may speak for, by its name in the cluster, and has
- * checked the types of the input. An answer rejects with a `ClusterError`, whose code and message the device may get.
+ * The requests that a device can make to the cluster. A gateway calls these only for a device that the client may speak
+ * for, with the device's cluster-wide name and type-checked input. They reject with a `ClusterError`, whose code and
+ * message may be sent to the device.
  */
 export interface DeviceServices {
   /** All desired values. The version is 0 if there are none. */
   wanted(device: DeviceRef): Promise<{ readonly version: number; readonly values: Readonly<Record<string, unknown>> }>;
-  /** A part of the file that a ticket opens. */
+  /** A part of the file that the `ticket` of a signed URL opens. */
   file(
     device: DeviceRef,
     part: { readonly ticket: string; readonly offset: number; readonly length: number },
   ): Promise<FilePart>;
-  /** The open order of the device, if it has one. */
+  /** The pending firmware order of the device, if it has one. */
   firmware(device: DeviceRef): Promise<FirmwareOrder | undefined>;
 }
 
-/** Features add their answers here. */
+/** Extension point at which features implement `DeviceServices`. */
 export const deviceServices: ExtensionPoint<Partial<DeviceServices>> = { name: 'services for devices' };
 
-/** Gets the answers of this cluster, and returns those that take their place. */
+/** Takes the services of this cluster, and returns the services that replace them. */
 export type AddAnswers = (own: Partial<DeviceServices>) => Partial<DeviceServices>;
 
-/** An edge adds the answers of its hub here. */
+/** Extension point at which an edge adds the services of its hub. */
 export const addedAnswers: ExtensionPoint<AddAnswers> = { name: 'answers of other clusters for devices' };

@@ -8,13 +8,14 @@ interface DeviceName {
 }
 
 /**
- * The topic under which all topics of a device lie. Product, id and event are names from outside, so each becomes one escaped segment.
+ * The common prefix of all bus topics of a device. Product, id and event are external names, so each becomes one
+ * escaped segment.
  *
  *     /device/{product}/{device}/online
  *     /device/{product}/{device}/offline
  *     /device/{product}/{device}/message/property/report
  *     /device/{product}/{device}/message/event/{event}
- *     /device/{product}/{device}/command/{name}           answered by the gateway that holds the device
+ *     /device/{product}/{device}/command/{name}           handled by the gateway that holds the device
  *
  * The device of a tenant has these topics below `/$tenant/{tenant}`, with the tenant's own name of its product.
  */
@@ -33,12 +34,12 @@ export function eventTopic(device: DeviceName, event: string): string {
   return `${deviceTopic(device)}/message/event/${topicSegment(event)}`;
 }
 
-/** The topic that says that a device is connected. */
+/** The topic that announces that a device has connected. */
 export function onlineTopic(device: DeviceName): string {
   return `${deviceTopic(device)}/online`;
 }
 
-/** The topic that says that a device is disconnected. */
+/** The topic that announces that a device has disconnected. */
 export function offlineTopic(device: DeviceName): string {
   return `${deviceTopic(device)}/offline`;
 }
@@ -48,7 +49,7 @@ export function commandTopic(device: DeviceName, name: string): string {
   return `${deviceTopic(device)}/command/${topicSegment(name)}`;
 }
 
-/** The pattern that every node with a gateway answers. */
+/** The pattern of the requests that every node with a gateway handles. */
 export const commandPattern = '/device/{product}/{device}/command/{name}';
 
 /** The pattern by which gateways learn that a device has connected to another gateway. */

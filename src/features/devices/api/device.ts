@@ -11,9 +11,12 @@ import type { ServiceAnswer, ServiceQuestion } from './service-questions.js';
  */
 export interface NetworkComponent {
   readonly kind: string;
-  /** The address that it listens on. Before the start: the address that was asked for. */
+  /** The address that it listens on. Before the start, this is the requested address. */
   readonly local: Address;
-  /** The clients also use topics that belong to no device, as on a broker. Such messages and filters are then no faults. */
+  /**
+   * True if the clients also use topics that belong to no device, as on a broker. Such messages and filters are then
+   * not errors.
+   */
   readonly isShared?: boolean;
   /**
    * Starts to listen and calls `accept` for each admitted client. `accept` MUST call `client.listen` before it returns and MUST NOT throw.
@@ -39,25 +42,31 @@ export interface DeviceClient {
   readonly user: string | undefined;
   /** Set if the client is not a connection of the device (UDP, HTTP, another broker): a device is online this long after each message. */
   readonly onlineForMs?: number | undefined;
-  /** Devices that the client can carry, if that differs from the usual limit. */
+  /** Maximum number of devices that the client can carry, if it differs from the default. */
   readonly devicesMax?: number | undefined;
-  /** The transport has no subscriptions, so a device's commands go to the client of its latest message. */
+  /** True if the transport has no subscriptions, so that a device's commands go to the client of its latest message. */
   readonly takesOver?: boolean | undefined;
-  /** It stands for devices that have nothing to do with each other, so it cannot log in as one of them. */
+  /** True if the client represents unrelated devices, so that it cannot log in as one of them. */
   readonly isPooled?: boolean | undefined;
-  /** It also delivers topics that belong to no device, as another broker does. They are not errors. */
+  /** True if the client also delivers topics that belong to no device, as another broker does. They are not errors. */
   readonly hasOtherTopics?: boolean | undefined;
-  /** The tenant of its login. `allows` then gets the tenant's own names. */
+  /** The tenant of the client's login. `allows` then gets the tenant's own names. */
   readonly tenant?: string | undefined;
-  /** @internal Its tenant lacks `deviceProtocols`. */
+  /** @internal True if the client's tenant does not have `deviceProtocols`. */
   readonly speaksOnlyJson?: boolean | undefined;
-  /** False if it has asked for no commands. On a broker it then stays connected when another client takes its device over. */
+  /**
+   * False if the client has not subscribed to commands. On a broker it then stays connected when another client takes
+   * its device over.
+   */
   readonly takesCommands?: boolean | undefined;
-  /** From its admission. */
+  /** The `pass` of the client's admission. */
   readonly pass?: LoginPass | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
-  /** If false, a subscription to the commands of a device counts only from the client's first message for it. Without it, `allows` decides. */
+  /**
+   * Whether a subscription to the commands of a device takes it over immediately. If false, that happens only with the
+   * client's first message for the device. Without this method, `allows` decides.
+   */
   mayTakeOver?(device: DeviceRef, filter: string): boolean;
   /** Sets the handlers for everything that happens on this connection. Called once. */
   listen(handlers: DeviceClientHandlers): void;
@@ -71,7 +80,7 @@ export interface DeviceClient {
   send(message: TransportMessage): Promise<void>;
   /** How the client has subscribed to the topic of a command; `none` if it has not. Without this method, `send` decides. */
   findSubscription?(topic: string): 'plain' | 'shared' | 'none';
-  /** On a broker: later gives the gateway retained messages, as if this client had sent them. */
+  /** On a broker, asynchronously passes retained messages to the gateway, as if this client had sent them. */
   replayRetained?(wish: RetainedWish): void;
   /** Takes back a message that still waits to be sent. Returns false if it is too late. */
   withdraw?(message: TransportMessage): boolean;
@@ -79,34 +88,42 @@ export interface DeviceClient {
   close(reason: CloseReason, why?: string): void;
 }
 
-/** The retained messages that a protocol needs again, because it forgets them with a connection or a node. */
+/**
+ * Selects the retained messages that a protocol needs again, because it loses their state with a connection or a node.
+ */
 export interface RetainedWish {
-  /** They are read in this order. `match` gives `undefined` for a topic of the filter that is not wanted. */
+  /** The filters, which are read in this order. `match` returns `undefined` for a topic that should be skipped. */
   readonly topics: readonly { readonly filter: string; match(topic: string): unknown }[];
-  /** The messages say which children of this device are online. Without it, only the client's own messages count, and they come as live ones. */
+  /**
+   * If set, the messages report which children of this device are online. Otherwise only the client's own messages are
+   * replayed, as live ones.
+   */
   readonly parent?: DeviceRef;
 }
 
-/** A client that asks to connect. All strings are limited in length. The password is a copy that the hook may keep. */
+/** A client's attempt to connect. All strings are limited in length. The password is a copy that the hook may keep. */
 export interface ConnectAttempt {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly password: Uint8Array | undefined;
-  /** The protocol says that the password is an access token, which names its device too. */
+  /** True if the password is an access token, which also identifies its device. */
   readonly isToken?: boolean;
-  /** The protocol says that the request asks for a first secret, and has its proof in the body. */
+  /** True if the request is for a first secret (provisioning), and has its proof in the body. */
   readonly isEnrolling?: boolean;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
 }
 
 /**
- * A program's hook that decides which clients may connect, and which devices each of them may speak for. It has the time of the
- * component's connect timeout. If it throws or rejects, the client is refused with `unavailable`.
+ * A program's hook that decides which clients may connect, and which devices each of them may speak for. It must finish
+ * within the component's connect timeout. If it throws or rejects, the client is refused with `unavailable`.
  */
 export type Authenticate = (attempt: ConnectAttempt) => Admission | Promise<Admission>;
 
-/** The answer of the hook. `allows` is called for each device that the client names: it MUST be fast and MUST NOT throw. */
+/**
+ * The result of the hook `Authenticate`. `allows` is called for each device that the client names: it MUST be fast and
+ * MUST NOT throw.
+ */
 export type Admission =
   | {
       readonly kind: 'admitted';
@@ -130,26 +147,37 @@ export interface DeviceClientHandlers {
    * a promise delays the acknowledgement. After `retry` the component closes the connection, so that the device sends the message again.
    */
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome>;
-  /** Whether the last message may still be refused by the device directory. A broker keeps it from its subscribers until the result. */
+  /**
+   * Whether the last message may still be refused by the device directory. A broker withholds it from its subscribers
+   * until that is decided.
+   */
   isChecking?(): boolean;
-  /** Whether the name has a product, or has reported here. On a broker, other names may be ordinary topics. */
+  /**
+   * Whether the name belongs to a known product, or has reported here. On a broker, other names may be ordinary topics.
+   */
   isDevice?(device: DeviceRef): boolean;
   /**
-   * The client subscribes to a topic filter of its transport. It gets messages only for granted filters. With `mayOnlyWatch` it takes the device
-   * from another client only after a message for it.
+   * The client subscribes to a topic filter of its transport. It gets messages only for granted filters. With
+   * `mayOnlyWatch`, it takes the device over from another client only after it has sent a message for that device.
    */
   onSubscribe(filter: string, mayOnlyWatch?: boolean): SubscribeOutcome;
-  /** The same for a shared subscription, without its group. It is granted only for the commands of many devices, and takes none over. */
+  /**
+   * Like `onSubscribe`, for a shared subscription without its group. It is granted only for the commands of many
+   * devices, and takes no device over.
+   */
   onSharedSubscribe?(filter: string): SubscribeOutcome;
   /** The client unsubscribes from a granted filter. */
   onUnsubscribe(filter: string): void;
-  /** The connection has ended. Called exactly once, as the last event. A will, if it is due, comes before as a message. */
+  /**
+   * The connection has ended. Called exactly once, as the last event. A will that is due is delivered before, as a
+   * message.
+   */
   onClosed(end: ClientEnd): void;
 }
 
 /**
- * How a connection ended. `left`: the client said good-bye. `lost`: the connection broke. `silent`: the client sent nothing for too long.
- * `protocol`: the client broke a rule of the transport. All others: this side closed the connection.
+ * How a connection ended. `left`: the client disconnected normally. `lost`: the connection broke. `silent`: the client
+ * sent nothing for too long. `protocol`: the client violated the protocol. All others: this side closed the connection.
  */
 export type ClientEnd = 'left' | 'lost' | 'silent' | 'protocol' | CloseReason;
 
@@ -163,7 +191,7 @@ export type MessageOutcome =
   | 'overloaded'
   | 'retry';
 
-/** The answer to a subscription. */
+/** The result of a subscription. */
 export type SubscribeOutcome = 'granted' | 'not-authorized' | 'filter-invalid' | 'overloaded';
 
 /** One message on a device transport. */
@@ -174,40 +202,58 @@ export interface TransportMessage {
   readonly qos: 0 | 1 | 2;
   /** The message replaces the retained one of its topic. Only for owners that offer this feature. */
   readonly retain?: boolean;
-  /** Another broker has kept it from an unknown time. It gives latest values and states, but no report, event or reply. */
+  /**
+   * True if another broker has retained the message since an unknown time. It updates latest values and states, but
+   * yields no report, event or reply.
+   */
   readonly isRetained?: boolean | undefined;
-  /** With `isRetained`: a tool has copied it here. It changes no device, because the device may have said newer things here already. */
+  /**
+   * With `isRetained`: a tool has copied the message here. It changes no device, because the device may already have
+   * sent newer values here.
+   */
   readonly isCopy?: boolean | undefined;
   /** With `isRetained`: only the states of the children of this device count. */
   readonly parent?: DeviceRef | undefined;
   /** @internal The topic names only this child of the client. The message is refused unless the directory confirms the parent. */
   readonly child?: DeviceOrigin | undefined;
-  /** It is read only to find its device, and then once more. So a protocol MUST NOT take the second reading for a repetition. */
+  /**
+   * True if the message is decoded only to find its device, and will be decoded again. A protocol MUST NOT treat that
+   * second decoding as a duplicate.
+   */
   readonly isPreview?: boolean | undefined;
-  /** A broker sends it also to a client that has not subscribed, for protocols whose devices rely on that. */
+  /**
+   * If true, a broker also sends the message to a client that has not subscribed, for protocols whose devices rely on
+   * that.
+   */
   readonly isPushed?: boolean;
-  /** It answers a question of this client. A broker sends it if any subscription of the client matches. */
+  /**
+   * True if the message responds to a request of this client. A broker sends it if any subscription of the client
+   * matches.
+   */
   readonly isAnswer?: boolean;
   /** The payload is a part of a file, whatever format the protocol has. */
   readonly isBytes?: boolean;
   /** With `isBytes`: the size of the whole file. */
   readonly fileBytes?: number;
-  /** Texts beside the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses names and values. */
+  /**
+   * Strings that accompany the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses
+   * names and values.
+   */
   readonly headers: Readonly<Record<string, string>>;
   /** The client id for the header `mqtt-publisher` of its events. */
   readonly publisher?: string | undefined;
-  /** Set if the transport knows a repetition: it then has the same id, and no other message has it. */
+  /** Set if the transport can detect duplicates. A duplicate has the same id, and no other message has it. */
   readonly id?: string | undefined;
   /** Set if the transport says that the payload has one of these formats. */
   readonly format?: 'cbor' | 'senml+json' | 'senml+cbor' | undefined;
-  /** Set by transports with requests. The gateway fills in the protocol's answer, or the reason of a refusal. */
+  /** Set by transports with requests. The gateway fills in the protocol's response, or the reason for a refusal. */
   readonly response?: {
     body?: Uint8Array;
     why?: string;
-    /** As in the message that gave the body. */
+    /** Copied from the message that supplied the body. */
     isBytes?: boolean | undefined;
     fileBytes?: number | undefined;
-    /** The transport carries no larger part of a file. */
+    /** The largest part of a file that the transport can carry. */
     readonly bytesMax?: number;
   };
 }
@@ -238,7 +284,10 @@ export interface LengthField {
   readonly digits?: number;
   /** The lowest byte of the field comes first. @defaultValue false */
   readonly littleEndian?: boolean;
-  /** Positive for a checksum that the length leaves out; negative if the length counts the header. @defaultValue 0 */
+  /**
+   * Added to the length. Positive for a checksum that the length omits; negative if the length includes the header. @defaultValue
+   * 0
+   */
   readonly adds?: number;
 }
 
@@ -251,7 +300,7 @@ export interface DeviceOrigin {
   readonly onlineForMs?: number | undefined;
   /** When the device measured: milliseconds since 1970, or else seconds, microseconds or nanoseconds. @defaultValue the time of arrival */
   readonly timeMs?: number | undefined;
-  /** The item repeats what is known, and counts like a retained message of this topic. */
+  /** Set if the item only repeats known state. It is then treated like a retained message of this topic. */
   readonly retainedAs?: string | undefined;
 }
 
@@ -264,7 +313,7 @@ export type DeviceMessage = DeviceOrigin &
     | {
         readonly kind: 'report';
         readonly properties: Readonly<Record<string, unknown>>;
-        /** Its objects have only the fields that have changed. */
+        /** True if the objects in `properties` have only the fields that have changed. */
         readonly partial?: boolean | undefined;
         /** The values that are not good, by their paths, such as `Motor.rpm`. */
         readonly quality?: Readonly<Record<string, ValueQuality>> | undefined;
@@ -272,7 +321,10 @@ export type DeviceMessage = DeviceOrigin &
     | { readonly kind: 'event'; readonly event: string; readonly data: unknown }
     | {
         readonly kind: 'reply';
-        /** Without an id it answers the open command with `reply: 'next'`, and means nothing if there is none. */
+        /**
+         * The id of the command. Without it, the reply belongs to the pending command with `reply: 'next'`, and is
+         * ignored if there is none.
+         */
         readonly commandId?: string | undefined;
         readonly success: boolean;
         readonly output: unknown;
@@ -291,18 +343,24 @@ export interface DeviceLogin {
 }
 
 /**
- * What a protocol tells the gateway besides messages. `online` and `offline`: the availability of a device; `online` also takes the device
- * over. `login`: the connection identifies itself; later items wait for the check, and a refusal sends `refusal` and closes the connection.
- * `send`: an answer to the client, such as an acknowledgement. It is sent only if the items before it were accepted.
- * `unreadable`: a part of the message cannot be used. The logs get the reason, and the message is accepted.
- * `more`: the rest of a large message. `read` is called in a later callback, before the client's next message. It needs its own copy of the payload.
- * With `needs`, the gateway asks the directory first, and `read` gets the answer.
+ * An instruction of a protocol to the gateway, other than a message.
+ * - `online` and `offline`: the availability of a device. `online` also takes the device over.
+ * - `login`: the connection identifies itself. Later items wait for the check, and a refusal sends `refusal` and closes
+ *   the connection.
+ * - `send`: a response to the client, such as an acknowledgement. It is sent only if the items before it were accepted.
+ * - `unreadable`: a part of the message cannot be used. The reason is logged, and the message is accepted.
+ * - `more`: the rest of a large message. `read` is called in a later callback, before the client's next message, and
+ *   needs its own copy of the payload. With `needs`, the gateway queries the directory first, and passes the result to
+ *   `read`.
  */
 export type DeviceSignal =
   | (DeviceOrigin & { readonly kind: 'online' })
   | (DeviceOrigin & {
       readonly kind: 'offline';
-      /** With `retainedAs`: that list named the device before. This ends it, although it has sent live messages. */
+      /**
+       * With `retainedAs`: the device was removed from the list on that topic. It goes offline even if it has sent live
+       * messages.
+       */
       readonly isRemoved?: boolean | undefined;
     })
   | (DeviceOrigin & { readonly kind: 'unreadable'; readonly why: string })
@@ -310,20 +368,20 @@ export type DeviceSignal =
   | { readonly kind: 'send'; readonly message: TransportMessage }
   | { readonly kind: 'more'; readonly needs?: DirectoryQuestion; readonly read: (facts?: DirectoryAnswer) => Decoded };
 
-/** What a protocol asks the directory, about a device that its client may speak for. */
+/** A protocol's query to the directory, about a device that its client may speak for. */
 export interface DirectoryQuestion {
   readonly device: DeviceRef;
-  /** Asks for the products of these children of the device. Without it, the question is for settings and latest values. */
+  /** Requests the products of these children of the device. Without it, the query is for settings and latest values. */
   readonly children?: readonly string[];
-  /** The parent that asks. It learns nothing unless the entry of the device names it. */
+  /** The parent that makes the query. It gets no data unless the device's entry names it. */
   readonly via?: DeviceRef | undefined;
-  /** Asks the other features of the cluster. */
+  /** A request to the other features of the cluster. */
   readonly asks?: ServiceQuestion;
 }
 
-/** The answer to a `DirectoryQuestion`. */
+/** The result of a `DirectoryQuestion`. */
 export interface DirectoryAnswer extends ServiceAnswer {
-  /** By the id of a child. Unknown children are missing. */
+  /** The product of each child, by its id. Unknown children are omitted. */
   readonly products?: ReadonlyMap<string, string>;
   readonly settings?: Readonly<Record<string, unknown>>;
   readonly properties?: Readonly<Record<string, unknown>>;
@@ -331,14 +389,14 @@ export interface DirectoryAnswer extends ServiceAnswer {
 
 /** A request of HTTP or CoAP, before its login. */
 export interface DeviceRequest {
-  /** Without the first slash. */
+  /** The path, without its leading slash. */
   readonly path: string;
   /** `send` is POST or PUT. The others are GET. */
   readonly method: 'send' | 'fetch' | 'observe';
   readonly findQuery: (name: string) => string | undefined;
 }
 
-/** What a request means, for protocols whose paths are not just topics. */
+/** The topic and credentials of a request, for protocols whose paths are not just topics. */
 export interface RequestRoute {
   readonly topic: string;
   /** The user of a request that has only a password. */
@@ -347,27 +405,31 @@ export interface RequestRoute {
   readonly token?: string;
   /** HTTP: see `ConnectAttempt.isEnrolling`. */
   readonly isEnrolling?: boolean;
-  /** A GET with this is a message, and does not wait for commands. */
+  /** If set, a GET is a message with this payload, and does not wait for commands. */
   readonly payload?: Uint8Array;
-  /** HTTP: the answer is a file. This gives the payload that asks for a part of it, and is used in place of `payload`. */
+  /**
+   * HTTP: set if the response is a file. Returns the payload that requests a part of it, and is used in place of
+   * `payload`.
+   */
   readonly payloadAt?: (offset: number, length: number) => Uint8Array;
-  /** HTTP: longest wait for a command. The answer after it is 408. */
+  /** HTTP: longest wait for a command. After it, the response is 408. */
   readonly waitMs?: number;
   /** CoAP: a command is sent without its topic. */
   readonly isOwnForm?: boolean;
 }
 
-/** One thing that a frame says. */
+/** One item that is decoded from a frame. */
 export type DecodedItem = DeviceMessage | DeviceSignal;
 
-/** What a frame says. A list is handled in order; an empty one accepts the frame and does nothing. */
+/** The result of decoding a frame. A list is handled in order; an empty one accepts the frame and does nothing. */
 export type Decoded = DecodedItem | readonly DecodedItem[] | DeviceFault;
 
 /** A command as a message, and how its reply is found. */
 export interface EncodedCommand extends TransportMessage {
   /**
-   * `id`: the reply repeats the id. `next`: the next reply without an id is the answer, so such commands go to a device one at a time.
-   * `none`: the command is done when it is sent. @defaultValue 'id'
+   * How the reply is matched. `id`: the reply repeats the id. `next`: the next reply without an id belongs to the
+   * command, so such commands go to a device one at a time. `none`: the command is done when it is sent. @defaultValue
+   * 'id'
    */
   readonly reply?: 'id' | 'next' | 'none' | undefined;
   /** The id that the reply has, if the device cannot repeat `command.id`. It MUST differ among the open commands of the device. */
@@ -395,22 +457,22 @@ export interface DeviceCommand {
   readonly sequence?: number | undefined;
   /** The parent that carries the device. */
   readonly via?: DeviceRef | undefined;
-  /** Set if the client need not have carried a message of the device: the topic of one that came earlier. */
+  /** The topic of an earlier message of the device. Set if this client may not have carried any of its messages. */
   readonly knownTopic?: string | undefined;
 }
 
 /** Why a protocol cannot read or write a message, for counters and logs. */
 export interface DeviceFault {
-  /** The device, if that much was readable. Its log gets the fault. */
+  /** The device, if it could be identified. The error is written to its log. */
   readonly sender?: DeviceRef;
   readonly fault: 'topic-invalid' | 'payload-invalid';
   readonly why: string;
 }
 
 /**
- * Translates between the messages of a transport and device messages. It throws nothing: for an unreadable message it returns a fault with
- * the reason. Product and id in its results MUST NOT be empty and MUST be limited in length. State of a connection belongs into a `WeakMap`
- * with the client as its key, and MUST be limited.
+ * Translates between the messages of a transport and device messages. It never throws: for an unreadable message it
+ * returns a `DeviceFault` with the reason. Product and id in its results MUST NOT be empty and MUST be limited in
+ * length. State of a connection belongs in a `WeakMap` keyed by the client, and MUST be bounded.
  */
 export interface DeviceProtocol {
   readonly name: string;
@@ -418,21 +480,26 @@ export interface DeviceProtocol {
   readonly filters?: readonly string[] | undefined;
   /** Which device each of its MQTT topics belongs to; the first entry that matches counts. */
   readonly topics?: readonly TopicOwner[] | undefined;
-  /** @internal The topics that its devices have announced so far. It returns the same list until they change. */
+  /**
+   * @internal The topics that the protocol's devices have announced so far. Returns the same list until they change.
+   */
   readonly listAnnounced?: (() => readonly TopicOwner[]) | undefined;
-  /** @internal The products for whose reports it declares a time. `*` if the topic names the product. */
+  /** @internal The products for whose reports the protocol declares a time. `*` if the topic names the product. */
   readonly timedProducts?: readonly string[] | undefined;
-  /** @internal Its parts that the clients of tenants can use beside JSON. They get the tenant's own names, so they MUST keep their state by client or by tenant. */
+  /**
+   * @internal The parts of the protocol that clients of tenants can use besides JSON. They get the tenant's own names,
+   * so they MUST keep their state by client or by tenant.
+   */
   readonly forTenants?: readonly DeviceProtocol[] | undefined;
-  /** How TCP bytes are cut, if the listener does not say it. */
+  /** How a TCP stream is split into frames, unless the listener specifies it. */
   readonly frame?: Framing | undefined;
   /** The first item of each connection must be a `login`. */
   readonly needsLogin?: boolean | undefined;
-  /** It reads a message with what earlier ones have said, so a shared subscription cannot divide them. */
+  /** True if decoding depends on earlier messages, so that a shared subscription cannot divide them. */
   readonly needsAllMessages?: boolean | undefined;
-  /** It reads and writes JSON, so HTTP and CoAP convert CBOR and SenML for it. */
+  /** True if the protocol reads and writes JSON, so that HTTP and CoAP convert CBOR and SenML for it. */
   readonly isJson?: boolean | undefined;
-  /** For devices that send only while their host is online. */
+  /** The status message of the host, for devices that send only while their host is online. */
   readonly hostState?: HostState | undefined;
   /** Reads a message. `client` is for transports on which the connection, not the topic, identifies the device. */
   decode(message: TransportMessage, client: DeviceClient): Decoded;
@@ -440,26 +507,36 @@ export interface DeviceProtocol {
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined;
   /** Grants a filter that names no single device: the commands of many devices, or a topic that devices insist on. */
   grantsFilter?(filter: string, client: DeviceClient): boolean;
-  /** Among several protocols of a listener: the filter is for topics of this one, so that later ones do not take it for a device. */
+  /**
+   * With several protocols on a listener: whether the filter is for topics of this one, so that later ones do not
+   * mistake it for a device.
+   */
   claimsFilter?(filter: string): boolean;
-  /** Among several protocols of a listener: the others are asked first about this topic or filter. */
+  /** With several protocols on a listener: whether the others are tried first for this topic or filter. */
   yieldsTopic?(topic: string): boolean;
-  /** All devices use this topic, each for itself. A broker gives its messages to no subscriber, and sends commands on it whatever the client may read. */
+  /**
+   * Whether all devices use this topic, each for itself. A broker forwards its messages to no subscriber, and sends
+   * commands on it regardless of read permissions.
+   */
   isPrivateTopic?(topic: string): boolean;
   /** Finds topic and login in a request of HTTP or CoAP. Without a result, the path is the topic. */
   findRoute?(request: DeviceRequest): RequestRoute | undefined;
-  /** Writes a command as a message for the client that carries the device. Returns a fault if it cannot carry the name or input. */
+  /**
+   * Encodes a command as a message for the client that carries the device. Returns a `DeviceFault` if the protocol
+   * cannot carry the name or input.
+   */
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault;
 }
 
 /**
- * An MQTT message that says whether the receiver of the devices is there. Our own listeners send it to each client that subscribes. At another
- * broker it is retained, and is the will of the connection. Its functions MUST NOT throw.
+ * An MQTT message that announces whether the host that receives device data is online. Our own listeners send it to
+ * each client that subscribes. At another broker it is retained, and is the will of the connection. Its functions MUST
+ * NOT throw.
  */
 export interface HostState {
   readonly topic: string;
   isInFilter(filter: string): boolean;
-  /** `sinceMs` is the same for both states of one connection. */
+  /** Encodes the state. `sinceMs` is the same for both states of one connection. */
   write(isOnline: boolean, sinceMs: number): Uint8Array;
   saysOffline(payload: Uint8Array): boolean;
 }

@@ -13,36 +13,39 @@ export interface RunningDevices {
   stop(): Promise<void>;
 }
 
-/** See `FeatureRef`. */
+/** The reference to the feature `devices`. */
 export const devicesRef: FeatureRef<RunningDevices, Devices> = { name: 'devices' };
 
-/** Its value reads the history of devices from the database that the named bridge writes. */
+/** Extension point for reading the history of devices from the database that the named bridge writes. */
 export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory> = { name: 'history of devices' };
 
-/** Its value starts desired state. So a cluster that wants nothing never loads that code. */
+/** Extension point that starts desired state, so that a cluster without desired values never loads that code. */
 export const wantedCode: ExtensionPoint<(parts: WantedParts) => RunningWanted> = { name: 'wanted state' };
 
-/** What programs get as `node.devices`. */
+/** The API that programs get as `node.devices`. */
 export function devicesOf(node: HostNode): Devices {
   return hostOf(node).api(devicesRef);
 }
 
-/** Tells the logins of a node that a device has a new secret, is disabled or was removed. Names are `product/id`. */
+/** Notifies the logins of a node that a device has a new secret, is disabled or was removed. Names are `product/id`. */
 export function deviceRevocationsOf(node: HostNode): Revocations {
   return hostOf(node).keep('revocations of devices', () => new Revocations());
 }
 
-/** Counts, for each name, the calls of `node.devices.put` that are giving secrets now. */
+/** Number of running calls of `node.devices.put` that set secrets, by device name. */
 export function secretPutsOf(node: HostNode): Map<string, number> {
   return hostOf(node).keep('puts of secrets', () => new Map<string, number>());
 }
 
-/** Says whether a login is code of the program. */
+/** Whether a login is a function of the program, rather than a built-in one. */
 export function isHook(node: HostNode, login: unknown): boolean {
   return typeof login === 'function' && login !== devicesOf(node).authenticate;
 }
 
-/** Starts the directory of a node, which also has what only gateways use. */
+/**
+ * Starts the directory of a node if necessary, and returns it. Unlike `devicesOf`, the result includes the internal
+ * parts that gateways use.
+ */
 export async function loadDevices(node: HostNode): Promise<NodeDevices> {
   const host = hostOf(node);
   if (host.find(devicesRef) === undefined || host.state === 'stopped') checkUsable(host);

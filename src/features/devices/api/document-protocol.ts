@@ -9,7 +9,7 @@ import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import { assert } from '../../../base/assert.js';
 import { findSpelling, readSpelt } from '../../../config/similar-names.js';
 
-/** What the option `resources` of a node says to the documents of listeners. */
+/** The part of a node's option `resources` that applies to listener documents. */
 export interface ListenerResources {
   readonly codeKey?: string;
   readonly protocol?: DeviceProtocol;
@@ -34,8 +34,8 @@ export async function protocolOfDocument(
 }
 
 /**
- * What the fields `protocol` and `authenticate` of a resource give without a node. No code of the document runs: a protocol in a module is left
- * out, and a hook in a module becomes one that must not be called.
+ * Reads the fields `protocol` and `authenticate` of a resource without a node. No code of the document runs: a protocol
+ * in a module is omitted, and a hook in a module is replaced by a stub that must not be called.
  */
 export async function readWithoutCode(document: ResourceDocument): Promise<Record<string, unknown>> {
   const { protocol } = document.texts;
@@ -49,7 +49,7 @@ export async function readWithoutCode(document: ResourceDocument): Promise<Recor
   };
 }
 
-/** Whether a file has code, and not a profile. */
+/** Whether a file name is that of a code module, rather than a profile. */
 export function isModuleName(file: string): boolean {
   return /\.[cm]?[jt]s$/.test(file);
 }
@@ -60,6 +60,6 @@ export function findExportedProtocol(exported: object): DeviceProtocol | undefin
   const found = [readField(exported, 'protocol'), readField(fallback, 'protocol'), fallback].find(
     (value): value is DeviceProtocol | ProtocolDefinition => typeof readField(value, 'decode') === 'function',
   );
-  // The module of a resource cannot import `defineDeviceProtocol`.
+  // A plain definition is wrapped here, because the module of a resource cannot import `defineDeviceProtocol`.
   return found === undefined || 'findCommandTarget' in found ? found : defineDeviceProtocol(found);
 }

@@ -16,7 +16,10 @@ import { devicesOf, loadDevices } from './directory.js';
 
 export type { ValuesRequest } from '../directory/edge-values.js';
 
-/** The edge's side: sends the states of its devices, and the latest values that the hub asks for. An edge without devices never loads the directory. */
+/**
+ * Runs on an edge: streams the states of its devices to the hub, and the latest values that the hub requests. An edge
+ * without devices never loads the directory.
+ */
 export async function tellHub(
   open: (states: AsyncIterable<unknown>) => AsyncIterable<true | ValuesRequest>,
   node: HostNode,
@@ -47,7 +50,10 @@ export async function tellHub(
   }
 }
 
-/** The hub's side. The first answer says that the hub listens. Further ones ask for latest values, and an edge of an earlier release ignores them. */
+/**
+ * Runs on the hub: returns the handler for the state stream of an edge. Its first response, `true`, confirms that the
+ * hub is listening. Later ones request latest values, which an edge of an earlier release ignores.
+ */
 export function takeEdgeStates(
   node: HostNode,
 ): (states: AsyncIterable<unknown>, edge: Principal) => AsyncIterable<true | ValuesRequest> {
@@ -80,7 +86,10 @@ export function takeEdgeStates(
   };
 }
 
-/** The device that an edge has named, as the hub knows it. `undefined` if the hub would never send it this command through that edge. */
+/**
+ * Maps a device that an edge has named to its name at the hub. Returns `undefined` if the hub would never send it this
+ * command through that edge.
+ */
 export function findCommandedDevice(edge: Principal, given: unknown, command: string): DeviceRef | undefined {
   const own = findName(given);
   if (own === undefined) return undefined;
@@ -89,12 +98,18 @@ export function findCommandedDevice(edge: Principal, given: unknown, command: st
   return isAllowed && findName(atHub) !== undefined ? atHub : undefined;
 }
 
-/** An edge may tell the state of a device if it may publish its `online`. The tenants of an edge are not those of its hub. */
+/**
+ * An edge may report the state of a device if it may publish its `online` topic. Devices of tenants are excluded,
+ * because the tenants of an edge are not those of its hub.
+ */
 function mayTell(edge: Principal, device: DeviceRef): boolean {
   return findTenant(device.product) === undefined && edge.allows('edge-publish', onlineTopic(device));
 }
 
-/** What this node keeps of a device for as long as the edge is connected. Its record in the directory stays longer. */
+/**
+ * Estimated memory per device while its edge is connected. The device's record in the directory lasts longer, and is
+ * counted separately.
+ */
 const toldDeviceBytes = 1024;
 
 /** Counts each device of an edge once. Returns false for a new one while the heap guard refuses the edge, which the guard reports. */

@@ -4,8 +4,9 @@ import { Holders } from '../directory/holders.js';
 import type { DeviceRef } from './device.js';
 
 /**
- * For each device the wall time at which it was removed from the directory, if that was in the last seven days and it has not come back. It starts no
- * directory: while no node has one, it finds nothing. Rejects like a call of a service.
+ * Returns, for each device, the wall time at which it was removed from the directory, if that was in the last seven
+ * days and it has not come back. Does not start the directory, and finds nothing while no node runs it. Rejects like a
+ * service call.
  */
 export async function findRemovals(
   node: HostNode,

@@ -1,15 +1,15 @@
-/** The update that a device is told to install. */
+/** The update that a device is instructed to install. */
 export interface FirmwareOrder {
-  /** The same whenever this order is repeated. */
+  /** Identifies the order. It stays the same when the order is resent. */
   readonly id: string;
   /** The name of the file. */
   readonly title: string;
   readonly version: string;
   readonly size: number;
-  /** In hexadecimal. */
+  /** The SHA-256 of the file, in hexadecimal. */
   readonly sha256: string;
-  /** For a download by HTTP, if the cluster serves files that way. */
+  /** The URL for a download by HTTP, if the cluster serves files that way. */
   readonly url?: string;
-  /** For the question `file`. */
+  /** The signed part of the URL, for the request `file`. */
   readonly ticket: string;
 }

@@ -13,20 +13,27 @@ import { loadDevices } from './directory.js';
 import { followTopics } from './protocol-topics.js';
 
 /**
- * Keeps the labels that the rights of accounts name on this node, because the check of a message cannot wait for the directory. It does nothing while no account
- * names a label. It also keeps the topics of protocols, and resolves when it has asked for them. Every way in for accounts calls it.
+ * Caches on this node the device labels that the permissions of accounts refer to, because the check of a message
+ * cannot wait for the directory. It is idle while no account refers to a label.
+ *
+ * Also caches the topics of protocols, and resolves after their first fetch. Every entry point for accounts calls this.
  */
 export async function followLabels(node: HostNode): Promise<void> {
   followerOf(node);
   await followTopics(node).firstRound;
 }
 
-/** False until the labels that accounts name have been read. Until then a device may seem to be outside of a scope that has it. */
+/**
+ * False until the labels that accounts refer to have been read. Until then, a device may wrongly appear to be outside a
+ * scope.
+ */
 export function knowsLabels(node: HostNode): boolean {
   return followerOf(node).isRead;
 }
 
-/** Starts the directory if no node runs it. It starts only with its first use, although it may have stored labels. */
+/**
+ * Starts the directory if no node runs it. The directory starts only on first use, although it may have stored labels.
+ */
 export async function askForLabels(node: HostNode): Promise<void> {
   if (hostOf(node).clusterParts.rpc.instances(devicesContract).length === 0) await loadDevices(node);
 }
@@ -35,14 +42,21 @@ function followerOf(node: HostNode): LabelFollower {
   return hostOf(node).keep('labels of rights', () => new LabelFollower(node));
 }
 
+/**
+ * Keeps `access.labels` up to date for the devices that match a label selector of some account. It applies device
+ * events, and rereads the directory periodically and after gaps.
+ */
 class LabelFollower {
   isRead = true;
   readonly #node: HostNode;
-  /** The selectors of each account that has some, by the names of the cluster. */
+  /** The label selectors of each account that has any, with cluster-wide names. */
   readonly #byAccount = new Map<string, readonly string[]>();
   #selectors: readonly string[] = [];
   #stops: Unlisten[] = [];
-  /** While a reading runs: the devices with an event since it began. */
+  /**
+   * The devices that had an event since the current read began. The read must not overwrite them. Undefined while no
+   * read runs.
+   */
   #newer: Set<string> | undefined;
 
   constructor(node: HostNode) {
@@ -68,7 +82,7 @@ class LabelFollower {
 
   #follow(selectors: readonly string[]): void {
     const { parts } = this.#node;
-    // A hub serves edges before the node has started.
+    // This uses `clusterParts`, because a hub serves edges before the node has started.
     const { bus, rpc } = hostOf(this.#node).clusterParts;
     for (const stop of this.#stops.splice(0)) stop();
     this.#selectors = selectors;
@@ -126,5 +140,5 @@ class LabelFollower {
   }
 }
 
-/** Events can be lost with a node. */
+/** Interval of the full reread, which is needed because events can be lost when a node fails. */
 const readPeriodMs = 60_000;

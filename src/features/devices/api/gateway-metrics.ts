@@ -1,6 +1,6 @@
 import { declareCounter, declareGauge, declareHistogram } from '../../../io/metrics/declared-metric.js';
 
-/** From a message that waits for nothing to one that waits for a takeover. */
+/** Histogram buckets in seconds. They range from an immediate acknowledgement to one that waits for a failover. */
 export const acknowledgementBuckets: readonly number[] = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30,
 ];

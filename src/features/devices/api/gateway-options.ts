@@ -37,7 +37,7 @@ export const gatewayFields = fields({
   ...gatewayLimits.shape,
 });
 
-/** What a resource gives in place of the objects of a program. */
+/** The fields that a resource has in place of the objects that a program passes. */
 export const moduleFields = fields({
   /**
    * The protocol of the devices: the name of a built-in one, a profile, `!file` with a profile or a module, or an array
