@@ -28,7 +28,7 @@ import { usageOf } from '../../../host/node-usage.js';
 import { gatewayMetrics, networkMetrics } from './gateway-metrics.js';
 import { checkMayAcknowledge, onClientsRefused } from '../../../state/sinks/api/missing-option.js';
 
-/** Makes a network component from what a node offers. It is called once, when the gateway starts. */
+/** Creates a network component from the parts of a node. Called once, when the gateway starts. */
 export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
 
 const componentField = code<NetworkComponent | CreateComponent>(
@@ -37,23 +37,26 @@ const componentField = code<NetworkComponent | CreateComponent>(
 );
 
 const nodeGatewayFields = fields({
-  /** Listens for devices: a component, or a function that makes one from the clock, connections and logger of the node. */
+  /**
+   * Listens for devices: a component, or a function that creates one from the clock, connections and logger of the
+   * node.
+   */
   component: having(componentField, { required: true }),
   ...gatewayFields.shape,
 });
 
-/** How a node connects devices of one transport. */
+/** Options of a gateway, which connects the devices of one transport to a node. */
 export interface NodeGatewayOptions extends Given<typeof nodeGatewayFields> {}
 
-/** The devices of one transport on one node. */
+/** A gateway that serves the devices of one transport on one node. */
 export interface NodeGateway {
-  /** `host:port` that devices connect to. Throws `not-started` if that is not known before the start. */
+  /** The `host:port` that devices connect to. Throws `not-started` if the address is only known after the start. */
   readonly address: string;
   /** Starts to listen. Rejects with `address-in-use`. */
   start(): Promise<void>;
   /** Disconnects every device and stops listening. Idempotent. A node stops its gateways when its handlers have ended. */
   stop(): Promise<void>;
-  /** Counters of the gateway and of its component, and the last message that was refused. */
+  /** Returns the counters of the gateway and of its component, and the last message that was refused. */
   stats(): GatewayStats;
 }
 
@@ -69,7 +72,7 @@ export function createGateway(node: HostNode, options: NodeGatewayOptions): Node
   return new GatewayOnNode(node, read(nodeGatewayFields, options, { of: 'createGateway' }));
 }
 
-/** A gateway that starts and stops with its node. `listen` is its address until it has started. */
+/** A gateway whose lifecycle is tied to its node. Until it has started, `listen` serves as its address. */
 export class GatewayOnNode implements NodeGateway {
   readonly #node: HostNode;
   readonly #options: NodeGatewayOptions;
@@ -77,13 +80,13 @@ export class GatewayOnNode implements NodeGateway {
   #open: OpenGateway | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
-  /** Removes the gateway from those that the node stops. */
+  /** Unregisters the hook that stops this gateway when the node stops. */
   #forget: Unlisten | undefined;
   readonly #show: ((local: Address) => Unlisten) | undefined;
   #hide: Unlisten | undefined;
   #unwatch: Unlisten | undefined;
 
-  /** `show` tells operators the address while the gateway listens. */
+  /** @param show - Publishes the listening address to operators, until the function that it returns is called. */
   constructor(node: HostNode, options: NodeGatewayOptions, listen?: Address, show?: (local: Address) => Unlisten) {
     this.#show = show;
     this.#node = toBuiltInNode(node);
@@ -117,12 +120,13 @@ export class GatewayOnNode implements NodeGateway {
     try {
       await this.#node.startup.whenReady();
       this.#open = await openGateway(this.#node, this.#options);
-      // Again, so that the node stops the gateway before the rules that it has waited for.
+      // Register the stop hook again, so that the node stops the gateway before the rules whose start it has waited
+      // for.
       if (this.#node.state === 'running') {
         this.#forget();
         this.#forget = this.#node.parts.onStop('gateway', () => this.stop());
       }
-      // It may have been stopped while it was loading.
+      // The gateway may have been stopped while its modules were loading.
       if (this.#stopping !== undefined) return;
       checkMayAcknowledge(this.#node);
       this.#unwatch = onClientsRefused(this.#node, () => {
@@ -138,7 +142,7 @@ export class GatewayOnNode implements NodeGateway {
   }
 
   async #stop(): Promise<void> {
-    // If the start failed, its caller has got the error.
+    // A failed start is ignored here, because the caller of `start` has received the error.
     await Promise.allSettled([this.#starting]);
     this.#forget?.();
     this.#unwatch?.();
@@ -154,7 +158,10 @@ interface OpenGateway {
   stop(): Promise<void>;
 }
 
-/** Only nodes with a gateway load its modules. A broker gives `payerOf`. */
+/**
+ * Creates a gateway without starting it. Its modules are imported lazily, so that only nodes with a gateway load them.
+ * Only a broker passes `payerOf`.
+ */
 export async function openGateway(
   node: HostNode,
   options: NodeGatewayOptions,
@@ -235,7 +242,7 @@ function showGateway(parts: HostParts, component: NetworkComponent, gateway: Dev
       gatewayMetrics.devices.reading(devices, labels),
       gatewayMetrics.commandsPending.reading(commandsPending, labels),
     ];
-    // A broker shows its listeners itself.
+    // A broker exports the metrics of its listeners itself.
     if (component.isShared === true) return own;
     return [
       ...own,

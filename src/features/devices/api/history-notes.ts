@@ -7,38 +7,40 @@ import { traceTopicHeader } from '../../../io/metrics/tracing.js';
 import type { Sinks } from '../../../state/sinks/api.js';
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
 
-/** A command or a change of an alarm, for the history. */
+/** A command or an alarm change to record in the device history. */
 export interface HistoryNote {
   readonly kind: 'command' | 'alarm';
-  /** As the cluster has it. Without a device it is empty, behind the name of the tenant if there is one. */
+  /** Product name, including the tenant prefix. Without a device, this is only the tenant prefix, or empty. */
   readonly product: string;
   readonly device: string | undefined;
   readonly timeMs: number;
-  /** Of the command or the rule. */
+  /** Name of the command, or of the rule that raised the alarm. */
   readonly name: string;
   readonly value: object;
-  /** With it, the note waits for the history without a limit. A repetition has the same one. */
+  /**
+   * Deduplication id, which is the same for each retry. A note with an id waits for the history without a time limit.
+   */
   readonly id?: string | undefined;
 }
 
-/** What notes need of their node. */
 export interface NotesDeps {
   readonly bus: () => BusApi;
   readonly durablePublisher: Sinks | undefined;
   readonly log: Pick<LimitedLog, 'warn'>;
-  /** True if other nodes may have a history that this one does not know. */
+  /** Returns true if other nodes may record a history that this node does not know about. */
   readonly isOnElsewhere: () => boolean;
 }
 
-/** Like spans, such events reach only the patterns that name them. */
+/** As with trace spans, this header limits delivery to patterns that name the topic explicitly. */
 const headers = { [traceTopicHeader]: '' };
 
 /**
- * Tells the history what has no event of its own. Outsiders cannot publish on these topics:
+ * Publishes commands and alarm changes for the history, because they have no bus event of their own. External clients
+ * cannot publish on these topics:
  *
- *     /scalebus/history/{product}/{device}/command
- *     /scalebus/history/{product}/{device}/alarm
- *     /scalebus/history/alarm
+ * - `/scalebus/history/{product}/{device}/command`
+ * - `/scalebus/history/{product}/{device}/alarm`
+ * - `/scalebus/history/alarm`
  */
 export class HistoryNotes {
   readonly #deps: NotesDeps;
@@ -53,7 +55,7 @@ export class HistoryNotes {
     return this.#hasHistory !== undefined || this.#deps.isOnElsewhere();
   }
 
-  /** For the feature `history`. */
+  /** Called by the `history` feature to enable notes. */
   switchOn(hasHistory: (product: string) => boolean): void {
     this.#hasHistory = hasHistory;
   }
@@ -62,7 +64,10 @@ export class HistoryNotes {
     return this.#hasHistory?.(product) === true || this.#deps.isOnElsewhere();
   }
 
-  /** Call it only if the product `isRecorded`. Resolves with false if the note should come again. Logs a failure, and never rejects. */
+  /**
+   * Publishes a note. Call it only if `isRecorded` is true for the product. Resolves with false if the caller should
+   * retry. Logs failures and never rejects.
+   */
   async add({ kind, product, device, id, ...value }: HistoryNote): Promise<boolean> {
     const { bus, durablePublisher, log } = this.#deps;
     const below = device === undefined ? '' : `/${topicSegment(toOwnName(product))}/${topicSegment(device)}`;
@@ -85,14 +90,14 @@ export class HistoryNotes {
   }
 }
 
-/** The notes of a node. */
 export const historyNotesOf = perNode('notes for the history', (host) => {
   const { logger, clock } = host.environment;
   return new HistoryNotes({
     bus: () => host.bus,
     durablePublisher: durablePublisherOf(host),
     log: new LimitedLog(logger, clock),
-    // A node without a data folder cannot have the option `history`.
+    // A node without a data directory cannot have the `history` option, so it checks whether a peer runs the history
+    // service.
     isOnElsewhere: () => host.storage === undefined && host.clusterParts.rpc.instances('scalebus.history').length > 0,
   });
 });

@@ -2,22 +2,29 @@ import type { GuessLimit, LoginTry } from '../../../cluster/access/guess-limit.j
 import { readField } from '../../../base/errors.js';
 import type { Authenticate, ConnectAttempt } from './device.js';
 
-/** A client that is held back must try again later, and must not take its secret for wrong, unless that is an expired token. */
+/**
+ * Refusal of a throttled login. The reason is `unavailable`, so that the client retries later and does not conclude
+ * that its secret is wrong. Only an expired token gets `bad-credentials`.
+ */
 export interface Held {
   readonly kind: 'refused';
   readonly reason: 'unavailable' | 'bad-credentials';
 }
 
-/** Runs the check of a login within the node's limit for wrong secrets. The answer is an admission or a refusal; any other counts as neither. */
+/**
+ * Runs a login check under the node's limit on wrong secrets. A result that is neither an admission nor a refusal of
+ * the credentials counts as neither success nor failure.
+ */
 export function guardLogin<Answer>(
   guesses: GuessLimit,
   way: LoginTry['way'],
   attempt: ConnectAttempt & Pick<LoginTry, 'hidesAccount' | 'isClientName'>,
   check: () => Answer | Promise<Answer>,
 ): Promise<Answer | Held> {
-  // By default the client id has its own count, because a login may find the secret by it and accept any user name.
+  // By default failures are also counted per client id, because a login may look up the secret by client id and accept
+  // any user name.
   const { remote, user = '', clientId, password, hidesAccount, isClientName = true } = attempt;
-  // A transport without client ids gives the user or the address in their place.
+  // A transport without client ids passes the user name or the remote address instead.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
   const login = { way, remote, account: user, hidesAccount, client, isClientName, secret: password };
   return guesses.guard<Answer | Held>(login, check, {
@@ -26,7 +33,7 @@ export function guardLogin<Answer>(
   });
 }
 
-/** The same hook, within the limit for clients that send a password. */
+/** Wraps an authentication hook, so that clients that send a password are subject to the limit on wrong secrets. */
 export function limitGuesses(guesses: GuessLimit, way: LoginTry['way'], authenticate: Authenticate): Authenticate {
   return (attempt) =>
     attempt.password === undefined

@@ -8,14 +8,20 @@ import { readProductInSlices } from '../models/read-product.js';
 import { productsWire } from '../operations.js';
 import type { ProductModel } from './product.js';
 
-/** The products that a command may see. Until a node keeps devices, they have only the `properties` of their documents. */
+/**
+ * Lists the products that a CLI command may see. If no node serves devices yet, they are read from the product
+ * resources and have only `properties`.
+ */
 export async function listProducts(work: GuestWork): Promise<readonly ProductModel[]> {
   if ((await work.nodesOf(productsWire.service)).length > 0) return work.ask(productsWire, undefined);
   if ((await work.nodesOf(get.service)).length === 0) return [];
   return (await work.ask(get, { filter: 'product' })).map(resourceToProduct);
 }
 
-/** A listed document comes without its files and secrets, so it cannot be read as a whole. */
+/**
+ * Parses only the `properties` of a product. A listed document lacks its files and secrets, so it cannot be parsed as a
+ * whole.
+ */
 function resourceToProduct({ id, text }: ResourceInfo): ProductModel {
   const [document] = parseYaml(text);
   const values = document?.values((file) => file);

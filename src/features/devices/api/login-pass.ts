@@ -1,21 +1,36 @@
-/** What a built-in login has found out about the secret of a client. A hook that asks `devices.authenticate` SHOULD pass it on. */
+/**
+ * Information from a built-in login about the secret of a client. A hook that calls `devices.authenticate` SHOULD pass
+ * it on.
+ */
 export interface LoginPass {
-  /** When its secret was issued or rotated. The end of an older secret leaves this client connected. */
+  /** When the client's secret was issued or rotated. The expiry of an older secret does not disconnect this client. */
   readonly secretSinceMs?: number | undefined;
-  /** The client has only the secret of a product. This gives its device a secret of its own, and rejects with a `ClusterError`. */
+  /**
+   * Present if the client has only the secret of a product. Issues its device a secret of its own. Rejects with a
+   * `ClusterError`.
+   */
   readonly enrol?: (device: string, secretName: string) => Promise<string>;
-  /** Whether a string shows the secret that the client has logged in with. Such a value is left out of its reports and events. */
+  /**
+   * Checks whether a string reveals the secret that the client logged in with. Such values are omitted from its reports
+   * and events.
+   */
   readonly showsSecret?: ((text: string) => boolean) | undefined;
-  /** @internal The client is a device, so it gets what the gateway sends it, also on a topic that it shares with others. */
+  /**
+   * @internal The client is a device, so it receives what the gateway sends it, even on a topic that it shares with
+   * other devices.
+   */
   readonly readsCommands?: true;
-  /** @internal For a topic of another device that may be its child: that device, as `product/id`. */
+  /**
+   * @internal If the topic belongs to another device that may be a child of this one, returns that device as
+   * `product/id`.
+   */
   readonly findChild?: ((topic: string) => string | undefined) | undefined;
   /** When the connection ends, in milliseconds since 1970. */
   readonly untilMs?: number;
 }
 
-/** The user of a device of ThingsBoard that has no token yet. */
+/** User name of a ThingsBoard device that has no token yet. */
 export const provisionUser = 'provision';
 
-/** The longest life of a connection that may only ask for a secret. */
+/** Maximum lifetime of a connection that may only request a secret. */
 export const enrolMs = 60_000;

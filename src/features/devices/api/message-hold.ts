@@ -1,13 +1,19 @@
 import { perNode } from '../../../host/host-of.js';
 import type { DeviceMessage, DeviceRef } from './device.js';
 
-/** Lets a later feature keep a message of a device before it is acknowledged, and delay the desired values of a device. */
+/**
+ * Hooks that let a higher-level feature store a device message before it is acknowledged, and delay writes of desired
+ * values.
+ */
 export interface MessageHold {
-  /** Gets each report and event at QoS 1 or 2. `undefined` if it needs no wait. With false the device must send it again. It never rejects. */
+  /**
+   * Called for each report and event at QoS 1 or 2. Returns `undefined` if the acknowledgement need not wait. Resolves
+   * with false if the device must resend the message. Never rejects.
+   */
   keep?: ((device: DeviceRef, message: DeviceMessage) => Promise<boolean> | undefined) | undefined;
-  /** Says whether a write would now break a firmware update of the device. It never rejects. */
+  /** Checks whether a write would now disrupt a firmware update of the device. Never rejects. */
   isUpdating?: ((name: string) => Promise<boolean>) | undefined;
 }
 
-/** All gateways of a node and its desired state share it. */
+/** The hooks of a node, shared by all its gateways and its desired state. */
 export const messageHoldOf = perNode('hold of device messages', (): MessageHold => ({}));

@@ -2,23 +2,23 @@ import { Listeners, type Unlisten } from '../../../base/listeners.js';
 import type { Product } from './product.js';
 import { perNode } from '../../../host/host-of.js';
 
-/** The products of a node. The table is empty until a resource or a file adds one, and loads no other code. */
+/** The product table of a node. It is empty until a resource or a file adds a product, and loads no other modules. */
 export const productsOf = perNode('products', () => new Products());
 
 /** The products that a node knows, from resources and from files. */
 export class Products {
-  /** Called after a product was added. */
+  /** Notified after a product was added. */
   readonly added: Listeners<void> = new Listeners();
-  /** The newest of a name comes first. */
+  /** All versions of each product by name, newest first. */
   readonly #versions = new Map<string, readonly Product[]>();
   #changes = 0;
 
-  /** Grows whenever a product is added or removed. */
+  /** Counter that increases whenever a product is added or removed. */
   get changes(): number {
     return this.#changes;
   }
 
-  /** One look-up in a map. A product may be replaced at any time, so do not keep the result. */
+  /** Costs one map lookup. A product may be replaced at any time, so do not cache the result. */
   find(name: string): Product | undefined {
     return this.#versions.get(name)?.[0];
   }
@@ -27,7 +27,7 @@ export class Products {
     return [...this.#versions.values()].flatMap((versions) => versions.slice(0, 1));
   }
 
-  /** Adds a product. It hides an earlier one of the same name until the returned function removes it. */
+  /** Adds a product. It shadows an earlier one of the same name until the returned function removes it. */
   add(product: Product): Unlisten {
     const { name } = product.model;
     this.#versions.set(name, [product, ...(this.#versions.get(name) ?? [])]);

@@ -5,7 +5,7 @@ import { readProductInSlices } from '../models/read-product.js';
 import { placeError } from '../products/yaml-documents.js';
 import type { ProductModel } from './product.js';
 
-/** Throws if the document of a product is wrong. */
+/** Parses the resource document of a product. Throws if it is invalid. */
 export function* readProductDocument({
   name,
   fields,
@@ -25,14 +25,16 @@ export function* readProductDocument({
   } catch (error) {
     throw placeError(source, [], error);
   }
-  // A request with a key names no tenant. A stored product still starts, because its other fields work.
+  // A provisioning request by key does not name a tenant. Only drafts are rejected: a stored product still starts,
+  // because its other fields work.
   if (tenant !== undefined && isDraft === true && readField(fields['provisioning'], 'key') !== undefined) {
     throw new ClusterError(
       'invalid-options',
       'provisioning.key: the devices of a tenant cannot use the provisioning of ThingsBoard; remove the field',
     );
   }
-  // That login finds a device by its id alone, among the products of all tenants.
+  // The `login` scheme (JetLinks) finds a device by its id alone, across the products of all tenants, so a tenant
+  // cannot use it.
   if (tenant === undefined || model.login === undefined) return model;
   throw new ClusterError('invalid-options', 'login: the product of a tenant cannot have it');
 }

@@ -1,10 +1,10 @@
-/** What a value may be. `time` is milliseconds since 1970 or ISO 8601 text. */
+/** The type and constraints of a value. */
 export interface ValueModel {
   /** The type of the value. `time` is milliseconds since 1970 or ISO 8601 text. */
   readonly type: 'number' | 'integer' | 'boolean' | 'text' | 'time' | 'object' | 'list' | 'any';
-  /** A name for people. */
+  /** Display name. */
   readonly title?: string;
-  /** The unit of the value, for people to read. */
+  /** Unit of the value, for display. */
   readonly unit?: string;
   /** The lowest number that is allowed. */
   readonly min?: number;
@@ -18,27 +18,27 @@ export interface ValueModel {
   readonly fields?: Readonly<Record<string, ValueModel>>;
   /** Each item of a list, or each value of an object whose names are free. */
   readonly items?: ValueModel;
-  /** For a field of an object: it must be there. */
+  /** For a field of an object: whether the field must be present. */
   readonly required?: boolean;
-  /** For a property: the command `write` may set it. */
+  /** For a property: whether the `write` command may set it. */
   readonly write?: boolean;
 }
 
 /** An event that devices of a product send. */
 export interface EventModel {
-  /** A name for people to read. */
+  /** Display name. */
   readonly title?: string;
-  /** What the event carries. */
+  /** Model of the event's payload. */
   readonly data?: ValueModel;
 }
 
 /** A command that devices of a product understand. */
 export interface CommandModel {
-  /** A name for people to read. */
+  /** Display name. */
   readonly title?: string;
-  /** What the command takes. */
+  /** Model of the command's input. */
   readonly input?: ValueModel;
-  /** What the device answers. */
+  /** Model of the device's reply. */
   readonly output?: ValueModel;
 }
 
@@ -54,11 +54,11 @@ export interface ThingModel {
 
 /** How the cluster treats the devices of a product. For a missing field, and without a product, the default of the gateway applies. */
 export interface ProductPolicy {
-  /** A message with a wrong value passes and is counted, or is refused. @defaultValue 'count' */
+  /** Whether a message with an invalid value is accepted and counted, or refused. @defaultValue 'count' */
   readonly ifInvalid?: 'count' | 'refuse';
-  /** A device that the directory does not have: it is accepted, added to the directory, or refused. */
+  /** Whether a device that is not in the directory is accepted, added to the directory, or refused. */
   readonly ifUnknown?: 'accept' | 'register' | 'refuse';
-  /** A device whose record is in a part of the cluster that cannot be reached. */
+  /** Whether a device is accepted if its record is in an unreachable part of the cluster. */
   readonly ifUnreachable?: 'accept' | 'refuse';
   /** A device without its own connection is online for this time after each message. */
   readonly onlineForMs?: number;
@@ -66,15 +66,15 @@ export interface ProductPolicy {
   readonly silentAfterMs?: number;
   /** The field of a report that has the time of its measurement. */
   readonly timeField?: string;
-  /** The zone of a time that names none. @defaultValue 'UTC' */
+  /** Time zone of timestamps that do not specify one. @defaultValue 'UTC' */
   readonly timeZone?: string;
   /** With `false`, the first reply ends a command, also if it has `more`. @defaultValue true */
   readonly replyParts?: boolean;
-  /** Its devices may log in with the MD5 signature of JetLinks. */
+  /** Lets the product's devices log in with the MD5 signature of JetLinks. */
   readonly login?: 'jetlinks';
-  /** The client ids that its devices may use at a broker, with `{device}` and `*`. */
+  /** The client ids that the product's devices may use at a broker, with `{device}` and `*`. */
   readonly clientIds?: readonly string[];
-  /** The products whose unknown devices it may register as its children. */
+  /** The products whose unknown devices a device of this product may register as its children. */
   readonly registersChildren?: readonly string[];
 }
 
@@ -82,41 +82,46 @@ export interface ProductPolicy {
 export interface ProductModel extends ThingModel, ProductPolicy {
   /** The first part of the name of each device, `product/id`. */
   readonly name: string;
-  /** A name for people to read. */
+  /** Display name. */
   readonly title?: string;
-  /** The settings that the entry of a device may have, by name. Without it they are not checked. */
+  /** The settings that the entry of a device may have, by name. If omitted, settings are not checked. */
   readonly settings?: Readonly<Record<string, ValueModel>>;
 }
 
-/** How the devices of a product get their own secrets. It is no part of the model, which people can read. */
+/** How the devices of a product get their own secrets. Separate from the model, because users can read the model. */
 export interface Provisioning {
-  /** The present secret, and perhaps an old one with its end in milliseconds since 1970. */
+  /** The current secret, and possibly a previous one with its expiry in milliseconds since 1970. */
   readonly secrets: readonly { readonly text: string; readonly untilMs: number }[];
   readonly devices: 'registered' | 'any';
-  /** What devices of ThingsBoard call the product. */
+  /** The provisioning key by which ThingsBoard devices identify the product. */
   readonly key: string;
 }
 
-/** The result of a check. */
+/** Result of validating a value against a product model. */
 export interface Checked<T> {
-  /** The value to pass on. Texts that stand for numbers or booleans are converted. The given value is never changed. */
+  /** The value to pass on. Strings that represent numbers or booleans are converted. The input is never mutated. */
   readonly value: T;
-  /** The first mistake, such as `temperature is 900, above the maximum 150`. */
+  /** The first validation error, such as `temperature is 900, above the maximum 150`. */
   readonly why: string | undefined;
-  /** The message must not pass. `why` says why. */
+  /** True if the message must be refused, for the reason in `why`. */
   readonly isRefused: boolean;
 }
 
-/** A kind of device. Its checks never throw. They count wrong and unknown values in the metrics of the node. */
+/**
+ * A kind of device, with its validators. They never throw, and count invalid and unknown values in the node's metrics.
+ */
 export interface Product {
   readonly model: ProductModel;
   readonly provisioning?: Provisioning | undefined;
-  /** The objects of a partial report may lack required fields. */
+  /** Validates a report. With `isPartial`, objects may omit required fields. */
   checkReport(
     properties: Readonly<Record<string, unknown>>,
     isPartial?: boolean,
   ): Checked<Readonly<Record<string, unknown>>>;
-  /** The time in the field `timeField` of these values, in any unit; `NaN` if it is no time. Only a product with that field has this method. `fromLocal` converts a time without a zone. */
+  /**
+   * Parses the timestamp in the `timeField` of `values`, in any unit, and returns `NaN` if it is not a time. Defined
+   * only if the product has a `timeField`. `fromLocal` converts a time without a zone.
+   */
   readonly findTime?:
     | ((
         values: unknown,
@@ -124,6 +129,9 @@ export interface Product {
       ) => number | undefined)
     | undefined;
   checkEvent(event: string, data: unknown): Checked<unknown>;
-  /** A wrong command is always refused. The input of `read` is a list of property names; that of `write` is an object of properties. */
+  /**
+   * Validates a command. An invalid one is always refused. The input of `read` is a list of property names, and the
+   * input of `write` is an object of properties.
+   */
   checkCommand(name: string, input: unknown): Checked<unknown>;
 }

@@ -8,14 +8,19 @@ import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import type { DeviceProtocol } from './device.js';
 
-/** The topics that the protocol of a broker declares. It is empty for JSON alone, whose topics every node knows. */
+/**
+ * Lists the topics that a broker's protocol declares. Empty for the plain JSON protocol, whose topics every node knows.
+ */
 export function listBrokerTopics(protocol: DeviceProtocol | undefined): readonly TopicOwner[] {
   if (protocol === undefined || protocol.name === 'json') return [];
   const shared = new Set(protocol.forTenants?.flatMap(({ topics = [] }) => topics));
   return Array.from(protocol.topics ?? [], (owner) => (shared.has(owner) ? owner : { ...owner, isOfOperator: true }));
 }
 
-/** Tells all nodes the topics of a broker, until the returned function is called. Its messages reach the accounts at each node. */
+/**
+ * Advertises a broker's topics to all nodes until the returned function is called. Every node needs them, because the
+ * broker's messages reach accounts on every node.
+ */
 export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined): Unlisten {
   const owners = listBrokerTopics(protocol);
   if (owners.length === 0) return () => undefined;
@@ -23,7 +28,8 @@ export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined
   const listAnnounced = protocol?.listAnnounced;
   if (listAnnounced === undefined) return offer.end;
   const declared = new TopicOwners(owners);
-  // Otherwise a device could hide the topics of another protocol from the accounts of their devices.
+  // Filters the topics that devices announce. Otherwise a device could claim another protocol's topics, and hide them
+  // from the accounts that may access their devices.
   const isFree = ({ topic }: TopicOwner): boolean =>
     declared.findDevice(topic) === undefined && !deviceLevels.has(topic.split('/', 3)[2] ?? '');
   let offered: readonly TopicOwner[] | undefined;
@@ -38,12 +44,15 @@ export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined
   };
 }
 
-/** Keeps the topics of all brokers of the cluster on this node, because the check of a message cannot wait. */
+/**
+ * Caches the topics of all brokers of the cluster on this node, because the permission check of a message is
+ * synchronous.
+ */
 export function followTopics(node: HostNode): TopicFollower {
   return hostOf(node).keep('topics of protocols', () => new TopicFollower(node));
 }
 
-/** The topics of one broker, as long as it runs. */
+/** Handle for the advertised topics of one running broker. */
 interface Offer {
   readonly replace: (owners: readonly TopicOwner[]) => void;
   readonly end: Unlisten;
@@ -52,26 +61,32 @@ interface Offer {
 /** The topics of each broker of a node. */
 type NodeTopics = readonly (readonly TopicOwner[])[];
 
-/** The id of an instance is the hash of its answer, so nodes with the same protocols need not ask each other. */
+/** The id of an instance is the hash of its topics, so nodes with the same protocols need not query each other. */
 const contract = defineService('scalebus.device-topics', {
   version: '1.0.0',
   methods: { read: call<undefined, NodeTopics>({ idempotent: true }) },
 });
 
-/** While a node fails to answer, each topic may belong to any device. */
+/** Fallback while the topics of some node cannot be fetched: any topic may belong to any device. */
 const unread = [new TopicOwners([{ topic: '#', device: '*' }])];
 const retryMs = 2000;
-/** Each change sends all topics of a broker to each node, so the announcements of this time travel together. */
+/**
+ * Poll interval for topics that devices announce. Each change sends all topics of a broker to every node, so
+ * announcements are batched.
+ */
 const announcedMs = 500;
 
 class TopicFollower {
-  /** Resolves when the brokers that ran before this node have answered or failed to. */
+  /** Resolves when the brokers that were already running have responded or failed to respond. */
   readonly firstRound: Promise<unknown>;
   readonly #node: HostNode;
   readonly #own = new Set<{ owners: readonly TopicOwner[] }>();
-  /** By hash. An entry stays until the next broker starts, because messages of its broker may still be on their way. */
+  /**
+   * Compiled topics by hash. The entry of a stopped broker stays until the next broker starts, because its messages may
+   * still be in flight.
+   */
   readonly #known = new Map<string, readonly TopicOwners[]>();
-  /** The hashes whose node has failed to answer. */
+  /** Hashes whose topics could not be fetched from their node. */
   readonly #failed = new Set<string>();
   #registration: { readonly id: string; stop(): void } | undefined;
   #stopRetries: Unlisten | undefined;
@@ -92,7 +107,7 @@ class TopicFollower {
     const offered = { owners };
     this.#own.add(offered);
     this.#register();
-    // A node that stops can register nothing, and its services end with it.
+    // A stopping node cannot register services, and its existing ones end with it.
     const register = (): void => (this.#node.state === 'running' ? this.#register() : undefined);
     return {
       replace: (next) => {
@@ -120,13 +135,13 @@ class TopicFollower {
     void this.#follow();
   }
 
-  /** Never rejects. */
+  /** Fetches the topics of all instances with an unknown hash, and schedules retries. Never rejects. */
   #follow(): Promise<unknown> {
     const { rpc } = hostOf(this.#node).clusterParts;
     const instances = rpc.instances(contract);
     const ids = new Set([...instances.map(({ id }) => id), this.#registration?.id]);
     const missing = instances.filter(({ id }) => !this.#known.has(id));
-    // Topics that a broker has replaced hold until their successors are here.
+    // Topics that a broker has replaced stay in effect until their replacements have been fetched.
     if (missing.length === 0) for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
     for (const id of this.#failed) if (!ids.has(id)) this.#failed.delete(id);
     this.#apply();

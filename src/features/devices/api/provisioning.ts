@@ -8,21 +8,22 @@ import { isHook, loadDevices } from './directory.js';
 import { productsOf } from './node-products.js';
 import { refuseRevoked } from './refuse-revoked.js';
 
-/** Only a node that is asked for provisioning loads its code. */
+/** Imports the provisioner lazily, so that only a node that receives a provisioning request loads its code. */
 export async function loadProvisioner(node: HostNode): Promise<Provisioner> {
   const module = await hostOf(node).keep('code of provisioning', () => import('../provisioning/provisioner.js'));
   return new module.Provisioner(node, await loadDevices(node));
 }
 
-/** Whether a device that has no login at all can be provisioned at this node. */
+/** Checks whether a device without any credentials can be provisioned at this node. */
 export function hasProvisioning(node: HostNode): boolean {
   const products = productsOf(node).all();
   return products.some(({ model, provisioning }) => provisioning !== undefined && findTenant(model.name) === undefined);
 }
 
 /**
- * Lets a login of the directory also admit the secret of a product. Such a client speaks for no device, and its admission has `pass.enrol`.
- * The caller MUST give it no other right, so this is not for the hooks of programs.
+ * Extends the directory's login to also admit the secret of a product. Such a client may not act for any device, and
+ * its admission has `pass.enrol`. The caller MUST grant it no other permission, so this must not wrap application
+ * hooks.
  */
 export function withProvisioning(
   node: HostNode,
@@ -41,13 +42,17 @@ export function withProvisioning(
     const admission = await (mayEnrol
       ? (await loadProvisioner(node)).logIn(name, attempt, authenticate)
       : authenticate(attempt));
-    // Two reasons would tell a stranger which ids exist, and which are still open to the secret of the product.
+    // Distinct reasons would reveal to an unauthenticated client which ids exist, and which can still be provisioned
+    // with the product's secret.
     const isTelling = admission.kind === 'refused' && admission.reason === 'not-authorized';
     return isTelling ? { kind: 'refused', reason: 'bad-credentials' } : admission;
   };
 }
 
-/** The login of a gateway or a listener. If it is that of the directory, it also admits the secrets of products. */
+/**
+ * Builds the login check of a gateway or a listener. The directory's login, unlike a custom hook, also admits the
+ * secrets of products.
+ */
 export function openDeviceLogin(node: HostNode, authenticate: Authenticate): Authenticate {
   const check = refuseRevoked(node, authenticate);
   return isHook(node, authenticate) ? check : withProvisioning(node, check, 'without-tenants');

@@ -4,7 +4,10 @@ import { findName } from '../directory/device-name.js';
 import { listWire } from '../operations.js';
 import { findDisplayName } from './display-name.js';
 
-/** The display names of up to 1,000 devices, for the lines of a command. The lines are right without them, so a failure is only a hint. */
+/**
+ * Fetches the display names of up to 1,000 devices for CLI output. The output is correct without them, so a failure
+ * only prints a hint.
+ */
 export async function readDisplayNames(
   work: GuestWork,
   names: readonly string[],
@@ -15,7 +18,7 @@ export async function readDisplayNames(
     const page = await work.ask(listWire, { devices, limit: devices.length }, { timeoutMs: 3000 });
     return new Map(page.devices.map(({ device, labels }) => [device, findDisplayName(labels)]));
   } catch (error) {
-    // An account may have the right for alarms without that for devices.
+    // An account may have permission for alarms but not for devices.
     if (readField(error, 'code') !== 'unauthorized') {
       work.hint(`the display names were not read: ${withoutCode(errorText(error))}`);
     }

@@ -1,13 +1,12 @@
 import type { ExtensionPoint } from '../../../host/feature.js';
 import type { ReadDeviceHistory } from '../api.js';
 
-/** What the feature `history` adds to devices. */
+/** Operations that the `history` feature provides to the devices feature. */
 export interface RecordedHistory {
-  /** `undefined` if no history records the product. */
+  /** Resolves with `undefined` if no history records the product. */
   findReader(product: string): Promise<ReadDeviceHistory | undefined>;
-  /** Rejects with `not-found` if there is no history. */
+  /** Removes the history of a device. Rejects with `not-found` if there is no history. */
   remove(device: string): Promise<void>;
 }
 
-/** See `RecordedHistory`. */
 export const recordedHistory: ExtensionPoint<RecordedHistory> = { name: 'recorded history of devices' };

@@ -3,7 +3,10 @@ import type { HostNode } from '../../../host/host-node.js';
 import type { Authenticate } from './device.js';
 import { deviceRevocationsOf, isHook } from './directory.js';
 
-/** The same check, but a client whose device was revoked meanwhile must try again. A gateway follows a client only from its admission on. */
+/**
+ * Wraps `authenticate`, so that a client must retry if its device was revoked during the check. This closes a race: a
+ * gateway applies revocations to a client only after its admission.
+ */
 export function refuseRevoked(node: HostNode, authenticate: Authenticate): Authenticate {
   const revocations = deviceRevocationsOf(node);
   const mayRenew = isHook(node, authenticate);

@@ -1,11 +1,17 @@
 import type { Duration } from '../../../config/units.js';
 import type { DeviceRef } from './device.js';
 
-/** Replaces secrets without locking out the devices that still have the old ones. Both reject with `incompatible` beside a node of an earlier release. */
+/**
+ * Replaces secrets without locking out the devices that still have the old ones. Both methods reject with
+ * `incompatible` while the cluster has a node of an earlier release.
+ */
 export interface SecretRotations {
-  /** Gives a device a new secret. The old one counts for the overlap, and then its connections end. Rejects with `not-found` if it has none. */
+  /**
+   * Gives a device a new secret. The old one stays valid for the overlap, and then its connections are closed. Rejects
+   * with `not-found` if the device has no such secret.
+   */
   rotate(device: string | DeviceRef, options?: DeviceRotationOptions): Promise<RotatedSecret>;
-  /** The same for the secret in `provisioning` of a product that is a resource. It changes that resource. */
+  /** Rotates the secret in `provisioning` of a product that is a resource, and updates that resource. */
   rotateProduct(product: string, options?: RotationOptions): Promise<RotatedSecret>;
 }
 
@@ -13,7 +19,7 @@ export interface SecretRotations {
 export interface RotationOptions {
   /** The new secret. @defaultValue a random one */
   readonly secret?: string | undefined;
-  /** How long the old secret counts, up to 365 days. @defaultValue 1d */
+  /** How long the old secret stays valid, up to 365 days. @defaultValue 1d */
   readonly overlap?: Duration | undefined;
   /** `overlap` in milliseconds. */
   readonly overlapMs?: number | undefined;
@@ -21,7 +27,7 @@ export interface RotationOptions {
 
 /** How a secret of a device is rotated. */
 export interface DeviceRotationOptions extends RotationOptions {
-  /** Which of its secrets. @defaultValue 'password' */
+  /** Name of the secret to rotate. @defaultValue 'password' */
   readonly name?: string | undefined;
 }
 
@@ -29,6 +35,6 @@ export interface DeviceRotationOptions extends RotationOptions {
 export interface RotatedSecret {
   /** The new secret. It cannot be read again. */
   readonly secret: string;
-  /** When the old one ends, in milliseconds since 1970. */
+  /** When the old secret expires, in milliseconds since 1970. */
   readonly oldUntilMs: number;
 }

@@ -1,19 +1,25 @@
-/** What a protocol can ask for a device, beside the directory. */
+/** Requests that a protocol can make on behalf of a device, in addition to directory lookups. */
 export type ServiceQuestion =
-  /** `attributes` gives settings, latest values, and both of the others as far as they can be read. */
+  /**
+   * `wanted` fetches the desired state, and `firmware` the pending update. `attributes` fetches the settings, the
+   * latest values, and both of these if they can be read.
+   */
   | { readonly kind: 'wanted' | 'firmware' }
   | { readonly kind: 'attributes' }
   | { readonly kind: 'file'; readonly ticket: string; readonly offset: number; readonly length: number }
-  /** A secret of its own, for a client that has logged in with the secret of its product. */
+  /** Issues a device its own secret, for a client that has logged in with the secret of its product. */
   | { readonly kind: 'provision'; readonly secretName: 'password' | 'accessToken' }
-  /** A token, for any client. `key` names the product, and the device of the question does not count. */
+  /** Issues a token to any client. `key` identifies the product, and the device of the request is ignored. */
   | {
       readonly kind: 'provision-by-key';
       readonly key: string;
       readonly secret: string;
       readonly id: string | undefined;
     }
-  /** A part of the file of the open update, or without `length` all of it. A given title or version must be that of the update. */
+  /**
+   * Reads a chunk of the file of the pending update, or all of it without `length`. A given title or version must match
+   * the update.
+   */
   | {
       readonly kind: 'firmware-part';
       readonly offset: number;
@@ -22,19 +28,19 @@ export type ServiceQuestion =
       readonly version?: string;
     };
 
-/** The answer to a `ServiceQuestion`. */
+/** The response to a `ServiceQuestion`. */
 export interface ServiceAnswer {
   readonly wanted?: { readonly version: number; readonly values: Readonly<Record<string, unknown>> } | undefined;
-  /** The open update. */
+  /** The pending firmware update. */
   readonly firmware?: FirmwareFacts | undefined;
   readonly part?: { readonly bytes: Uint8Array; readonly offset: number; readonly fileBytes: number };
-  /** The new secret, by its name. */
+  /** The newly issued secret, keyed by its name. */
   readonly issued?: Readonly<Record<string, string>>;
-  /** The question has failed. A request gets a status in place of this. */
+  /** Set if the request has failed. A transport with requests and responses sends a status instead. */
   readonly error?: { readonly code: string; readonly message: string };
 }
 
-/** What protocols read of a `FirmwareOrder`. */
+/** The fields of a `FirmwareOrder` that protocols read. */
 export interface FirmwareFacts {
   readonly title: string;
   readonly version: string;

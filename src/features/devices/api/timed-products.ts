@@ -2,7 +2,10 @@ import { call, defineService } from '../../../cluster/rpc/contract.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 
-/** Each instance has one product in its tags, so every node knows them without a call. */
+/**
+ * Advertises products whose timestamps a profile parses. Each instance has one product in its tags, so every node knows
+ * them without a call.
+ */
 const contract = defineService('scalebus.timed-products', {
   version: '1.0.0',
   methods: { read: call<undefined, string>({ idempotent: true }) },
@@ -10,7 +13,7 @@ const contract = defineService('scalebus.timed-products', {
 
 const offeredOf = perNode('products with the time of a profile', () => new Set<string>());
 
-/** Tells all nodes the `timedProducts` of a protocol, until this node stops. */
+/** Advertises the `timedProducts` of a protocol to all nodes, until this node stops. */
 export function offerTimedProducts(node: HostNode, products: readonly string[] = []): void {
   for (const product of products) {
     const offered = offeredOf(node);
@@ -20,7 +23,10 @@ export function offerTimedProducts(node: HostNode, products: readonly string[] =
   }
 }
 
-/** The products of a tenant or of the operator that get their time from a profile on any node. `*` stands for all products. */
+/**
+ * Lists the products of a tenant or of the operator whose timestamps come from a profile on any node. `*` stands for
+ * all products.
+ */
 export function listTimedByProfiles(node: HostNode, tenant: string | undefined): readonly string[] {
   if (tenant !== undefined && node.parts.access.findTenant(tenant)?.deviceProtocols !== true) return [];
   return hostOf(node)

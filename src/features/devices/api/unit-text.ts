@@ -1,4 +1,4 @@
-/** The codes of UCUM and SenML, and the names of DTDL and JetLinks, that people would not recognize. */
+/** Maps UCUM and SenML codes, and DTDL and JetLinks unit names, to the symbols that people recognize. */
 const symbols: ReadonlyMap<string, string> = new Map(
   Object.entries({
     '°C': ['Cel', 'degC', 'degreeCelsius', 'celsiusDegrees'],
@@ -26,7 +26,7 @@ const symbols: ReadonlyMap<string, string> = new Map(
   }).flatMap(([symbol, codes]) => codes.map((code) => [code, symbol] as const)),
 );
 
-/** A unit as people write it: `°C` for `Cel`, and `µg/m³` for `ug/m3`. Any other text stays. */
+/** Formats a unit for display: `°C` for `Cel`, and `µg/m³` for `ug/m3`. Any other string is returned unchanged. */
 export function unitToText(unit: string): string {
   return (
     symbols.get(unit) ??

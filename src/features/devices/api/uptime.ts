@@ -9,24 +9,37 @@ import { perNode } from '../../../host/host-of.js';
 import { readinessOf } from '../../../host/readiness.js';
 import { returnMs, type Span, UptimeSpans } from '../machine/uptime-spans.js';
 
-/** Keeps the downtime of the cluster out of the timers that wait for a device. See docs/decisions/0136-downtime-and-the-time-of-a-reading.md. */
+/**
+ * Tracks when the cluster was listening for devices, so that its own downtime does not count against timers that wait
+ * for a device. See docs/decisions/0136-downtime-and-the-time-of-a-reading.md.
+ */
 export interface Uptime {
-  /** A gateway runs on this node, until the result is called. */
+  /** Registers a gateway that runs on this node, until the returned function is called. */
   addGateway(): Unlisten;
-  /** The node admits no device while `isOverloaded` says that logins wait, until the result is called. */
+  /**
+   * Registers an overload check, until the returned function is called. While `isOverloaded` returns true, logins are
+   * queueing and the node counts as admitting no devices.
+   */
   addOverloadCheck(isOverloaded: () => boolean): Unlisten;
-  /** This node has such timers, so it stores the uptime from now on. */
+  /** Starts to persist the uptime on disk. Called when this node has timers that wait for devices. */
   persist(): void;
-  /** By how much to postpone a wait of `waitMs` that has been due for `overdueMs`. Ask again then, because the outage may still last. */
+  /**
+   * Returns by how much to extend a timeout of `waitMs` that expired `overdueMs` ago. Call it again at the new
+   * deadline, because the outage may not be over.
+   */
   findDelayMs(waitMs: number, overdueMs: number, needsLogin: boolean): number;
   /** True during an outage, and afterwards until devices have had time to reconnect. */
   awaitsDevices(): boolean;
 }
 
-/** Created with the device directory, or with the first alarm about devices. */
+/** The node's uptime tracker. Created with the device directory, or with the first alarm about devices. */
 export const uptimeOf = perNode('uptime for devices', (host): Uptime => new NodeUptime(host));
 
-/** A node offers it while it is ready, with the id `gateway` if it has one, and `-busy` behind the id while logins wait. The spans are relative to the moment of the answer, because clocks differ. */
+/**
+ * Exchanges uptime spans between nodes. A node registers the service while it is ready. The instance id is `gateway` if
+ * the node has a gateway and `node` otherwise, with the suffix `-busy` while logins are queueing. Spans are relative to
+ * the time of the response, because clocks differ.
+ */
 const contract = defineService('scalebus.uptime', {
   version: '1.0.0',
   methods: { read: call<undefined, readonly Span[]>({ idempotent: true }) },
@@ -35,28 +48,42 @@ const contract = defineService('scalebus.uptime', {
 const [table, key] = ['uptime-1', 'spans'];
 const tickMs = 1000;
 const saveMs = 10_000;
-/** A process that has missed its ticks for this long was suspended, and has not listened. */
+/** A process that has missed its ticks for this long was suspended, and was not listening for devices. */
 const stallMs = 10_000;
-/** A gateway may have been removed for good. After this time any ready node counts as listening, because devices also report through edges, bridges and programs. */
+/**
+ * How long the absence of all gateways counts as an outage. They may have been removed permanently, so afterwards any
+ * ready node counts as listening: devices also report through edges, bridges and programs.
+ */
 const gatewayAwaitedMs = 3_600_000;
 /** A gateway that restarts within this time causes no warning. */
 const restartMs = 60_000;
 const noGatewayText =
   'no node listens for devices any more, so their timeouts and alarms wait for up to an hour: start the broker or the listener again';
 
+/**
+ * Records the time spans in which at least one node was listening for devices. Each tick checks the instances of the
+ * uptime service and extends the current span. The spans of a peer are fetched and merged when it first appears, and
+ * again after an outage or a stall. All times are on the monotonic clock, and are converted to wall time only for
+ * storage.
+ */
 class NodeUptime implements Uptime {
   readonly #host: FeatureHost;
   readonly #faults: FaultLog;
   readonly #known: UptimeSpans;
   readonly #overloadChecks = new Set<() => boolean>();
   #offer: { readonly id: string; stop(): void } | undefined;
-  /** The peers whose spans were requested since the last outage. */
+  /**
+   * Nodes whose spans were requested since the last outage. A node is removed if its request fails, so that it is
+   * retried.
+   */
   #asked: ReadonlySet<string> = new Set();
   #openCalls = 0;
   #gatewayCount = 0;
   #gatewaySeenAt = -Infinity;
+  /** True if some node counted as listening for devices at the last update. */
   #isUp = false;
   #updatedAt: number;
+  /** When to save the spans next. `Infinity` while persistence is off. */
   #saveAt = Infinity;
 
   constructor(host: FeatureHost) {
@@ -92,13 +119,13 @@ class NodeUptime implements Uptime {
 
   findDelayMs(waitMs: number, overdueMs: number, needsLogin: boolean): number {
     const now = this.#host.parts.clock.now();
-    // After a stall, the timers of devices can fire before the tick.
+    // After a stall, device timers can fire before the next tick.
     if (now - this.#updatedAt > stallMs) this.#update();
     const dueAt = now - overdueMs;
     const endAt = this.#known.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt, needsLogin);
     const lacksGateway = !this.#isUp && this.#offer !== undefined && now - this.#gatewaySeenAt > restartMs;
     if (lacksGateway && endAt > now) this.#faults.warn(noGatewayText, '', {});
-    // A peer may yet say that it has listened meanwhile.
+    // During an outage or a pending request, check again soon: a peer may still report that it was listening.
     const lookMs = this.#isUp && this.#openCalls === 0 ? Infinity : returnMs;
     return Math.ceil(Math.min(endAt, now + lookMs) - dueAt);
   }
@@ -123,7 +150,7 @@ class NodeUptime implements Uptime {
     if (this.#isUp) {
       const fromAt = hasStalled ? now : this.#updatedAt;
       this.#known.add([[fromAt, now]]);
-      // It lasts beyond the next tick, or a timer could end between two ticks.
+      // The span extends beyond the next tick. Otherwise a timer could expire between two ticks.
       if (listening.every(({ id }) => id.endsWith('-busy'))) this.#known.addQueue([fromAt, now + 2 * tickMs]);
       this.#asked = new Set(offers.map(({ node }) => node));
       for (const node of this.#asked) if (node !== name && asked?.has(node) !== true) void this.#ask(node);
@@ -139,7 +166,7 @@ class NodeUptime implements Uptime {
     const earlier = this.#offer;
     if (id === earlier?.id) return;
     this.#offer = undefined;
-    // The new offer comes first, because a peer would take a gap for an outage.
+    // Register the new instance before stopping the old one, because a peer would interpret a gap as an outage.
     if (id !== undefined) this.#register(id);
     earlier?.stop();
   }
@@ -170,11 +197,11 @@ class NodeUptime implements Uptime {
     const { storage, parts } = this.#host;
     const bytes = storage?.state.table(table).get(key);
     if (bytes === undefined) return;
-    // A record that is no longer renewed would pass for a long outage at the next start.
+    // Keep updating an existing record. A stale one would look like a long outage at the next start.
     this.persist();
     try {
       const spans = shift(JSON.parse(bytesToText(bytes)), this.#updatedAt - parts.clock.wallMs());
-      // The clock may have been set back.
+      // Drop spans in the future, because the clock may have been set back.
       this.#known.add(spans.filter(([fromMs, toMs]) => fromMs <= toMs && toMs <= this.#updatedAt));
     } catch (error) {
       this.#faults.warn('the stored uptime cannot be read, so devices get only 30 s to return', '', { error });

@@ -1,25 +1,28 @@
-/** The column that holds, as JSON, what no other cell can hold without a change. */
+/** Title of the column that holds, as JSON, the values that no other cell can represent exactly. */
 export const restTitle = 'more (json)';
 
-/** The end of the title of a setting whose cells are JSON. */
+/** Title suffix of a setting column whose cells are JSON. */
 export const jsonMark = ' (json)';
 
-/** A title without that end, in any spelling. It is `undefined` for other titles. */
+/** Returns the title without its `(json)` suffix, in any spelling, or `undefined` if it has no such suffix. */
 export function findJsonName(title: string): string | undefined {
   return /^(.*\S)\s*[(（]json[)）]$/i.exec(title)?.[1];
 }
 
-/** A spreadsheet takes a cell that begins with `=`, `+`, `-` or `@` for a formula, unless an apostrophe stands before it. */
+/**
+ * Prevents formula injection. A spreadsheet interprets a cell that begins with `=`, `+`, `-` or `@` as a formula,
+ * unless an apostrophe precedes it.
+ */
 export function protectCell(text: string): string {
   return /^'*[=+@-]/.test(text) ? `'${text}` : text;
 }
 
-/** The opposite of `protectCell`. */
+/** Reverses `protectCell`. */
 export function unprotectCell(cell: string): string {
   return /^'+[=+@-]/.test(cell) ? cell.slice(1) : cell;
 }
 
-/** Says whether a cell looks like a long number that a spreadsheet has shortened. */
+/** Checks whether a cell looks like a long number that a spreadsheet has rounded to scientific notation. */
 export function isRounded(cell = ''): boolean {
   return /^\d([.,]\d+)?E\+\d+$/i.test(cell);
 }

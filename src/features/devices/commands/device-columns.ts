@@ -1,6 +1,6 @@
 import { findJsonName } from './device-cells.js';
 
-/** What a column of a device file means. `key` is the name of a label, setting or secret. */
+/** The meaning of a column in a device file. `key` is the name of a label, setting or secret. */
 export interface Column {
   readonly title: string;
   readonly field:
@@ -15,13 +15,16 @@ export interface Column {
     | 'secret'
     | 'rest';
   readonly key: string;
-  /** The column also gives the secret with this name. */
+  /** Name of a second secret that gets the same value. */
   readonly secondKey?: string;
-  /** The cells of this setting are JSON. */
+  /** True for a setting whose cells are JSON. */
   readonly isJson?: boolean;
 }
 
-/** Titles in lower case, without spaces and punctuation. Of several in one file the first counts, and the others are labels. */
+/**
+ * Recognized titles of each field, in lower case and without spaces and punctuation. If a file has several titles of
+ * one field, the first in this list wins, and the others become labels.
+ */
 const aliases: readonly (readonly [Column['field'], readonly string[]])[] = [
   [
     'id',
@@ -51,7 +54,7 @@ const aliases: readonly (readonly [Column['field'], readonly string[]])[] = [
   ['enabled', ['enabled', 'active']],
 ];
 
-/** These name the product only if the command does not. */
+/** Ambiguous titles, which identify the product column only if the command does not specify a product. */
 const vagueProducts: ReadonlySet<string> = new Set(['deviceprofile', 'devicetype', 'type', 'model']);
 
 const passwordTitles: ReadonlySet<string> = new Set([
@@ -70,7 +73,10 @@ const passwordTitles: ReadonlySet<string> = new Set([
   '密码',
 ]);
 
-/** Says what each title means. An unknown one is a label, unless it sounds like a secret: every reader sees labels. */
+/**
+ * Maps each title to its meaning. An unknown title becomes a label, unless it looks like a secret, because labels are
+ * visible to every reader.
+ */
 export function findColumns(titles: readonly string[], hasProduct = false): readonly Column[] {
   const words = titles.map((title) =>
     title
@@ -86,7 +92,8 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
     if (field !== undefined) return { title, field, key: '' };
     const named = findNamedColumn(title);
     if (named !== undefined) return named;
-    // ThingsBoard's files have this title. Its devices log in with the token alone, and others with a password.
+    // ThingsBoard's files use this title. Its devices log in with the token alone and others with a password, so the
+    // column sets both.
     if (word === 'accesstoken') return { title, field: 'secret', key: 'password', secondKey: 'accessToken' };
     if (passwordTitles.has(word)) return { title, field: 'secret', key: 'password' };
     return {
@@ -99,7 +106,7 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
   });
 }
 
-/** Says what the import makes of each column. */
+/** Describes how the import interprets each column. */
 export function columnsToText(columns: readonly Column[]): string {
   return columns
     .filter(({ title }) => title !== '')
@@ -107,7 +114,7 @@ export function columnsToText(columns: readonly Column[]): string {
     .join(', ');
 }
 
-/** A column whose title says what it is, such as `label.site`. */
+/** Parses a title with an explicit meaning, such as `label.site`. */
 function findNamedColumn(title: string): Column | undefined {
   if (findJsonName(title)?.toLowerCase() === 'more') return { title, field: 'rest', key: '' };
   const [, prefix = '', key = title] = /^(label|setting|secret)s?[.:](.+)$/i.exec(title) ?? [];

@@ -15,7 +15,7 @@ import { escapeControls } from '../../../base/log-text.js';
 
 const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown: pc.dim };
 
-/** One device for a person. */
+/** Formats the status of a device as one line for the terminal. */
 export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width = 0): string {
   const { device, state, sinceMs, node, reason, via, edge, labels = {}, disabled, wanted, refused } = status;
   const facts = Object.entries({
@@ -37,7 +37,7 @@ export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width =
   return `${pc.cyan(escapeControls(device).padEnd(width))}  ${colours[state](state.padEnd(7))}  ${escapeControls(words.join('  '))}`.trimEnd();
 }
 
-/** Everything about one device. */
+/** Formats all details of a device for the terminal. */
 export function infoToLines(
   info: DeviceInfo,
   { properties, timesMs }: DeviceValues,
@@ -60,12 +60,12 @@ export function infoToLines(
   return [statusToLine(info), ...lines.map(escapeControls)];
 }
 
-/** The desired values of one target. */
+/** Formats the desired values of one target. */
 export function wishToLine({ target, values, options }: WantedValues): string {
   return escapeControls(`${target}  ${toJson(values)}${options === undefined ? '' : `  ${toJson(options)}`}`);
 }
 
-/** How a command ended. */
+/** Formats the outcome of a command. */
 export function outcomeToText(outcome: DeviceCommandOutcome): string {
   if (outcome.status === 'failed') return `${outcome.reason}: ${outcome.message}`;
   if (outcome.status === 'kept') return `kept as ${outcome.id}`;

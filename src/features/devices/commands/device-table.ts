@@ -6,15 +6,18 @@ import { nameToRef } from '../directory/device-name.js';
 import { isRounded, jsonMark, protectCell, restTitle } from './device-cells.js';
 import { findColumns } from './device-columns.js';
 
-/** Columns of labels, and of settings. Further names go into the last column. */
+/** Maximum number of label columns, and of setting columns. Further names go into the last column, as JSON. */
 const namesMax = 200;
 
 type Fields<Value> = Readonly<Record<string, Value>>;
 
-/** Writes devices as CSV that `readDeviceFile` reads back without a change. Give it each device with `add` before the first line. */
+/**
+ * Writes devices as CSV that `readDeviceFile` reads back losslessly. Pass every device to `add` before writing the
+ * first line, so that the columns are known.
+ */
 export class DeviceTable {
   readonly #labels = new Set<string>();
-  /** True for a column of JSON. */
+  /** Setting columns by name. The value is true if the column holds JSON. */
   readonly #settings = new Map<string, boolean>();
 
   add({ entry: { labels = {}, settings = {} } }: ExportedDevice): void {
@@ -34,7 +37,9 @@ export class DeviceTable {
     return toLine(['product', 'id', 'parent', 'disabled', ...labels, ...settings, restTitle]);
   }
 
-  /** The device may have changed since `add`. */
+  /**
+   * Formats one row. The device may have changed since `add`; values without a suitable column go into the last one.
+   */
   line({ device, entry: { parent, disabled, labels = {}, settings = {} } }: ExportedDevice): string {
     const { product, id } = nameToRef(device);
     const isPlainName =
@@ -62,14 +67,17 @@ export class DeviceTable {
   }
 }
 
-/** JSON that a terminal leaves as it is. A large number gets an exponent, because the import reads a long row of digits as a text. */
+/**
+ * Encodes JSON that is safe to print on a terminal. A long integer gets an exponent, because the import reads a long
+ * run of digits as a string.
+ */
 export function toJsonLine(value: unknown): string {
   return escapeControls(JSON.stringify(value)).replaceAll(/"(?:[^"\\]|\\.)*"|[\d.e+-]+/g, (word) =>
     isLongInteger(word) ? Number(word).toExponential() : word,
   );
 }
 
-/** Says whether a cell keeps the text. */
+/** Checks whether a value is a string that survives a round trip through a cell. */
 function isPlain(value: unknown): value is string {
   return (
     typeof value === 'string' && value === value.trim() && !/[\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029]/u.test(value)
@@ -90,7 +98,10 @@ function split<Value>(
   return [own, more.length === 0 ? undefined : Object.fromEntries(more)];
 }
 
-/** In many countries a spreadsheet divides cells at semicolons, so those get quotes too. */
+/**
+ * Joins cells into a CSV line. Cells with semicolons are quoted too, because spreadsheets in many locales split at
+ * them.
+ */
 function toLine(texts: readonly string[]): string {
   return texts
     .map(protectCell)

@@ -15,7 +15,7 @@ export interface ExportFlags {
 
 type ReadDevices = () => AsyncIterable<ExportedDevice>;
 
-/** Writes the devices to a file or to the terminal. CSV reads them twice, first for its columns. */
+/** Writes the devices to a file or to the terminal. For CSV they are read twice, first to find the columns. */
 export async function exportDevices(work: Work, { format: given, out }: ExportFlags, read: ReadDevices): Promise<void> {
   const isJson = out === undefined ? work.json : /\.(?:jsonl?|ndjson)$/i.test(out);
   const format = given ?? (isJson ? 'jsonl' : 'csv');
@@ -32,7 +32,7 @@ export async function exportDevices(work: Work, { format: given, out }: ExportFl
         seen += 1;
         noteProgress(describeSeen);
       }
-      // Without this mark, Excel reads a file in an older encoding.
+      // Without the byte order mark, Excel reads a file in a legacy encoding.
       yield `${out === undefined ? '' : '\uFEFF'}${table.header()}`;
     }
     for await (const device of read()) {
@@ -50,7 +50,7 @@ export async function exportDevices(work: Work, { format: given, out }: ExportFl
   work.print({ devices: count, file: out }, `${count} devices are in ${out}, without their secrets`);
 }
 
-/** The file is complete, or stays as it was. */
+/** Writes the file atomically, through a temporary file. */
 async function writeLines(path: string, lines: AsyncIterable<string>): Promise<void> {
   const partial = `${path}.${process.pid}.partial`;
   try {

@@ -37,12 +37,12 @@ type Settled<Answer> = { readonly line: number; readonly device?: string } & (
 );
 
 const rowsAtOnce = 128;
-/** Errors that concern only their row. */
+/** Errors that affect only their own row, so the import continues. */
 const rowFaults: ReadonlySet<ErrorCode> = new Set(['invalid-value', 'too-large']);
-/** Refusals that end an import. A dry run names them all. */
+/** Errors that abort an import. A dry run reports each of them and continues. */
 const refusals: ReadonlySet<ErrorCode> = new Set(['unauthorized', 'overloaded']);
 
-/** Reads a file of devices. Rejects with `invalid-value`, and names the file. */
+/** Reads a file of devices. Rejects with `invalid-value` and a message that names the file. */
 export function openDeviceFile(path: string, options: DeviceFileOptions & WorkbookOptions): Promise<DeviceFile> {
   return readFile(path)
     .then(async (bytes) =>
@@ -60,7 +60,7 @@ async function openWorkbook(bytes: Uint8Array, options: DeviceFileOptions & Work
   return file;
 }
 
-/** Imports the good rows of a file, and names each bad one. Rejects if there was a bad one. */
+/** Imports the valid rows of a file, and reports each invalid one. Rejects if any row was invalid. */
 export async function importDevices(work: Work, path: string, flags: ImportFlags, store: Put<Result>): Promise<void> {
   const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
   for await (const row of putRows(work, path, flags, store)) {
@@ -79,14 +79,15 @@ export async function importDevices(work: Work, path: string, flags: ImportFlags
   if (counts.bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
 }
 
-/** Prints each row that an import would add, change or refuse. Rejects if it would refuse one. */
+/** Dry run: prints each row that an import would add, change or refuse. Rejects if it would refuse any. */
 export async function tryImport(work: Work, path: string, flags: ImportFlags, ask: Put<DevicePutTrial>): Promise<void> {
   const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
   const refuse = ({ line, device }: Settled<unknown>, why: string): void => {
     counts.bad += 1;
     work.print({ line, device, result: 'refused', why }, escapeControls(`refuse  ${path}:${line}: ${why}`));
   };
-  // The account of a tenant names its devices without the tenant.
+  // Counts added devices per tenant. A tenant's own account omits the tenant from device names, so its key is
+  // `undefined`.
   const addedByTenant = new Map<string | undefined, number>();
   for await (const row of putRows(work, path, flags, ask)) {
     const tenant = findTenant(row.device ?? '');
@@ -111,7 +112,7 @@ export async function tryImport(work: Work, path: string, flags: ImportFlags, as
   if (counts.bad > 0) throw new ClusterError('invalid-value', 'the import would refuse rows');
 }
 
-/** Sends many rows at once, and gives their answers in the order of the file. */
+/** Sends the rows in concurrent batches, and yields their results in file order. */
 async function* putRows<Answer>(
   { terminal }: Work,
   path: string,

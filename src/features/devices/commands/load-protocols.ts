@@ -4,7 +4,7 @@ import { loadDeviceProtocol, type ProtocolSource } from '../products/load-protoc
 import type { DeviceProtocol } from '../api/device.js';
 import { importModule } from '../../../host/commands/import-module.js';
 
-/** One protocol from what a command line names: included protocols, profiles and modules. */
+/** Combines the built-in protocols, profiles and modules named on a command line into one protocol. */
 export async function loadProtocols(
   given: readonly ProtocolSource[],
   warn?: (doubt: string) => void,

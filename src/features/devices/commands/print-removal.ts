@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { Work } from '../../../host/commands/command.js';
 
-/** Says what `device rm` has done. A history can outlive the record of its device. */
+/** Prints the result of `device rm`. A history can outlive the record of its device. */
 export function printRemoval(
   { print }: Pick<Work, 'print'>,
   wasKnown: boolean,
@@ -13,7 +13,7 @@ export function printRemoval(
   print({ device, removed: true }, text);
 }
 
-/** The error of a command for a device that nobody has seen. */
+/** Creates the error that a CLI command reports for an unknown device. */
 export function unknownDevice(name: string): ClusterError {
   return new ClusterError('not-found', `the cluster knows no device ${name}; see scalebus device ls`);
 }

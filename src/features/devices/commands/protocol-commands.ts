@@ -8,7 +8,7 @@ import { defineOperation } from '../../../host/operations/operation.js';
 const loadProfiles = async (): Promise<ReadonlyMap<string, string>> =>
   (await import('../profiles/ready-profiles.js')).readyProfiles;
 
-/** What people and tools can ask about protocols and products. It needs no directory. */
+/** CLI and HTTP operations for protocols and products. They do not need the device directory. */
 export const protocolOperations = [
   defineGroup('protocol', 'try device protocols and profiles, without a node'),
   defineLocalCommand({
@@ -55,7 +55,7 @@ export const protocolOperations = [
     http: 'POST /api/products/check',
     right: ['manage', 'resources'],
     audit: false,
-    // A source with a text is never read from the disk.
+    // A source that has `text` is never read from disk, so `file` is only a name here.
     answer: async ({ name = '', text }, { clock }) =>
       (await import('../products/product-files.js')).readSentProducts(clock, { file: name || 'product', text }),
     commands: ['product show'],
