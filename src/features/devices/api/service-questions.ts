@@ -36,7 +36,9 @@ export interface ServiceAnswer {
   readonly part?: { readonly bytes: Uint8Array; readonly offset: number; readonly fileBytes: number };
   /** The newly issued secret, keyed by its name. */
   readonly issued?: Readonly<Record<string, string>>;
-  /** Set if the request has failed. A transport with requests and responses sends a status instead. */
+  /**
+   * Set if the request has failed. If its transport message expects a response, the device gets a status code instead.
+   */
   readonly error?: { readonly code: string; readonly message: string };
 }
 

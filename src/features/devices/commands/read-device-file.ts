@@ -14,30 +14,29 @@ import { isRounded, restTitle, unprotectCell } from './device-cells.js';
 import { type Column, findColumns } from './device-columns.js';
 import { checkOneNumber, SettingFormats, withSettings } from './setting-cells.js';
 
-/** A row of a device file, or what is wrong with it. `line` is where it begins. */
+/** A parsed row of a device file, or its error (`fault`). `line` is the line on which the row begins. */
 export type DeviceRow = { readonly line: number } & (
   | { readonly device: string; readonly entry: DeviceEntry }
   | { readonly fault: string }
 );
 
-/** A file whose header was understood. */
+/** A device file whose header has been parsed. */
 export interface DeviceFile {
-  /** JSON lines have none. */
+  /** The columns of a CSV file. Empty for JSON lines. */
   readonly columns: readonly Column[];
   readonly delimiter?: string;
-  /** They are read when they are asked for, once. */
+  /** The rows, parsed lazily. They can be iterated only once. */
   readonly rows: AsyncIterable<DeviceRow>;
-  /** What is left out. It grows while the rows are read. */
+  /** Notes about skipped rows. The list grows while the rows are read. */
   readonly notes: string[];
 }
 
-/** How a file is read. */
 export interface DeviceFileOptions {
   readonly product?: string | undefined;
   readonly delimiter?: string | undefined;
-  /** A column is a setting if the product of its row declares that. */
+  /** Product models. A column becomes a setting if the product of its row declares that setting. */
   readonly products?: readonly ProductModel[];
-  /** In JSON lines, a device may come again with other values. */
+  /** Allows a device to appear again with other values. Applies only to JSON lines. */
   readonly takesRepeats?: boolean;
   /** See `NumberHints.exact`. */
   readonly exact?: ReadonlySet<string>;
@@ -49,7 +48,7 @@ interface Header {
   readonly columns: readonly Column[];
 }
 
-/** What the columns mean for a product that declares settings. */
+/** The meaning of the columns for a product that declares settings. */
 interface TypedColumns {
   readonly columns: readonly Column[];
   readonly settings: ProductModel['settings'];
@@ -62,18 +61,21 @@ interface Table extends Header {
   readonly notes: string[];
 }
 
-/** Lines that may stand above the header, such as a title. */
+/** Number of lines that are searched for the header, because a title or similar may precede it. */
 const titleLinesMax = 20;
 const chunkLength = 16_384;
 const hashRange = 2 ** 28;
-/** An empty line or a comment among JSON lines. */
+/** Matches an empty line or a comment among JSON lines. */
 const noJsonRow = /^\s*(?:$|#|\/\/)/;
 const unitCell = /^(?:-|%|°[CF]?|[kMm]?(?:Wh?|V|A|Pa|bar|g|m|s|l)|min|h|ppm|m³|[([].*[)\]])$/;
-/** Such as `1,218.25` or `3 devices`. */
+/** Matches a cell in a row of totals, such as `1,218.25` or `3 devices`. */
 const sumCell = /^[-\p{Sc}\d.,'\s]+(?:(?<=\s)\S+)?$/u;
 const leniently = { relax_column_count: true, relax_quotes: true, record_delimiter: '\n' } as const;
 
-/** Reads devices as CSV or as JSON lines. Cells stay text, unless their title says JSON. Throws `invalid-value` if the file as a whole cannot be read. */
+/**
+ * Reads devices from CSV or JSON lines. Cells stay strings, unless their title marks them as JSON. Throws
+ * `invalid-value` if the file as a whole cannot be read.
+ */
 export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {}): DeviceFile {
   if (bytes[0] === 0x50 && bytes[1] === 0x4b && bytes[2] === 3) {
     throw invalid('this is a workbook or an archive: save it as CSV');
@@ -101,7 +103,7 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
   return { columns, delimiter: header.delimiter, notes: table.notes, rows: readRows(text.slice(start), table) };
 }
 
-/** Says whether CSV has a header with a column for the id. */
+/** Checks whether CSV has a header with an id column. */
 export function hasDeviceHeader(text: string, given: DeviceFileOptions): boolean {
   return text.split('\n', titleLinesMax).some((line, index) => findHeaderIn(line, index, given) !== undefined);
 }
@@ -142,7 +144,7 @@ async function* readRows(body: string, table: Table): AsyncGenerator<DeviceRow> 
     }
   };
   for (const { line, cells, skipped } of readRecords(body, table)) {
-    // The parser's message may quote a secret.
+    // The parser's own message is not used, because it may quote a secret.
     if (cells === undefined) yield { line, fault: 'a quote is not closed, so the rest of the file was not read' };
     else if (skipped === undefined) {
       const row = findRow(cells, line);
@@ -151,7 +153,10 @@ async function* readRows(body: string, table: Table): AsyncGenerator<DeviceRow> 
   }
 }
 
-/** The other cells of its column say what `1.250` or `01/02/2030` means. */
+/**
+ * First pass: learns the number and date format of each setting column, because only the other cells of a column show
+ * what `1.250` or `01/02/2030` means.
+ */
 function learnFormats(body: string, table: Table): void {
   if (![...table.typed.values()].some(({ columns }) => columns.some(({ field }) => field === 'setting'))) return;
   for (const { cells = [], skipped } of readRecords(body, table)) {
@@ -166,7 +171,7 @@ function learnFormats(body: string, table: Table): void {
   }
 }
 
-/** A record without cells stands for a quote that is not closed. */
+/** Yields the records with their line numbers. A record without `cells` stands for an unclosed quote. */
 function* readRecords(
   body: string,
   header: Header,
@@ -176,7 +181,7 @@ function* readRecords(
   for (let start = 0; start < body.length;) {
     const { records, end, isOpen } = readChunk(body, start, header.delimiter);
     for (const record of records) {
-      // Spreadsheets write ="007" to keep the zeros.
+      // Spreadsheets write ="007" to preserve leading zeros.
       const cells = record.map((cell) => cell.trim().replace(/^="(.*)"$/, '$1'));
       if (!isFillerRow(cells, titles)) {
         const skipped = findSkipped(header, cells, count);
@@ -190,13 +195,13 @@ function* readRecords(
   }
 }
 
-/** Finds a row that is no device. `count` devices stand above it. */
+/** Detects a row of units or totals, and returns its description. `count` is the number of device rows above it. */
 function findSkipped(header: Header, cells: readonly string[], count: number): string | undefined {
   const id = cellOf(header, cells, 'id');
   const filled = cells.filter((cell) => cell !== '');
   if (count === 0) return id === '' && filled.every((cell) => unitCell.test(cell)) ? 'units' : undefined;
   const [caption = '', ...sums] = filled;
-  // A main meter may have the id `total`.
+  // A lower-case caption is not skipped, because a main meter may have the id `total`.
   if (!isTotalCaption(caption) || /^[a-z]/.test(caption) || !sums.every((cell) => sumCell.test(cell))) return undefined;
   if (id === caption) return `totals; if ${id} is a device, give it a product in its row`;
   return id === '' || id.split(' ')[0] === String(count) ? 'totals' : undefined;
@@ -206,7 +211,10 @@ function cellOf({ columns }: Header, cells: readonly string[], wanted: Column['f
   return cells[columns.findIndex(({ field }) => field === wanted)] ?? '';
 }
 
-/** The records of some lines. A chunk that ends within quotes grows, up to the end of the file. It uses no stream, because the console runs it in a browser. */
+/**
+ * Parses the next chunk of lines. A chunk that ends inside quotes is extended, up to the end of the file. This avoids
+ * Node.js streams, because the console runs it in a browser.
+ */
 function readChunk(
   body: string,
   start: number,
@@ -226,7 +234,10 @@ function readChunk(
   }
 }
 
-/** Throws if an earlier row has other values for the device. One number holds its line and a hash, so that millions fit. */
+/**
+ * Returns true for the first row of a device, and false for an identical duplicate. Throws if an earlier row has other
+ * values. The line and the hash are packed into one number, so that millions of devices fit in memory.
+ */
 function isFirst(seen: Map<string, number>, device: string, entry: DeviceEntry, line: number): boolean {
   const hash = (hashText(JSON.stringify(entry)) >>> 0) % hashRange;
   const first = seen.get(device);
@@ -237,7 +248,10 @@ function isFirst(seen: Map<string, number>, device: string, entry: DeviceEntry, 
   return first === undefined;
 }
 
-/** The first line that names a column for the id. A single word such as `Device` is a title, if a fuller header follows. */
+/**
+ * Finds the first line that has an id column. A single word such as `Device` is treated as a caption if a header with
+ * more columns follows.
+ */
 function findHeader(lines: readonly string[], given: DeviceFileOptions): Header {
   const headers = lines.flatMap((text, index) => findHeaderIn(text, index, given) ?? []);
   const header = headers.find(({ columns }) => columns.filter(({ title }) => title !== '').length > 1) ?? headers[0];
@@ -245,13 +259,13 @@ function findHeader(lines: readonly string[], given: DeviceFileOptions): Header 
   throw invalid('no header with a column id was found; begin the file with a line such as product,id,password');
 }
 
-/** The delimiter is the one that gives most columns. */
+/** Tries to parse one line as the header, with the delimiter that yields the most columns. */
 function findHeaderIn(
   text: string,
   index: number,
   { delimiter: given, product }: DeviceFileOptions,
 ): Header | undefined {
-  // After the first line, `sn:123` is an id and no header.
+  // After the first line, `:` and `/` are not delimiters: `sn:123` is an id, not a header.
   const signs = index === 0 ? /[^\p{L}\p{N}"_. ()*#-]/gu : /[^\p{L}\p{N}"_. ()*#:/-]/gu;
   const delimiters =
     given === undefined ? new Set([',', ...(text.match(signs) ?? [])]) : [given.replace(/^(?:\\t|tab)$/, '\t')];
@@ -297,7 +311,7 @@ function readRow(table: Table, cells: readonly string[]): { device: string; entr
     columns.flatMap(({ field, key, secondKey, title }, index) => {
       const cell = cells[index] ?? '';
       if (field !== wanted || title === '' || cell === '') return [];
-      // No export has secrets, so an apostrophe belongs to the secret.
+      // An export never contains secrets, so a leading apostrophe is part of the secret and not an escape.
       const text = field === 'secret' ? cell : unprotectCell(cell);
       return (secondKey === undefined ? [key] : [key, secondKey]).map((name) => [name, text] as const);
     });
@@ -346,7 +360,7 @@ function readSettingCell(
 }
 
 function readJsonCell(title: string, cell: string): unknown {
-  // JSON has a small e there.
+  // JSON from an export has a lower-case `e` in exponents, so an upper-case one comes from a spreadsheet.
   if (isRounded(cell) && cell.includes('E')) throw roundedError(`${title} to ${cell}`);
   // A spreadsheet saves true as TRUE.
   if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true';
@@ -360,7 +374,7 @@ function roundedError(what: string): ClusterError {
 
 function checkSecret(name: string, secret: string): void {
   if (isRounded(secret)) throw roundedError(`the secret ${name}`);
-  // A password that begins with a quote takes all rows up to the next quote.
+  // A password that begins with a quote swallows all rows up to the next quote.
   if (name === 'password' && secret.includes('\n')) {
     throw invalid(
       `the password goes over ${secret.split('\n').length} lines: put it in quotes, and write its own quotes twice`,
@@ -401,7 +415,10 @@ function invalid(message: string): ClusterError {
 
 const rowFields: ReadonlySet<string> = new Set(['device', 'entry']);
 
-/** Reads JSON in a device file. `todo` is the message for other text, because that of the parser may quote a secret. */
+/**
+ * Parses JSON in a device file. Invalid JSON throws with the message `todo`, because the parser's own message may quote
+ * a secret.
+ */
 function readJsonText(text: string, todo: string): unknown {
   try {
     return parseExactJson(text, dataDepthMax + 2);
@@ -410,7 +427,7 @@ function readJsonText(text: string, todo: string): unknown {
   }
 }
 
-/** Reads `{ "device": …, "entry": … }`. The name is not checked. */
+/** Parses `{ "device": …, "entry": … }`. The device name is not validated. */
 function readJsonRow(text: string, what: string): { device: unknown; entry: DeviceEntry } {
   const todo = `${what} is not a JSON object such as {"device":"boiler/b1","entry":{"labels":{"site":"north"}}}`;
   const row = readJsonText(text, todo);

@@ -29,7 +29,7 @@ export interface SimulateInput extends Resolved<typeof simulationFlags> {
 
 type Passwords = ReadonlyMap<string, string | undefined>;
 
-/** `scalebus simulate`. It fails if no device has ever been online. */
+/** Runs `scalebus simulate`. Fails if no device ever came online. */
 export async function runSimulation(work: NodeWork, input: SimulateInput): Promise<void> {
   const { product: given, forMs, devices, passwords, ca, ...flags } = input;
   const product = await findProduct(work, given);
@@ -44,7 +44,7 @@ export async function runSimulation(work: NodeWork, input: SimulateInput): Promi
     const keep = (id: string, event: SimulatedEvent): void => {
       if (file === undefined || event.kind !== 'provisioned') return;
       const entry = { secrets: { password: event.password } };
-      // At once, because the cluster gives a password only once.
+      // Write synchronously, because the cluster issues a password only once.
       writeSync(file, `${JSON.stringify({ device: refToName({ product: product.name, id }), entry })}\n`);
     };
     const simulation = await startSimulation({
@@ -84,7 +84,10 @@ function openPasswordFile(path: string): number {
   }
 }
 
-/** A password that makes the file unreadable would be lost. */
+/**
+ * Ensures that JSON lines can be appended to the password file. Appending to CSV or to an unterminated line would make
+ * the file unreadable, and lose the password.
+ */
 async function prepareAppending(path: string, file: number, product: string): Promise<void> {
   if ((await openDeviceFile(path, { product })).columns.length > 0) {
     throw new ClusterError(
@@ -95,7 +98,7 @@ async function prepareAppending(path: string, file: number, product: string): Pr
   if (!readFileSync(path, 'utf8').endsWith('\n')) writeSync(file, '\n');
 }
 
-/** By id. A later row replaces an earlier one. */
+/** Reads the passwords of a product's devices, by id. A later row replaces an earlier one. */
 async function readPasswords(path: string, product: string): Promise<Passwords> {
   const found = new Map<string, string | undefined>();
   for await (const row of (await openDeviceFile(path, { product, takesRepeats: true })).rows) {

@@ -8,19 +8,23 @@ import { unitToText } from '../api/unit-text.js';
 import { isRounded } from './device-cells.js';
 import type { Column } from './device-columns.js';
 
-/** Makes a setting of each column whose title is the name or the title of one that the product declares. The title may end with the unit, as in `Limit (°C)`. */
+/**
+ * Turns each column into a setting if its title matches the name or title of a setting that the product declares. The
+ * column title may end with the unit, as in `Limit (°C)`.
+ */
 export function withSettings(columns: readonly Column[], product: ProductModel | undefined): readonly Column[] {
   const models = Object.entries(product?.settings ?? {});
   return columns.map((column) => {
     const { field, key, title } = column;
-    // A title such as `bypass` only sounds like a secret.
+    // A column that was only guessed to be a label or a secret, such as `bypass`, can still be a setting.
     const isGuessed = key === title && (field === 'label' || (field === 'secret' && key !== 'password'));
     if (field !== 'setting' && !isGuessed) return column;
     if (models.some(([name]) => name === key)) return { ...column, field: 'setting' };
     const word = toWord(key);
     const found = word === '' ? undefined : models.find(([name, model]) => listWords(name, model).includes(word));
     if (found !== undefined) return { ...column, field: 'setting', key: found[0] };
-    // With another unit it would be a wrong value, and as a label it would be lost. So the product refuses it.
+    // A column with a different unit would give a wrong value as that setting, and would be silently lost as a label.
+    // It becomes an undeclared setting instead, which the product refuses.
     const bare = toWord(key.normalize('NFKC').replace(/[([].*/s, ''));
     const hasOtherUnit = bare !== '' && models.some(([name, model]) => listWords(name, model).includes(bare));
     return hasOtherUnit ? { ...column, field: 'setting' } : column;
@@ -38,7 +42,10 @@ function toWord(title: string): string {
     .replaceAll(/\((?:required|optional)\)|[\s_.*#()[\]-]/g, '');
 }
 
-/** Throws if a cell can mean two numbers. Where semicolons divide the cells, a comma is usual for decimals, and a point for thousands. */
+/**
+ * Throws if a cell is an ambiguous number. In files delimited by semicolons, the decimal separator is usually a comma
+ * and the thousands separator a point.
+ */
 export function checkOneNumber(title: string, cell: string, delimiter: string): void {
   if (!isAmbiguous(cell, delimiter)) return;
   const [whole, rest] = cell.split(/[.,]/);
@@ -50,7 +57,10 @@ function isAmbiguous(cell: string, delimiter: string | undefined): boolean {
   return sign === ',' || (sign === '.' && delimiter === ';');
 }
 
-/** Reads numbers and dates as spreadsheets write them. Give it each cell with `learn` first. The product checks the results. */
+/**
+ * Parses numbers and dates as spreadsheets write them. Pass every cell to `learn` first. The product validates the
+ * results.
+ */
 export class SettingFormats {
   readonly #numbers: TableNumbers;
   readonly #dates = new Map<string, DateColumn>();
@@ -67,7 +77,7 @@ export class SettingFormats {
     dates.learn(cell);
   }
 
-  /** Throws `invalid-value` if the cell can mean two numbers. */
+  /** Throws `invalid-value` if the cell is an ambiguous number. */
   readNumber(title: string, cell: string): string {
     const meanings = this.#numbers.read(title, cell);
     if (meanings.length < 2) return meanings[0] ?? cell;
@@ -75,7 +85,10 @@ export class SettingFormats {
     throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole} or ${fraction}0`);
   }
 
-  /** Throws `invalid-value` if the cell can mean two dates. So does the serial number of a date, which would be a time in 1970. */
+  /**
+   * Throws `invalid-value` if the cell is an ambiguous date, or a spreadsheet's serial date number, which would be read
+   * as a time in 1970.
+   */
   readTime(title: string, cell: string): string {
     const remedy = 'write a date such as 2030-01-31';
     if (/^\d{1,6}(?:[.,]\d+)?$/.test(cell)) throw new ClusterError('invalid-value', `${title} is ${cell}: ${remedy}`);
@@ -92,14 +105,14 @@ interface Tally {
   numbers: number;
   texts: number;
   firstText?: Finding;
-  /** The first number in a form that a reader of the setting would misread. */
+  /** The first number in a format that a consumer of the setting could misread. */
   firstDoubt?: Finding;
 }
 
-/** More names than a table has columns are not looked at. */
+/** Maximum number of settings that are tracked, which is more than a table has columns. */
 const talliesMax = 1000;
 
-/** Finds the likely mistakes in settings that have no type, such as `9O` among `90` and `85`. */
+/** Detects likely typos in settings without a declared type, such as `9O` among `90` and `85`. */
 export class StrayTexts {
   readonly #typed: ReadonlySet<string>;
   readonly #delimiter: string | undefined;
@@ -122,7 +135,10 @@ export class StrayTexts {
     }
   }
 
-  /** One warning for each setting with a doubtful number, or with a text where at least half the values are numbers. */
+  /**
+   * Returns one warning for each setting that has an ambiguous number, or a string where at least half the values are
+   * numbers.
+   */
   list(): readonly Finding[] {
     return [...this.#tallies].flatMap(([key, { numbers, texts, firstText, firstDoubt }]) => {
       const stray = numbers >= texts ? firstText : undefined;

@@ -3,7 +3,7 @@ import { defineNodeCommand } from '../../../host/commands/command.js';
 import { flag } from '../../../host/operations/inputs.js';
 import { simulationFlags } from '../simulated/options.js';
 
-/** `scalebus simulate`. No node loads it. */
+/** The `scalebus simulate` command. Only the CLI loads this file, never a node. */
 export const simulateCommand = defineNodeCommand({
   usage: 'simulate <product>',
   summary: 'simulate MQTT devices of a product from the cluster or a file, until Ctrl-C',

@@ -26,10 +26,10 @@ export interface TransferWires {
   readonly products: Call<void, readonly ProductModel[]>;
 }
 
-/** Import, its dry run, and export. */
+/** Defines the operations for import, its dry run, and export. */
 // oxlint-disable-next-line typescript/explicit-module-boundary-types -- the contract follows from these types
 export function createTransferOperations(service: BuiltInService<'scalebus.devices'>, wires: TransferWires) {
-  // A method of its own, because a node that ignored a switch of `put` would make the change.
+  // The dry run is a separate method, because a node that ignored an unknown flag of `put` would apply the change.
   const tryPut = defineWire(service, 'tryPut', call<Put, DevicePutTrial>(idempotent));
   const tryInScope = async (input: Put, { ask, caller }: OperationRequest): Promise<DevicePutTrial> => {
     const parent = readField(input.entry, 'parent');
@@ -46,7 +46,7 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
       wire: tryPut,
       tenants: { input: toClusterEntry, output: unchanged },
       http: 'POST /api/devices/try-put',
-      // The answer shows whether a secret is right.
+      // Audited, because the response reveals whether a secret is correct.
       audit: ['device'],
       recorded: { isFrequent: true },
       answer: tryInScope,
@@ -61,7 +61,7 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
       run: async (work, { file, dryRun, ...flags }) => {
         await work.require(service);
         const products = await work.ask(wires.products, undefined).catch((error: unknown) => {
-          // A release without this method has no types of settings.
+          // A release without this method has no typed settings.
           if (readField(error, 'code') === 'not-found') return [];
           throw error;
         });

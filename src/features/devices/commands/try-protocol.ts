@@ -23,10 +23,10 @@ import type { Checked, Product } from '../api/product.js';
 import type { Work } from '../../../host/commands/command.js';
 import { loadProtocols } from './load-protocols.js';
 
-/** A flag whose position matters. */
+/** A flag whose position on the command line matters: a topic or a message. */
 type TrialStep = Work['typed'][number];
 
-/** The other flags of `scalebus protocol try`. */
+/** The flags of `scalebus protocol try` whose position does not matter. */
 export interface TrialFlags {
   readonly command?: string;
   readonly input?: string;
@@ -34,7 +34,10 @@ export interface TrialFlags {
   readonly product?: string;
 }
 
-/** `scalebus protocol try`: all messages come from one connection. Resolves with false if one of them is refused. */
+/**
+ * Runs `scalebus protocol try`, treating all messages as coming from one connection. Resolves with false if any is
+ * refused.
+ */
 export async function tryProtocol(work: Work, source: string, flags: TrialFlags): Promise<boolean> {
   const steps = work.typed.filter(({ flag }) => ['topic', 'hex', 'text', 'base64'].includes(flag));
   const warn = (doubt: string): void => work.terminal.note(doubt);
@@ -59,6 +62,7 @@ export async function tryProtocol(work: Work, source: string, flags: TrialFlags)
 
 type Fields = Readonly<Record<string, unknown>>;
 
+/** Feeds messages and commands through a protocol without a node, and prints the results. */
 class Trial {
   hasFailed = false;
   readonly #protocol: GuardedProtocol;
@@ -85,7 +89,10 @@ class Trial {
     this.#hasDelimiter = protocol.frame?.delimiter !== undefined;
   }
 
-  /** Bytes without a topic are cut into frames, as on TCP. Nobody types the delimiter behind a message, so it is added. */
+  /**
+   * Bytes without a topic are split into frames, as on TCP. Users do not type the delimiter after a message, so it is
+   * appended.
+   */
   receive(topic: string | undefined, bytes: Uint8Array): void {
     if (topic !== undefined || this.#framer === undefined) return this.#decode(topic ?? '', bytes);
     const why = this.#framer.push(this.#framer.wrap(bytes) ?? bytes, (frame) => this.#decode('', frame));

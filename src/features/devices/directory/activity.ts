@@ -2,18 +2,18 @@ import { mergeByPath } from '../../../base/value-paths.js';
 import type { DeviceLogEntry } from '../api.js';
 import { isOlderValue, type ReportOrder } from '../api/machine/report-order.js';
 
-/** The last value of a property. A partial one has only the fields that have changed since an earlier value. */
+/** The latest value of a property. A partial value has only the fields that have changed since an earlier value. */
 export type LastValue = [
   name: string,
   timeMs: number,
   value: unknown,
   isPartial?: boolean,
   order?: ReportOrder,
-  /** Only beside `null`, which says nothing to an alarm: the newest number or word. */
+  /** Present only if the value is `null`, which an alarm cannot evaluate: the most recent number or short string. */
   replaced?: LastValue,
 ];
 
-/** Leaves out the items that say nothing. */
+/** Creates a `LastValue`, omitting trailing items that have their default. */
 export function toLastValue(
   name: string,
   value: unknown,
@@ -24,12 +24,12 @@ export function toLastValue(
   return isPartial ? [name, timeMs, value, true] : [name, timeMs, value];
 }
 
-/** The newest connection that one of the values has come through; 0 if none is known. */
+/** Returns the number of the newest connection through which any of the values arrived, or 0 if none is known. */
 export function findLastConnection({ values }: Activity): number {
   return values.reduce((last, { 4: order }) => Math.max(last, order?.[0] ?? 0), 0);
 }
 
-/** A line of a device's log. Its node and its version identify it. */
+/** A line of a device's log, identified by its node and version. */
 export type LogLine = readonly [
   version: number,
   timeMs: number,
@@ -38,7 +38,7 @@ export type LogLine = readonly [
   text: string,
 ];
 
-/** The latest values and the log of a device, or a part of them. */
+/** The latest values and the log of a device, or a subset of them. */
 export interface Activity {
   readonly values: readonly LastValue[];
   readonly log: readonly LogLine[];
@@ -47,23 +47,27 @@ export interface Activity {
 /** The activity of a new device. */
 export const noActivity: Activity = { values: [], log: [] };
 
-/** Properties that are kept of one device. */
+/** Maximum number of properties that are stored per device. */
 export const propertiesMax = 256;
 
-/** Why the oldest values of a device are given up. */
+/** Reason reported when the oldest values of a device are dropped. */
 export const tooManyText = `a device has at most ${propertiesMax} latest values, with 16 KiB together`;
 
-/** Hears why something is given up at a limit. */
+/** Called with the reason when data is dropped because of a limit. */
 export type OnDrop = (why: string) => void;
 
-/** Each kind has its own limit, so that many commands do not hide the last refusal. */
+/**
+ * Maximum number of log lines of each kind. The limit is per kind, so that many commands do not evict the last refusal.
+ */
 const linesPerKindMax = 8;
 const valueSizeMax = 4096;
 const valuesSizeMax = 16_384;
-/** A number or a word. */
+/** Size up to which a value counts as short: a number or a short string. */
 const shortSize = 16;
 
-/** Joins two parts, within the limits. Joining a part twice changes nothing. Of values with the same order, that of `newer` stays. */
+/**
+ * Merges two activities, within the limits. Idempotent. If two values have the same order, the one from `newer` wins.
+ */
 export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop): Activity {
   const byName = new Map(older.values.map((value) => [value[0], value]));
   for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value, onDrop));
@@ -75,7 +79,10 @@ export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop)
   return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
 }
 
-/** The part of `merged` that needs about no more space than `stored`: new values of known properties, unless they are longer. `onDrop` hears of other values. */
+/**
+ * Applies only the part of `merged` that needs about no more space than `stored`: new values of known properties,
+ * unless they are longer. Calls `onDrop` if other values are dropped.
+ */
 export function withoutGrowth(stored: Activity, merged: Activity, onDrop: () => void): Activity {
   const known = new Map(stored.values.map((value) => [value[0], value]));
   const fitting = merged.values.filter(([name, , value]) => {
@@ -87,7 +94,7 @@ export function withoutGrowth(stored: Activity, merged: Activity, onDrop: () => 
   return { values: [...known.values()], log: stored.log };
 }
 
-/** Says whether one device may keep all of these values. */
+/** Checks whether all of these values fit within the limits of one device. */
 export function isWithinLimits(values: readonly LastValue[]): boolean {
   let size = 0;
   for (const one of values) size += sizeOfValue(one[0], one[2]);
@@ -99,12 +106,15 @@ export function fitsLimits(count: number, size: number): boolean {
   return count <= propertiesMax && size <= valuesSizeMax;
 }
 
-/** What a property counts towards the limits. */
+/** The size with which a property counts towards the limits. */
 export function sizeOfValue(name: string, value: unknown): number {
   return name.length + sizeOf(value, 0);
 }
 
-/** The later of two values of a property, or `next` if neither is older. A partial one gets its other fields from the earlier one. */
+/**
+ * Returns the later of two values of a property, or `next` if neither is older. A partial value gets its other fields
+ * from the earlier one.
+ */
 export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?: OnDrop): LastValue {
   if (last === undefined) return next;
   const [earlier, later] = isOlderValue(next[1], last[1], next[4], last[4]) ? [next, last] : [last, next];
@@ -115,7 +125,7 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
   }
   if (isPartial !== true) return later;
   const merged = mergeByPath(earlier[2], changes);
-  // Fields with ever new names must not end the property.
+  // A device that keeps adding new field names must not block further updates of the property.
   if (!isSmall(name, merged)) {
     onDrop?.(`${name.slice(0, 64)} has lost its earlier fields, because a latest value has at most 4 KiB`);
     return toLastValue(name, changes, false, { timeMs, order });
@@ -123,7 +133,9 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
   return toLastValue(name, merged, earlier[3] === true, { timeMs, order });
 }
 
-/** It is short, so it need not count towards the limits. */
+/**
+ * Finds the value to remember next to a `null`. Only a short one qualifies, so it need not count towards the limits.
+ */
 function findReplaced(earlier: LastValue, { 5: own }: LastValue): LastValue | undefined {
   const other = earlier[2] === null ? earlier[5] : earlier;
   const newest = other === undefined || own === undefined ? (other ?? own) : joinValues(other, own);
@@ -132,7 +144,7 @@ function findReplaced(earlier: LastValue, { 5: own }: LastValue): LastValue | un
     : undefined;
 }
 
-/** Adds a line in the order of versions. The oldest line of its kind makes space. */
+/** Inserts a line in version order. If its kind is at the limit, the oldest line of that kind is evicted. */
 export function addLine(log: readonly LogLine[], line: LogLine): readonly LogLine[] {
   if (log.some(([version, , node]) => version === line[0] && node === line[2])) return log;
   const all = [...log, line].toSorted((one, other) => one[0] - other[0]);
@@ -140,26 +152,29 @@ export function addLine(log: readonly LogLine[], line: LogLine): readonly LogLin
   return alike.length > linesPerKindMax ? all.filter((other) => other !== alike[0]) : all;
 }
 
-/** Says whether a property is small enough to be kept. */
+/** Checks whether a property is small enough to be stored. */
 export function isSmall(name: string, value: unknown): boolean {
   return sizeOfValue(name, value) <= valueSizeMax;
 }
 
-/** About the heap that a value takes with its place in a map. An empty object, which has the size 8, takes 64 bytes. */
+/**
+ * Estimates the heap bytes of a value, including its map entry. Objects are weighted higher: an empty one has size 8,
+ * but takes 64 bytes.
+ */
 export function weighValue(last: LastValue | undefined): number {
   if (last === undefined) return 0;
   const { 0: name, 2: value, 5: replaced } = last;
-  // A program may have changed the value since it was checked, and an infinite size would spoil every later sum.
+  // A program may have mutated the value since it was checked, and an infinite size would corrupt every later sum.
   const size = Math.min(sizeOf(value, 0), valueSizeMax);
   return 128 + 2 * name.length + (typeof value === 'object' ? 8 : 2) * size + weighValue(replaced);
 }
 
-/** About the bytes that a value takes. It stops counting above the limit. */
+/** Estimates the size of a value in bytes. Stops counting above the limit. */
 function sizeOf(value: unknown, depth: number): number {
   if (typeof value === 'string' || value instanceof Uint8Array) return value.length + 1;
   if (typeof value !== 'object' || value === null) return 8;
   if (depth > 16 || value instanceof Map || value instanceof Set) return Infinity;
-  // The loop lists all indexes before it begins.
+  // Reject long lists early, because `for…in` enumerates all indexes before its first iteration.
   const isList = Array.isArray(value) || ArrayBuffer.isView(value);
   if (isList && Reflect.get(value, 'length') > valueSizeMax) return Infinity;
   let size = 8;

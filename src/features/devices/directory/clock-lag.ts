@@ -1,16 +1,19 @@
 import { liveLagMs } from '../api/machine/report-order.js';
 
-/** This many reports with one lag, over this time, come from a clock that is wrong. Those of a backlog catch up, and a repeated one falls back. */
+/**
+ * If at least this many reports have the same lag over `steadyMsMin`, the device's clock is wrong. Other causes give no
+ * steady lag: it shrinks for a backlog, and grows for a repeated report.
+ */
 const steadyCountMin = 3;
 const steadyMsMin = 60_000;
 
-/** Follows how far the times of a device lie behind their arrival. */
+/** Tracks how far the timestamps of a device lag behind their arrival. */
 export class ClockLag {
   #lagMs = 0;
   #sinceMs = 0;
   #count = 0;
 
-  /** Takes the next report, and says whether it was measured just now. */
+  /** Records the next report, and returns whether it was measured just now: its lag is either small or steady. */
   isLive(nowMs: number, ownMs: number): boolean {
     const lagMs = nowMs - ownMs;
     if (this.#count === 0 || Math.abs(lagMs - this.#lagMs) > liveLagMs) {

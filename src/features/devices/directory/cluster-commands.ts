@@ -18,23 +18,23 @@ import type { HeldDevice, HeldDevices } from './held-devices.js';
 import { beginNote } from './note-command.js';
 import { findGivenMs } from '../../../config/given-time.js';
 
-/** A command with checked options. */
+/** A command with validated options. */
 export interface CommandPlan {
   readonly order: Order;
-  /** Present if the command is kept for a device that is away. */
+  /** How long the command stays queued for an offline device. If undefined, it is not queued. */
   readonly keepMs: number | undefined;
   readonly signal: AbortSignal | undefined;
-  /** The account that has given it. */
+  /** The account that issued the command. */
   readonly by: string | undefined;
 }
 
-/** The key of the account among the options of a command. No input from outside can have it. */
+/** Option key for the account that issued a command. It is a symbol, so external input cannot contain it. */
 export const commandedBy: unique symbol = Symbol('commanded by');
 
-/** The options of a command that a node gives for an account. */
+/** Options of a command that a node issues on behalf of an account. */
 export type SignedOptions = DeviceCommandOptions & { readonly [commandedBy]?: string | undefined };
 
-/** How a command ended for one of many devices. */
+/** The outcome of a bulk command for one device. */
 export type NamedOutcome = DeviceCommandOutcome & { readonly device: string };
 
 const optionNames: ReadonlySet<string> = new Set([
@@ -48,7 +48,7 @@ const optionNames: ReadonlySet<string> = new Set([
 ]);
 const commandsAtOnce = 128;
 
-/** Throws `invalid-options` or `invalid-value`. */
+/** Validates a command and its options. Throws `invalid-options` or `invalid-value`. */
 export function planCommand(name: string, input: unknown, options: SignedOptions = {}): CommandPlan {
   checkOptionNames(options, optionNames, 'a command');
   const { wait: until = 'replied', ifOffline = 'fail', signal } = options;
@@ -71,7 +71,7 @@ export function planCommand(name: string, input: unknown, options: SignedOptions
   return { order, keepMs: ifOffline === 'keep' ? keepMs : undefined, signal, by: options[commandedBy] };
 }
 
-/** Commands of this node's callers to any device of the cluster. */
+/** Sends commands from callers on this node to any device of the cluster, and queues them for offline devices. */
 export class ClusterCommands {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
@@ -87,7 +87,7 @@ export class ClusterCommands {
     this.#sender = new CommandSender(context, holders);
   }
 
-  /** Never rejects. */
+  /** Sends a command and records its outcome in the history. Never rejects. */
   send(name: string, plan: CommandPlan): Promise<DeviceCommandOutcome> {
     const { order, by } = plan;
     const note = beginNote(this.#context, name, {
@@ -117,7 +117,7 @@ export class ClusterCommands {
     const [read] = await Promise.allSettled([this.#owners.call(name, 'get', {})]);
     if (read.status === 'rejected') return failure('unreachable', withoutCode(errorText(read.reason)));
     const { claim, kept = [] } = read.value.record;
-    // A new command must not overtake the kept ones.
+    // A new command must not overtake the queued ones.
     if (keepMs !== undefined && kept.length > 0) return this.#keep(name, order, keepMs);
     const outcome = await this.#sender.send(name, claim, order, signal);
     return keepMs !== undefined && canWait(outcome) && signal?.aborted !== true
@@ -125,7 +125,10 @@ export class ClusterCommands {
       : outcome;
   }
 
-  /** `undefined` if the device has gone, or if a server at another node may take the command. */
+  /**
+   * Fast path for a device that is connected to this node. Resolves with `undefined` if the device has gone, or if its
+   * server may be able to relay the command at another node.
+   */
   async #sendHere(
     held: HeldDevice,
     order: Order,
@@ -160,7 +163,7 @@ export class ClusterCommands {
     yield* drain(0);
   }
 
-  /** Waits until a kept command has ended. */
+  /** Polls the device's record until a queued command has an outcome. */
   async awaitEnd(name: string, id: string, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
     for (let pauses = 0, failures = 0; ; pauses += 1) {
       checkNotAborted(signal);
@@ -203,7 +206,7 @@ export class ClusterCommands {
   }
 }
 
-/** Throws `cancelled`. */
+/** Throws `cancelled` if the signal is aborted. */
 export function checkNotAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted === true) throw new ClusterError('cancelled', 'the caller waits no longer');
 }

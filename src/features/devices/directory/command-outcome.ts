@@ -2,7 +2,6 @@ import { ClusterError, type ErrorCode, mayHaveRun, notRun, readField, withoutCod
 import { withoutUndefined } from '../../../base/option-checks.js';
 import type { DeviceCommandFailure, DeviceCommandOutcome, DeviceCommandResult } from '../api.js';
 
-/** The outcome of a command that failed. */
 export function failure(reason: DeviceCommandFailure, message: string): DeviceCommandOutcome & { status: 'failed' } {
   return { status: 'failed', reason, message };
 }
@@ -22,14 +21,14 @@ const reasons: Partial<Record<ErrorCode, DeviceCommandFailure>> = {
   'too-large': 'invalid',
 };
 
-/** What an error of a gateway says about a command. */
+/** Converts an error of a gateway to the outcome of its command. */
 export function gatewayErrorToOutcome(error: unknown): DeviceCommandOutcome {
   const { code, message, details } = ClusterError.from(error, 'internal');
   const outcome = failure(reasons[code] ?? 'unknown-answer', withoutCode(message));
   return code === 'remote' ? { ...outcome, output: details } : outcome;
 }
 
-/** What an error on the way to another node says about a command. */
+/** Converts the error of a call to another node to the outcome of its command. */
 export function callErrorToOutcome(cause: unknown): DeviceCommandOutcome {
   const error = ClusterError.from(cause, 'internal');
   const reason = error.code === 'overloaded' ? 'overloaded' : 'unreachable';
@@ -38,12 +37,12 @@ export function callErrorToOutcome(cause: unknown): DeviceCommandOutcome {
 
 const unsent: ReadonlySet<DeviceCommandFailure> = new Set(['offline', 'silent', 'unreachable', 'overloaded']);
 
-/** Says whether a command was not sent, and might be later. */
+/** Checks whether a command was not sent, and might be sent later. */
 export function canWait(outcome: DeviceCommandOutcome): boolean {
   return outcome.status === 'failed' && unsent.has(outcome.reason);
 }
 
-/** Says whether a command was not sent, and another node might send it. */
+/** Checks whether a command was not sent, and another node might send it. */
 export function isUnreachable(outcome: DeviceCommandOutcome): boolean {
   return outcome.status === 'failed' && outcome.reason === 'unreachable';
 }
@@ -62,13 +61,13 @@ const codes: Record<DeviceCommandFailure, ErrorCode> = {
   cancelled: 'cancelled',
 };
 
-/** Throws the error of a failed command. */
+/** Returns a successful outcome, and throws the error of a failed one. */
 export function outcomeToResult(outcome: DeviceCommandOutcome): DeviceCommandResult {
   if (outcome.status !== 'failed') return outcome;
   throw failureToError(outcome);
 }
 
-/** The error that the caller of a failed command gets. */
+/** Creates the error that the caller of a failed command gets. */
 export function failureToError({ reason, message, output }: DeviceCommandOutcome & { status: 'failed' }): ClusterError {
   const details = withoutUndefined({ reason, output });
   return new ClusterError(
@@ -86,7 +85,10 @@ const neverSent: ReadonlySet<unknown> = new Set<DeviceCommandFailure>([
   'cancelled',
 ]);
 
-/** The error of a call says `ran` once its handler was entered. For a command, this makes it say whether it was sent to the device. */
+/**
+ * Corrects the `ran` flag of a command's error. RPC sets it once the handler was entered, but for a command it must say
+ * whether it was sent to the device.
+ */
 export function markUnsent<Result>(calling: Promise<Result>): Promise<Result> {
   return calling.catch((error: unknown) => {
     throw error instanceof ClusterError && neverSent.has(readField(error.details, 'reason')) ? notRun(error) : error;

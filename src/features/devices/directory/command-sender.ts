@@ -8,7 +8,10 @@ import type { Holders } from './holders.js';
 import type { DirectoryContext } from './directory-context.js';
 import { requestOnBus } from './legacy-commands.js';
 
-/** Brings a command to the node that has its device. It tries another node only if the command surely was not sent. Nothing here rejects. */
+/**
+ * Routes a command to the node that holds its device. Another node is tried only if the command was definitely not
+ * sent. No method rejects.
+ */
 export class CommandSender {
   readonly #context: DirectoryContext;
   readonly #holders: Holders;
@@ -18,7 +21,7 @@ export class CommandSender {
     this.#holders = holders;
   }
 
-  /** `claim` is what the device's record says. */
+  /** @param claim - The claim in the device's record, which says where the device is connected. */
   async send(
     name: string,
     claim: Claim | undefined,
@@ -31,10 +34,11 @@ export class CommandSender {
     if (first !== undefined && !isUnreachable(first)) return first;
     const relayed = first && (await this.#relay(name, claim, order, signal));
     if (relayed !== undefined) return relayed;
-    // The record may be a moment behind.
+    // The record may be slightly stale, so query the nodes themselves.
     const found = await this.#holders.find(name);
     const second = found === undefined ? undefined : await this.sendTo(found, name, order, signal);
-    // An old node does not tell which devices it had before the first new node came.
+    // Without a claim, fall back to the bus: a node of an earlier release does not announce the devices that it had
+    // before the first upgraded node joined.
     return second ?? first ?? (claim === undefined ? this.#request(name, order, signal) : explainAbsence(name, claim));
   }
 
@@ -44,7 +48,10 @@ export class CommandSender {
     );
   }
 
-  /** The server of the device may have connected again, to any node. */
+  /**
+   * Tries each relay node in turn, because the server that carries the device's messages may have reconnected to any
+   * node.
+   */
   async #relay(
     name: string,
     claim: Claim | undefined,

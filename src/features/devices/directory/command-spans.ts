@@ -7,7 +7,7 @@ import type { Order } from './device-record.js';
 
 type Ending = Promise<DeviceCommandOutcome | undefined>;
 
-/** Gives a command the same spans as a request on its topic. `run` MUST NOT reject. */
+/** Traces a command with the same spans as a request on its topic. `run` MUST NOT reject. */
 export function traceCommand(
   tracing: Tracing | undefined,
   { kind, name, order }: { readonly kind: 'client' | 'server'; readonly name: string; readonly order: Order },

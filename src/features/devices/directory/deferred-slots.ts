@@ -1,29 +1,33 @@
 import type { CancelTimer, Clock, MonotonicMs } from '../../../base/clock.js';
 import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
 
-/** What `DeferredSlots` asks and tells. */
+/** Callbacks of `DeferredSlots`. */
 export interface DeferredUser {
-  /** False while the values may have no backup. */
+  /**
+   * Returns false while the values may have no backup. All due slots are then sent, without the limit on slots per
+   * tick.
+   */
   mayWait(): boolean;
   send(name: string): void;
 }
 
 const delayMs = 1000;
 const tickMs = 250;
-/** So each of 1,024 slots has its turn within 32 s. */
+/** Slots sent per tick. At this rate each of 1,024 slots is sent within 32 s. */
 const slotsPerTick = 8;
 const namesPerTick = 250;
-/** The slots of all ticks of this time go at its beginning, so that they share their writes to peers and their syncs. */
+/** The slots of all ticks of one round are sent at its start, so that they share writes to peers and disk syncs. */
 const roundMs = 1000;
 
 /**
- * The devices whose values a backup has. Their slots take turns, so that one write stores all devices of a slot, and the number of writes does not
- * grow with the reports. While few slots wait, each has its turn after about a second.
+ * Defers the writes of devices whose latest values are held by a backup. Slots are sent in rotation, so that one write
+ * stores all devices of a slot, and the number of writes does not grow with the number of reports. While few slots are
+ * pending, each is sent after about a second.
  */
 export class DeferredSlots {
   readonly #clock: Clock;
   readonly #user: DeferredUser;
-  /** In the order of their turns. */
+  /** Pending slots, in the order in which they will be sent. */
   readonly #slots = new Map<number, { readonly since: MonotonicMs; readonly names: Set<string> }>();
   #cancel: CancelTimer | undefined;
   #roundEnd = -Infinity;
@@ -43,7 +47,7 @@ export class DeferredSlots {
     return this.#slots.get(slot)?.names.has(name) === true;
   }
 
-  /** Says whether the device was waiting. */
+  /** Removes a device, and returns whether it was pending. */
   delete(slot: number, name: string): boolean {
     const names = this.#slots.get(slot)?.names;
     if (names?.delete(name) !== true) return false;
@@ -67,7 +71,7 @@ export class DeferredSlots {
     this.#cancel = this.#slots.size > 0 ? atGrid(this.#clock, tickMs, this.#tick) : undefined;
   };
 
-  /** Sends the slots whose turn is the tick at this time. */
+  /** Sends the slots that are due in the tick at time `at`. */
   #sendDue(at: number, slotsMax: number): void {
     let slotCapacity = slotsMax;
     let nameCapacity = namesPerTick;

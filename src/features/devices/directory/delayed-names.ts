@@ -1,9 +1,12 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
 
-/** Gets a name whose time has come. It may take others along, and then returns the number of all, at most `capacity`. */
+/**
+ * Called with a name that is due. It may process other names too, and then returns the total count, which is at most
+ * `capacity`.
+ */
 export type OnDue = (name: string, capacity: number) => number | void;
 
-/** Gives names back a fixed time after they were added, with one timer for all. */
+/** A delay queue that releases each name a fixed time after it was added, with one timer for all names. */
 export class DelayedNames {
   readonly #clock: Clock;
   readonly #delayMs: number;
@@ -12,7 +15,7 @@ export class DelayedNames {
   readonly #dueAt = new Map<string, MonotonicMs>();
   #cancel: CancelTimer | undefined;
 
-  /** At most `namesPerGap` names are given back in `gapMs`. */
+  /** At most `namesPerGap` names are released per `gapMs`. */
   constructor(clock: Clock, delayMs: number, gapMs: number, onDue: OnDue) {
     this.#clock = clock;
     this.#delayMs = delayMs;
@@ -24,7 +27,7 @@ export class DelayedNames {
     return this.#dueAt.has(name);
   }
 
-  /** A name that waits already keeps its time. */
+  /** Adds a name. One that is already pending keeps its due time. */
   add(name: string): void {
     if (this.#dueAt.has(name)) return;
     const dueAt = after(this.#clock.now(), this.#delayMs);
@@ -32,7 +35,7 @@ export class DelayedNames {
     this.#cancel ??= this.#clock.setTimer(dueAt, () => this.#release());
   }
 
-  /** Says whether the name was waiting. */
+  /** Removes a name, and returns whether it was pending. */
   delete(name: string): boolean {
     return this.#dueAt.delete(name);
   }

@@ -18,10 +18,15 @@ import { sealedMark } from './sealed-secrets.js';
 const fields: ReadonlySet<string> = new Set(['parent', 'displayName', 'labels', 'settings', 'secrets', 'disabled']);
 const entryBytesMax = 16_384;
 const usualSecretsBytes = 256;
-/** Enough for a change that removes all of a full entry and fills it again. An item of a list counts as a third, because it can be that short. */
+/**
+ * Maximum number of fields in one change: enough to clear a full entry and fill it again. A list item counts as a third
+ * of a field, because it can be that much shorter.
+ */
 const changedFieldsMax = 6000;
 
-/** Throws `invalid-options` or `invalid-value` for a wrong entry, and `too-large` for one with far too many fields. */
+/**
+ * Throws `invalid-options` or `invalid-value` for an invalid entry, and `too-large` for one with far too many fields.
+ */
 export function checkEntry(name: string, entry: DeviceEntry): void {
   checkOptionNames(entry, fields, 'a device');
   const { parent = '', displayName = '', labels, secrets, settings = {}, disabled = false } = entry;
@@ -44,7 +49,7 @@ export function checkEntry(name: string, entry: DeviceEntry): void {
   if (fault !== undefined) throw new ClusterError('invalid-value', `settings.${fault.path}: ${fault.why}`);
 }
 
-/** What is left of `fieldsLeft` after the fields of a value. It stops as soon as that is negative. */
+/** Subtracts the number of nested fields of a value from `fieldsLeft`. Stops as soon as the result is negative. */
 function countDown(value: unknown, fieldsLeft: number, depth: number): number {
   if (depth > dataDepthMax || !(Array.isArray(value) || isFields(value))) return fieldsLeft;
   let left = fieldsLeft - (Array.isArray(value) ? value.length / 3 : Object.keys(value).length);
@@ -56,13 +61,16 @@ function countDown(value: unknown, fieldsLeft: number, depth: number): number {
   return left;
 }
 
-/** Throws `invalid-options` unless all fields are texts. The message shows no value, because it may be a secret. */
+/** Throws `invalid-options` unless all values are strings. The message shows no value, because it may be a secret. */
 export function checkTexts(option: string, texts: unknown = {}): void {
   if (isFields(texts) && Object.values(texts).every((text) => typeof text === 'string')) return;
   throw new ClusterError('invalid-options', `option ${option}: give an object whose values are strings`);
 }
 
-/** Applies a change: each label, setting and secret on its own. An empty text removes one. Returns `present` itself if nothing changes. */
+/**
+ * Applies a change, merging labels, settings and secrets by name. An empty string removes one. Returns `present` itself
+ * if nothing changes.
+ */
 export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntry): DeviceEntry {
   const secrets = present?.secrets;
   const parent = change.parent ?? present?.parent;
@@ -74,7 +82,8 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
     disabled: (change.disabled ?? present?.disabled) === true ? true : undefined,
   });
   const text = JSON.stringify(entry);
-  // Encrypted secrets are longer than they were given. A device at the limit can still be disabled.
+  // Encrypted secrets do not count towards the limit, because they are longer than what was given. A device at the
+  // limit can still be disabled.
   const plain = Object.entries(entry.secrets ?? {}).filter(([name]) => !name.startsWith(sealedMark));
   const counted = entry.secrets === undefined ? text : JSON.stringify({ ...entry, secrets: Object.fromEntries(plain) });
   if (utf8Length(counted) > entryBytesMax) {
@@ -83,13 +92,16 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
   return present !== undefined && JSON.stringify(present) === text ? present : entry;
 }
 
-/** The bytes of an entry for the memory guard. To disable a device or to give it usual secrets changes nothing, so that always works. */
+/**
+ * The size of an entry for the heap guard. Disabling a device or giving it secrets of typical length does not change
+ * the size, so the guard never refuses that.
+ */
 export function weighEntry(entry: DeviceEntry | undefined, wire: DirectoryWire): number {
   const { parent, labels, settings, secrets } = entry ?? {};
   return wire.encode([parent, labels, settings]).length + Math.max(usualSecretsBytes, wire.encode(secrets).length);
 }
 
-/** Says whether a login that was right before a change may be wrong now. A further secret ends none. */
+/** Checks whether a change may invalidate existing logins. Adding another secret does not. */
 export function endsLogins(before: DeviceEntry | undefined, { secrets }: DeviceEntry): boolean {
   if (before?.secrets === undefined) return secrets !== undefined;
   return Object.entries(before.secrets).some(([name, secret]) => secrets?.[name] !== secret);

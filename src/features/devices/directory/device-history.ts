@@ -13,20 +13,20 @@ import { nameToRef } from './device-name.js';
 import { goodValues } from './good-values.js';
 import { PeriodValues } from './period-values.js';
 
-/** Where earlier reports are. */
+/** The sources from which past reports can be read. */
 export interface HistorySources {
   readonly streams: Streams;
-  /** What stands before the topics of an edge. */
+  /** Returns the prefix of an edge's topics. */
   readonly prefixOf: (edge: string) => string | undefined;
   readonly loadRecorded: () => Promise<RecordedHistory>;
-  /** Reads the database that a bridge writes. Throws `not-found`. */
+  /** Returns a reader for the database that a bridge writes. Throws `not-found`. */
   readonly ofBridge: (bridge: string) => ReadDeviceHistory;
 }
 
 const pointsMax = 10_000;
 const names: ReadonlySet<string> = new Set(['from', 'to', 'every', 'stream', 'bridge']);
 
-/** Reads earlier reports of a device. Rejects with `too-large` instead of leaving points out. */
+/** Reads past reports of a device. Rejects with `too-large` instead of omitting points. */
 export async function readHistory(
   sources: HistorySources,
   { device: name, edge }: DeviceStatus,
@@ -81,10 +81,10 @@ async function chooseReader(
   if (!recording.some((one) => findTenant(one.name) === tenant && keepsPast(one))) {
     return (await findRecorded()) ?? readStream(streams, chooseStream(recording, topic, tenant), topic);
   }
-  // Neither may hide the other: the stream can be older than the history, or younger.
+  // Read both the stream and the recorded history, because either can reach further back than the other.
   const name = chooseStream(recording, topic, tenant);
   const ofStream = readStream(streams, name, topic);
-  // Each partition deletes its records on its own.
+  // Each partition deletes its records independently.
   const logs = recording.find((one) => one.name === name)?.partitions ?? [{ name }];
   return async function* (device, range) {
     const untilMs = Math.max(...(await Promise.all(logs.map((log) => findUncoveredUntilMs(streams, log.name)))));
@@ -95,14 +95,17 @@ async function chooseReader(
   };
 }
 
-/** The end of the time of which a stream may lack reports: the millisecond after its oldest record. */
+/** Returns the time before which a stream may be missing reports: the millisecond after its oldest record. */
 async function findUncoveredUntilMs(streams: Streams, name: string): Promise<number> {
   const stream = await streams.open(name);
   for await (const { timeMs } of stream.read({ from: { time: 0 }, untilNow: true })) return timeMs + 1;
   return Infinity;
 }
 
-/** A late report is in both. The others are read only if there is a point to compare. */
+/**
+ * Omits the points whose time also occurs in `readOthers`, because a late report is in both sources. `readOthers` is
+ * called only if there is a point to compare.
+ */
 async function* withoutTimes(
   points: AsyncIterable<DevicePoint>,
   readOthers: () => AsyncIterable<DevicePoint>,
@@ -120,7 +123,7 @@ async function* withoutTimes(
 function readStream(streams: Streams, name: string, topics: string): ReadDeviceHistory {
   return async function* (_device, { fromMs, toMs }) {
     const stream = await streams.open(name);
-    // Reports that an edge kept arrive late, so the reading cannot end at the first one after the range.
+    // Reports that an edge has buffered arrive late, so reading cannot stop at the first record after the range.
     for await (const event of stream.read({ from: { time: Math.max(0, fromMs) }, topics, untilNow: true })) {
       const properties = readField(event.value, 'properties');
       const timeMs = Number(readField(event.value, 'timeMs') ?? event.timeMs);
@@ -155,22 +158,22 @@ function chooseStream(recording: readonly StreamInfo[], topic: string, tenant: s
   throw new ClusterError('invalid-options', `the streams ${all} record ${topic}: choose one with the option stream`);
 }
 
-/** A table of latest values and a queue are no history. */
+/** False for a stream that is a table of latest values or a queue, because neither retains past reports. */
 function keepsPast({ definition: { retention } }: StreamInfo): boolean {
   return retention?.eventsPerTopic !== 1 && retention?.untilAcknowledged !== true;
 }
 
-/** The inbox of a history loses its records once they are compacted. */
+/** True for the inbox stream of a history, which loses its records once they are compacted. */
 function isHistoryStream(name: string): boolean {
   return /^history\..+\.inbox$/.test(toOwnName(name));
 }
 
-/** The items that pass a test, or all of them if none does. */
+/** Returns the items that pass a test, or all of them if none does. */
 function preferred<Item>(items: readonly Item[], isBetter: (item: Item) => boolean): readonly Item[] {
   return items.some(isBetter) ? items.filter(isBetter) : items;
 }
 
-/** Milliseconds, or a text such as `5m`. Throws `invalid-options`. */
+/** Parses milliseconds, or a string such as `5m`. Throws `invalid-options`. */
 function toDurationMs(option: string, given: number | string): number {
   const durationMs = findDurationMs(String(given), 'ms') ?? 0;
   if (durationMs >= 1) return durationMs;

@@ -7,25 +7,30 @@ import type { DeviceRecord } from './device-record.js';
 import { secretNamesOf } from './sealed-secrets.js';
 import { type Labels, selects } from '../../../cluster/access/scope.js';
 
-/** The state of a device as watchers get it from the owner, with what their filters need. */
+/** The state of a device as its owner sends it to watchers, with the fields that their filters need. */
 export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'parent'> {
   readonly version: number;
-  /** The epoch of the node that has the device now. */
+  /** The epoch of the node to which the device is connected. */
   readonly epoch?: number;
   readonly wanted?: Pick<DeviceWanted, 'version' | 'state'>;
 }
 
-/** A filter, and the devices that its user may see: `*`, `product/*`, `product/id` or `label=value`. */
+/**
+ * A filter plus a `scope`, which lists the devices that the caller may see: `*`, `product/*`, `product/id` or
+ * `label=value`.
+ */
 export interface ScopedFilter extends DeviceFilter {
   readonly scope?: readonly string[] | undefined;
-  /** See `toSentFilter`. */
+  /** Carries the real `devices` of a filter that has `wanted`. See `toSentFilter`. */
   readonly withWanted?: Pick<DeviceFilter, 'devices'>;
 }
 
-/** A query with a scope. */
 export type ScopedQuery = DeviceQuery & ScopedFilter;
 
-/** A filter for the way to other nodes. An earlier release ignores `wanted` and would select all its devices, so it gets an empty list of names. */
+/**
+ * Prepares a filter for sending to other nodes. An earlier release ignores `wanted` and would select all its devices,
+ * so `devices` is emptied and the real list moves to `withWanted`.
+ */
 export function toSentFilter<Filter extends ScopedFilter>(filter: Filter): Filter {
   if (filter.wanted === undefined) return filter;
   return { ...filter, devices: [], withWanted: withoutUndefined({ devices: filter.devices }) };
@@ -37,7 +42,7 @@ function toStatus(device: string, { claim }: DeviceRecord): DeviceStatus {
   return withoutUndefined({ device, state, sinceMs, node, reason, via, edge });
 }
 
-/** What watchers learn of a record. */
+/** Converts a record to the event that watchers receive. */
 export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
   const { entry, claim, sync, revision: version } = record;
   const wanted = sync?.state && { version: sync.version, state: sync.state };
@@ -48,7 +53,7 @@ export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
   );
 }
 
-/** What callers learn of a record. */
+/** Converts a record to the info that callers receive. */
 export function toInfo(
   device: string,
   record: DeviceRecord,
@@ -67,7 +72,10 @@ export function toInfo(
   return { ...toStatus(device, record), registered: record.entry !== undefined, ...entry, ...more };
 }
 
-/** The part of a query that is about names. Only a search needs the labels. */
+/**
+ * Applies only the conditions of a query that concern names. `labels` is needed only for `search`, which also matches
+ * the display name.
+ */
 export function matchesName(query: ScopedQuery, name: string, labels?: Labels): boolean {
   const { product, search, scope } = query;
   const { devices } = query.withWanted ?? query;
@@ -78,12 +86,15 @@ export function matchesName(query: ScopedQuery, name: string, labels?: Labels): 
   return texts.some((text) => text.toLowerCase().includes(search.toLowerCase()));
 }
 
-/** Each selector of a tenant begins with its mark, which the tenant never sees. */
+/**
+ * Checks whether a scope belongs to a tenant. Each of its selectors begins with the tenant prefix, which the tenant
+ * never sees.
+ */
 export function isOfTenant(scope: ScopedFilter['scope']): boolean {
   return scope?.every((selector) => findTenant(selector) !== undefined) === true;
 }
 
-/** Says whether a query selects a device. */
+/** Checks whether a query selects a device. */
 export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): boolean {
   const { device, labels = {} } = info;
   if (!matchesName(query, device, labels) || (query.state ?? info.state) !== info.state) return false;
@@ -93,7 +104,10 @@ export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): 
   return query.scope?.some((selector) => selects(selector, device, labels)) ?? true;
 }
 
-/** Titles of spreadsheets become labels, so for a filter the last added name in another case counts if there is no exact one. Rights take only the exact name. */
+/**
+ * Looks up a label for a filter. Spreadsheet titles become labels, so without an exact match the last added name that
+ * differs only in case is used. Permission checks accept only the exact name.
+ */
 export function findLabel(labels: Labels, name: string): string | undefined {
   if (Object.hasOwn(labels, name)) return labels[name];
   const lower = name.toLowerCase();
