@@ -10,16 +10,16 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { Holders } from './holders.js';
 import { forEachAtOnce } from './directory-budget.js';
 
-/** The ways to all records. */
+/** Access to the device records of the whole cluster. */
 export interface ListSources {
   readonly context: DirectoryContext;
   readonly owners: Owners;
   readonly holders: Pick<Holders, 'list' | 'count'>;
 }
 
-/** A filter for a count between nodes. */
+/** The filter that nodes send each other to count devices. */
 export interface CountFilter extends ScopedFilter {
-  /** Selects the devices of this tenant that have an entry, whatever their state is. */
+  /** Selects the devices of this tenant that have an entry, regardless of their state. */
   readonly registeredOf?: string;
 }
 
@@ -27,14 +27,17 @@ const states = ['online', 'offline', 'silent', 'unknown'] as const;
 const slotsAtOnce = 8;
 const labelsMax = 100;
 
-/** Throws `invalid-options` for a wrong filter. A misspelled field must not select every device. */
+/**
+ * Throws `invalid-options` for an invalid filter. Unknown fields are rejected, because a misspelled one would select
+ * every device.
+ */
 export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): void {
   checkOptionNames(
     filter,
     new Set(['product', 'labels', 'devices', 'parent', 'wanted', 'scope', ...more]),
     'a device filter',
   );
-  // Each label is compared for each device.
+  // The number of labels is limited, because each is compared for each device.
   if (typeof filter.labels === 'object' && Object.keys(filter.labels ?? {}).length > labelsMax) {
     throw new ClusterError('invalid-options', `option labels: give at most ${labelsMax} labels`);
   }
@@ -56,7 +59,9 @@ function checkStates({ state, wanted }: ScopedQuery): void {
   if (wanted !== undefined) checkWord('wanted', wanted, new Set(['in-sync', 'pending', 'refused']));
 }
 
-/** Reads a page, sorted by name. Each node is asked once, unless its answer ends before the page is full. */
+/**
+ * Reads a page of devices, sorted by name. Each node is queried once, unless its result ends before the page is full.
+ */
 export async function listDevices(sources: ListSources, given: ScopedQuery): Promise<DevicePage> {
   checkFilter(given, 'state', 'search', 'limit', 'after');
   const { limit = 100, after: first = '', ...query } = toSentFilter(given);
@@ -75,7 +80,8 @@ export async function listDevices(sources: ListSources, given: ScopedQuery): Pro
 async function readPage(sources: ListSources, input: OwnerCalls['list'][0]): Promise<SortedPage<DeviceInfo>> {
   const { limit, query } = input;
   if (query.state === 'disconnected') {
-    // Nodes of earlier releases know only the states. A silent device that is still connected has no reason.
+    // Nodes of earlier releases do not know `disconnected`, so it is composed of `offline` and `silent`. A silent
+    // device that is still connected has no `reason`.
     const read = (state: DeviceState): Promise<SortedPage<DeviceInfo>> =>
       readPage(sources, { ...input, query: { ...query, state } });
     const [offline, silent] = await Promise.all([read('offline'), read('silent')]);
@@ -101,14 +107,17 @@ export async function countDevices(sources: ListSources, filter: ScopedFilter): 
   return countByState(sources, toSentFilter(filter));
 }
 
-/** Counts the devices of a filter with `registeredOf`. A node that does not know this field counts by the rest of the filter. */
+/**
+ * Counts the devices that match a filter with `registeredOf`. A node that does not know this field counts by the rest
+ * of the filter.
+ */
 export async function countRegistered(sources: ListSources, filter: CountFilter): Promise<number> {
   return Object.values(await countByState(sources, filter)).reduce((sum, count) => sum + count, 0);
 }
 
 async function countByState(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
   const { answers, rest } = await askNodes(sources, sources.holders.count(filter));
-  // A slot that moves may be in two answers.
+  // Deduplicate by slot, because a slot that is moving may appear in two responses.
   const bySlot = new Map(answers.flatMap(({ counts }) => counts));
   await forEachAtOnce(rest, slotsAtOnce, async (slot) => {
     bySlot.set(slot, await sources.owners.call(slot, 'count', filter));
@@ -118,7 +127,10 @@ async function countByState(sources: ListSources, filter: ScopedFilter): Promise
   return total;
 }
 
-/** `rest` has the slots that no answer covers: they move, or their node is older or has failed. They are asked one by one. */
+/**
+ * Collects the responses of the nodes. `rest` lists the slots that no response covers, because they are moving, or
+ * their node is older or has failed. The caller queries those individually.
+ */
 async function askNodes<Answer extends { readonly slots: readonly number[] }>(
   { context, owners }: ListSources,
   asked: readonly Promise<Answer>[],

@@ -13,25 +13,31 @@ import { OverlapEnds } from './secrets/overlap-ends.js';
 import { thrownToFields } from '../../../base/handler-bugs.js';
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 
-/** A device that wants to come online. With `verify` it has to prove a secret. */
+/** A device that is trying to come online. If `verify` is set, it must prove that it knows a secret. */
 export interface Applicant {
   readonly device: DeviceRef;
   readonly via?: DeviceRef | undefined;
   readonly needsParent?: boolean;
   readonly lacksProof?: boolean;
   readonly verify?: (secrets: Readonly<Record<string, string>>) => boolean;
-  /** The one secret that `verify` reads. */
+  /** Name of the only secret that `verify` reads. */
   readonly secretName?: string;
   /** Called if `verify` has accepted a secret. */
   readonly onProof?: (proof: Proof) => void;
 }
 
-/** Gives a device without an entry one that has at most its parent. False if its tenant has no capacity. */
+/**
+ * Creates an entry, with at most a parent, for a device that has none. Resolves with false if its tenant is at its
+ * device limit.
+ */
 export type Register = (name: string, parent?: string) => Promise<boolean>;
 
 type Refusal = readonly [verdict: DeviceVerdict, why: string];
 
-/** Decides by the directory and the product which devices may connect. It needs no registry. */
+/**
+ * Decides which devices may connect, based on their directory entry and their product. It does not depend on the
+ * registry.
+ */
 export class DeviceLogins {
   readonly overlaps: OverlapEnds;
   readonly #context: DirectoryContext;
@@ -47,7 +53,7 @@ export class DeviceLogins {
     this.#register = register;
   }
 
-  /** Never rejects. */
+  /** Decides on a login, and logs a refusal. Never rejects. */
   async decide(applicant: Applicant): Promise<DeviceVerdict> {
     const name = findName(applicant.device);
     if (name === undefined) return 'not-authorized';
@@ -58,7 +64,7 @@ export class DeviceLogins {
     if (refusal === undefined) return 'admitted';
     this.#context.count('refused');
     this.#held.log(name, 'refused', refusal[1]);
-    // A child without an entry has no log.
+    // Also log the refusal at the parent, because a child without an entry has no log.
     const parent = findName(applicant.via);
     if (parent !== undefined) this.#held.log(parent, 'refused', `its child ${name}: ${refusal[1]}`);
     return refusal[0];
@@ -69,7 +75,7 @@ export class DeviceLogins {
     const { record, isPartial } = await this.#owners.call(name, 'get', {});
     if (record.entry !== undefined) {
       const entry = applicant.verify === undefined ? record.entry : this.#open(name, record.entry);
-      // Not like a record that is out of reach, which a product may accept.
+      // Always refuse here. This differs from an unreachable record, which a product may choose to accept.
       if (entry === undefined) return ['unavailable', 'this node cannot decrypt its secrets'];
       const found = this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
       return found !== undefined && 'sinceMs' in found ? this.#accept(name, applicant, found) : found;
@@ -78,7 +84,7 @@ export class DeviceLogins {
     const parent = mayRegister ? this.#findRegistrar(applicant) : undefined;
     if (parent !== undefined) {
       if (!(await this.#register(name, parent))) return ['not-authorized', fullText];
-      // Another parent may have been faster.
+      // Check again, because another parent may have registered the device first.
       return this.#findRefusal(name, applicant, false);
     }
     if (ifUnknown === 'refuse') return ['not-authorized', describeUnknown(applicant)];
@@ -86,7 +92,7 @@ export class DeviceLogins {
     return undefined;
   }
 
-  /** The parent, if its product may register the device. */
+  /** Returns the parent's name if its product may register this device as a child. */
   #findRegistrar({ device, via }: Applicant): string | undefined {
     if (via === undefined) return undefined;
     const products = this.#context.products.find(via.product)?.model.registersChildren ?? [];
@@ -94,11 +100,14 @@ export class DeviceLogins {
     return products.some((product) => toClusterName(tenant, product) === device.product) ? refToName(via) : undefined;
   }
 
-  /** The first login with an issued secret ends the right of the product's secret. Another client may have just replaced it. */
+  /**
+   * Completes a login with a valid secret. The first login with an issued secret marks it as used, after which the
+   * product's secret can no longer provision the device. That fails if another client has just replaced the secret.
+   */
   async #accept(device: string, { onProof }: Applicant, proof: Proof): Promise<Refusal | undefined> {
     const refusal = proof.use && (await this.#use(device, proof.use));
     if (refusal !== undefined) return ['bad-credentials', refusal];
-    // This node may have started after the rotation.
+    // Track the overlap here too, because this node may have started after the rotation.
     if (proof.overlap !== undefined) this.overlaps.add({ device, ...proof.overlap });
     onProof?.(proof);
     return undefined;
@@ -108,7 +117,7 @@ export class DeviceLogins {
     try {
       return (await this.#owners.call(device, 'secret', change)).refusal;
     } catch (error) {
-      // An owner of an earlier release issues no secret, and a later one sees that the device was online.
+      // An owner of an earlier release never issues secrets, and a later owner will see that the device was online.
       if (readField(error, 'code') === 'incompatible') return undefined;
       throw error;
     }
@@ -121,7 +130,7 @@ export class DeviceLogins {
       if (dataKeys.wouldWarn && hasPlainSecret(stored)) onPlainSecret();
       return entry;
     } catch (error) {
-      // The keys report a missing key themselves, and the log of the device gets the refusal.
+      // Debug level suffices: `DataKeys` reports a missing key itself, and the refusal goes into the device's log.
       logger.debug('the secrets of a device cannot be decrypted', { device: name, error });
       return undefined;
     }
@@ -149,7 +158,10 @@ export class DeviceLogins {
     }
   }
 
-  /** A login is strict unless the product says otherwise. */
+  /**
+   * Resolves the policy for a login. If the device presents a secret, unknown and unreachable records are refused
+   * unless the product says otherwise.
+   */
   #policyFor({ device, verify, needsParent }: Applicant): ProductPolicy {
     if (needsParent === true) return { ifUnknown: 'refuse' };
     const policy = this.#context.products.find(device.product)?.model;
@@ -172,10 +184,10 @@ function describeUnknown({ device, via }: Applicant): string {
   return `${text} --parent, or give the product ${via.product} registersChildren: ${device.product}`;
 }
 
-/** Only `true` is a proof. A promise is none, whatever it resolves with. */
+/** Accepts only the literal result `true` from `verify`. Throws for a promise, whatever it resolves with. */
 function isTrue(answer: unknown): boolean {
   if (!(answer instanceof Promise)) return answer === true;
-  // The error below is the report. A rejection without a handler would end the process.
+  // The error below reports the mistake. Handle a rejection anyway, because an unhandled one would end the process.
   void Promise.allSettled([answer]);
   throw new TypeError('verify must not be async');
 }

@@ -7,19 +7,22 @@ import { isWellFormed, utf8Length } from '../../../base/text.js';
 import { segmentToText, topicSegment } from '../../../base/topic.js';
 import type { DeviceRef } from '../api/device.js';
 
-/** The name of a device, which is also the key of its record. The first slash ends the product, so the product is escaped. */
+/**
+ * Returns the name of a device, which is also the key of its record. The first slash separates product and id, so the
+ * product is escaped.
+ */
 export function refToName({ product, id }: DeviceRef): string {
   return `${product.replaceAll(/[%/\p{Cc}]/gu, encodeURIComponent)}/${id}`;
 }
 
-/** The opposite of `refToName`. */
+/** Reverses `refToName`. */
 export function nameToRef(name: string): DeviceRef {
   const end = name.indexOf('/');
   const product = name.slice(0, end).replaceAll(/%(?:25|2F|7F|[01][\dA-F]|C2%[89][\dA-F])/g, decodeURIComponent);
   return { product, id: name.slice(end + 1) };
 }
 
-/** The name of a device that a caller gave, or `undefined` if it is none. */
+/** Normalizes a device name or reference from a caller. Returns `undefined` if it is invalid. */
 export function findName(given: unknown): string | undefined {
   const ref = typeof given === 'string' && given.includes('/') ? nameToRef(given) : given;
   const product = readField(ref, 'product');
@@ -28,7 +31,7 @@ export function findName(given: unknown): string | undefined {
   return name !== undefined && utf8Length(name) <= nameBytesMax ? name : undefined;
 }
 
-/** Like `findName`. Throws `invalid-value`. */
+/** Like `findName`, but throws `invalid-value`. */
 export function toName(given: unknown): string {
   const name = findName(given);
   if (name !== undefined) return name;
@@ -38,7 +41,10 @@ export function toName(given: unknown): string {
   );
 }
 
-/** A device of an edge as its hub knows it. Edges with a prefix may use the same ids, so the prefix becomes a part of the id. */
+/**
+ * Maps a device of an edge to its reference at the hub. Edges with different prefixes may use the same ids, so the
+ * prefix becomes part of the id.
+ */
 export function toRefAtHub(prefix: string, name: string): DeviceRef {
   const { product, id } = nameToRef(name);
   return { product, id: `${prefix}/${id}`.slice(1) };
@@ -51,19 +57,25 @@ function isPart(part: unknown): part is string {
   return typeof part === 'string' && part !== '' && part.length <= partLengthMax && isWellFormed(part);
 }
 
-/** Where the owner of a device's record publishes each change of its state. */
+/** The topic on which the owner of a device's record publishes each change of its state. */
 export function stateTopic({ product, id }: DeviceRef): string {
   return `/device-state/${topicSegment(product)}/${topicSegment(id)}`;
 }
 
-/** The device of an event on a `stateTopic`. `undefined` for an event of another cluster, and if its value names another device, because rights are given for topics. */
+/**
+ * Returns the device of an event on a `stateTopic`. Returns `undefined` for an event from another cluster, and if the
+ * value names a different device than the topic, because permissions apply to topics.
+ */
 export function findStateName(event: BusEvent): string | undefined {
   const name = readField(event.value, 'device');
   if (typeof name !== 'string' || isOfOtherCluster(event)) return undefined;
   return findName(name) === name && stateTopic(nameToRef(name)) === event.topic ? name : undefined;
 }
 
-/** The device that the segments of a topic name. A topic outside of a tenant names none of its devices, or a right for `/device/**` would reach them. */
+/**
+ * Returns the device that the captured segments of a topic name. A topic outside a tenant never names one of its
+ * devices, or a permission for `/device/**` would reach them.
+ */
 export function findCapturedName({
   tenant,
   product = '',

@@ -12,60 +12,69 @@ import type { Wish } from '../wanted/machine/wish.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { PackedValue, replaceValues } from './kept/packed-values.js';
 
-/** A command on its way to the node of a device. */
+/** A command as it is sent to the node that holds its device. */
 export interface Order {
   readonly name: string;
   readonly input: unknown;
   readonly wait: 'replied' | 'sent';
   readonly timeoutMs: number;
-  /** The headers of its trace, on the way to the device's node. They are never stored. */
+  /** Trace headers for the call to the device's node. They are never stored. */
   readonly trace?: Readonly<Record<string, string>>;
 }
 
-/** A command that waits for its device. */
+/** A command that is queued until its device is online. */
 export interface KeptCommand extends Order {
   readonly id: string;
   readonly keptMs: number;
   readonly untilMs: number;
-  /** An owner has begun to send it, so no other owner may. */
+  /** True if an owner has begun to send the command, so that no other owner may. */
   readonly isSending?: boolean;
-  /** It was cancelled during an attempt to send it, and gets no further one. */
+  /** True if the command was cancelled during an attempt to send it. It is not tried again. */
   readonly isCancelled?: boolean;
 }
 
-/** Everything that the cluster keeps of one device. At its owner, each `input` and `output` may be a `PackedValue`. */
+/**
+ * Everything that the cluster stores about one device. At the record's owner, each `input` and `output` may be a
+ * `PackedValue`.
+ */
 export interface DeviceRecord {
-  /** Grows with each change of the claim, the entry or the desired state. */
+  /** Increases with each change of the claim, the entry or the desired state. */
   readonly revision: number;
   readonly entry?: DeviceEntry | undefined;
   /** The revision at which the entry was last changed or removed. */
   readonly entryRevision?: number | undefined;
-  /** When a device of this name was last removed, in the unit of versions. It stays when the name is used again. */
+  /** When a device of this name was last removed, in microseconds like versions. Retained when the name is reused. */
   readonly removed?: number | undefined;
+  /** Where the device is or was last connected, and its state. */
   readonly claim?: Claim | undefined;
+  /** Commands that are queued for the device, oldest first. */
   readonly kept?: readonly KeptCommand[] | undefined;
-  /** How the last kept commands ended. */
+  /** Outcomes of the most recent queued commands. */
   readonly ended?: readonly (readonly [id: string, outcome: DeviceCommandOutcome])[] | undefined;
-  /** The values that are wanted of this device alone. It is beside the entry, because an earlier release drops the unknown fields of an entry. */
+  /**
+   * The desired values that target only this device. They are stored outside the entry, because an earlier release
+   * drops unknown fields of an entry.
+   */
   readonly wish?: Wish | undefined;
+  /** How far the device has reached its desired state. */
   readonly sync?: Sync | undefined;
   /** An encoded `Activity`, which most readers of a record do not need. */
   readonly activity?: Uint8Array | undefined;
 }
 
-/** The record of a device that nobody has seen. */
+/** The record of an unknown device. */
 export const noRecord: DeviceRecord = { revision: 0 };
 
-/** Outcomes that are kept for one device. */
+/** Maximum number of command outcomes that are stored per device. */
 export const endedMax = 32;
 
-/** The first bytes of a record. A walk through a slot reads only these. */
+/** The fixed-size header of an encoded record. A scan of a slot reads only headers. */
 export interface RecordHead {
   readonly hasKept: boolean;
   readonly hasEntry: boolean;
-  /** The state of the device. Without it, the rest of the record must be read. */
+  /** The state of the device. If undefined, the rest of the record must be decoded. */
   readonly state: DeviceState | undefined;
-  /** The result of `hashHolder` for the node that has the device; 0 if none has it. */
+  /** The `hashHolder` of the node that holds the device, or 0 if none does. */
   readonly holder: number;
   /** The result of `hashVersion` for the claim. */
   readonly version: number;
@@ -78,21 +87,27 @@ export interface RecordHead {
 const states = [undefined, 'online', 'offline', 'silent', 'unknown'] as const;
 const format = 1;
 const headBytes = 18;
-/** A record up to this size is decoded with its inputs and answers. */
+/**
+ * A record up to this size is decoded completely. In a larger one, the inputs and outputs of commands stay encoded as
+ * `PackedValue`.
+ */
 const wholeBytesMax = 8192;
 const nilBytes = Uint8Array.of(0xc0);
 
-/** Identifies one life of a node. Never 0. */
+/** Hash that identifies one run of a node, by name and epoch. Never 0. */
 export function hashHolder(node: string, epoch: number): number {
   return hashText(`${node} ${epoch}`) >>> 0 || 1;
 }
 
-/** Sums of these show whether two nodes know the same versions of the same devices. */
+/**
+ * Hashes a device name with a version. Two nodes compare sums of these to check that they know the same versions of the
+ * same devices.
+ */
 export function hashVersion(name: string, version: number): number {
   return hashText(name, version >>> 0) >>> 0;
 }
 
-/** Reads the head of a record that begins at `start`. */
+/** Reads the header of a record that begins at `start`. */
 export function readHead(bytes: Uint8Array, start = 0): RecordHead {
   const flags = bytes[start + 1] ?? 0;
   return {
@@ -106,7 +121,7 @@ export function readHead(bytes: Uint8Array, start = 0): RecordHead {
   };
 }
 
-/** The `state` of the head of a record that begins at `start`. */
+/** Reads only the `state` from the header of a record that begins at `start`. */
 export function readState(block: Uint8Array, start: number): RecordHead['state'] {
   return states[((block[start + 1] ?? 0) >> 2) & 7];
 }
@@ -116,14 +131,17 @@ function readWord(bytes: Uint8Array, at: number): number {
   return (bytes[at] ?? 0) * 2 ** 24 + low;
 }
 
-/** Converts records and the messages between members. Members trust each other, so their shape is not checked. */
+/**
+ * Encodes and decodes records, and the messages between members. Members trust each other, so decoded values are not
+ * validated.
+ */
 export class DirectoryWire {
   readonly #codec: Codec;
   readonly #viewing: Codec;
-  /** While V8 collects garbage, each new buffer makes it work for milliseconds. So no record gets a buffer of its own. */
+  /** Records share pooled buffers, because allocating a buffer during a garbage collection can cost V8 milliseconds. */
   readonly #pool = new BytePool();
 
-  /** `viewing` reads the format of `codec` without copying bytes. */
+  /** @param viewing - Decodes the format of `codec` without copying bytes. */
   constructor(codec: Codec, viewing: Codec) {
     this.#viewing = viewing;
     this.#codec = codec;
@@ -159,13 +177,13 @@ export class DirectoryWire {
 
   readRecord(bytes: Uint8Array | undefined): DeviceRecord {
     if (bytes === undefined) return noRecord;
-    // The input of a kept command goes to the code of a protocol, which may change it.
+    // Decode queued commands with copies, because their input goes to protocol code, which may mutate it.
     const codec = readHead(bytes).hasKept ? this.#codec : this.#viewing;
     if (bytes[0] === format) return this.#decodeRecord(bytes.subarray(headBytes), codec);
     throw new ClusterError('incompatible', `a device record has format ${bytes[0]}: update this node`);
   }
 
-  /** The value of an input or an answer of a record. */
+  /** Returns the decoded value of a command's input or output, which may be a `PackedValue`. */
   unpack(value: unknown): unknown {
     return value instanceof PackedValue ? this.decode(value.toMessage()) : value;
   }
@@ -187,7 +205,8 @@ export class DirectoryWire {
       mapValues(record, (value, place) => (value instanceof PackedValue ? void packed.set(place, value.bytes) : value)),
     );
     if (packed.size === 0) return rest;
-    // A new value with a `Map` gives the whole record another form.
+    // A new value that contains a `Map` changes the encoding of the whole record, so packed values cannot be spliced
+    // in.
     if (rest[0] !== plainByte) return this.encode(mapValues(record, (value) => this.unpack(value)));
     return replaceValues(rest, (place, bytes) => packed.get(place) ?? bytes);
   }
@@ -196,7 +215,10 @@ export class DirectoryWire {
     return activity === undefined ? noActivity : this.decode(activity);
   }
 
-  /** Joins the records of the sides of a partition. The later entry stays, but that of a partial side never replaces that of a whole one. */
+  /**
+   * Merges the records from the sides of a partition. The later entry wins, except that an entry from a partial side
+   * never replaces one from a complete side.
+   */
   merge(name: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array {
     const all = sides.map(({ value, isPartial = false }) => ({ record: this.readRecord(value), isPartial }));
     const [kept, ...others] = all
@@ -227,7 +249,7 @@ export class DirectoryWire {
   }
 }
 
-/** Changes the input of each kept command, and each answer. For `place` see `replaceValues`. */
+/** Maps the input of each queued command, and the output of each finished one. See `replaceValues` for `place`. */
 export function mapValues(record: DeviceRecord, change: (value: unknown, place: string) => unknown): DeviceRecord {
   const kept = record.kept?.map((one, at) => ({ ...one, input: change(one.input, `kept ${at}`) }));
   const ended = record.ended?.map(
@@ -236,7 +258,7 @@ export function mapValues(record: DeviceRecord, change: (value: unknown, place: 
   return { ...record, ...(kept && { kept }), ...(ended && { ended }) };
 }
 
-/** The later wish stays, unless it was that of a device that was removed since. */
+/** Merges the desired state. The later `wish` wins, unless the device was removed after it was set. */
 function mergeWanted(one: DeviceRecord, other: DeviceRecord, removed: number): Pick<DeviceRecord, 'wish' | 'sync'> {
   const wish = (other.wish?.changedMs ?? 0) > (one.wish?.changedMs ?? 0) ? other.wish : one.wish;
   const sync = mergeSyncs(one.sync, other.sync);

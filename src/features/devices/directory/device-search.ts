@@ -8,26 +8,28 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { Holders } from './holders.js';
 import { childKey, type IndexHit, tokenKey } from './record-index.js';
 
-/** What a search needs. */
 export interface SearchDeps {
   readonly holders: Holders;
   readonly secrets: Secrets;
   readonly slots: number;
 }
 
-/** The answers of all nodes to one question. */
+/** The combined responses of all nodes to one query. */
 interface Found {
   readonly hits: readonly IndexHit[];
-  /** To ask again would find no more. */
+  /** True if repeating the query would find no more hits. */
   readonly isFinal: boolean;
 }
 
-/** Finds devices that do not say their whole name. Its methods reject with `unavailable` if the answer may lie in records that are out of reach. */
+/**
+ * Finds devices that do not present their full name: children by id, and devices by token. The methods reject with
+ * `unavailable` if the result may be in unreachable records.
+ */
 export class DeviceSearch {
   readonly #context: DirectoryContext;
   readonly #deps: SearchDeps;
   readonly #tokenRate = new RateLimit(tokenQuestionsPerSecond, 3);
-  /** The question about tokens that waits for its turn. */
+  /** The next batch of tokens to query, which is waiting for the rate limit. */
   #next: { readonly keys: Set<string>; readonly found: Promise<Found> } | undefined;
 
   constructor(context: DirectoryContext, deps: SearchDeps) {
@@ -35,10 +37,14 @@ export class DeviceSearch {
     this.#deps = deps;
   }
 
-  /** The products of children by their ids: as their entries say, or else as the parent last carried them. */
+  /**
+   * Finds the products of children by their ids: from their entries, or else from their last connection through this
+   * parent.
+   */
   async findProducts(parent: DeviceRef, ids: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const keys = ids.map((id) => childKey(refToName(parent), id));
-    // Earlier releases left records under the product of the parent, which is only a guess.
+    // Prefer other products to the parent's: earlier releases left records under the parent's product, which was only a
+    // guess.
     const rank = ({ name, isEntered }: IndexHit): number =>
       2 * Number(isEntered) + Number(nameToRef(name).product !== parent.product);
     const hits = await this.#find(keys, () => this.#ask(keys));
@@ -48,14 +54,17 @@ export class DeviceSearch {
     return new Map(refs.map(({ id, product }) => [id, product]));
   }
 
-  /** The devices that have this token. */
+  /** Finds the devices that have this token. */
   async findByToken(token: string, tenant: string | undefined): Promise<readonly DeviceRef[]> {
     const key = tokenKey(this.#deps.secrets, token, tenant);
     const hits = await this.#find([key], () => this.#askForToken(key));
     return [...new Set(hits.map(({ name }) => name))].map(nameToRef);
   }
 
-  /** Strangers send tokens, so the number of questions must not grow with the number of logins. */
+  /**
+   * Batches and rate-limits token queries. Unauthenticated clients send tokens, so the number of queries must not grow
+   * with the number of logins.
+   */
   async #askForToken(key: string): Promise<Found> {
     const { clock } = this.#context;
     if (this.#next === undefined) {
@@ -83,7 +92,7 @@ export class DeviceSearch {
       if (result.status === 'rejected') reportRetry(this.#context, result.reason);
       return result.status === 'rejected' ? [] : [result.value];
     });
-    // A node of an earlier release never answers, and its devices must not wait for it.
+    // A node of an earlier release never responds to a search, and its devices must not wait for it.
     const isFinal = hasOldNodes || answers.reduce((sum, answer) => sum + answer.slots, 0) >= slots;
     return { hits: answers.flatMap((answer) => answer.hits), isFinal };
   }
@@ -99,9 +108,9 @@ export class DeviceSearch {
   }
 }
 
-/** Slots have no owner for a moment after a start, and while they move. */
+/** Maximum number of attempts. Slots are briefly without an owner after a start, and while they move. */
 const roundsMax = 8;
 const pauseMs = 100;
 const tokenQuestionsPerSecond = 20;
-/** Tokens in one question. */
+/** Maximum number of tokens in one query. */
 const tokensMax = 1000;

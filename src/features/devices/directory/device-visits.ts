@@ -6,36 +6,48 @@ import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 
-/** A client that takes nothing over wants a device that its node does not have. */
+/**
+ * A message or subscription for a device that this node does not hold, from a client (the visitor) that must not take
+ * the device over from another client.
+ */
 export interface Visit {
   readonly name: string;
   readonly clientId: string;
-  /** Without a connection, the latest message says where commands go, unless the device has a connection too. */
+  /**
+   * Whether the visitor has a lasting connection. If not, commands follow the latest message, unless the device also
+   * has a connection.
+   */
   readonly hasConnection: boolean;
-  /** False for a mere subscription, which is no sign of life. */
+  /** False for a subscription, which does not count as activity of the device. */
   readonly isMessage: boolean;
   readonly reply?: PortReply | undefined;
 }
 
-/** `elsewhere`: a client at another node keeps the device. `nowhere`: no node has it. `here`: the visitor gets it, whatever the record says. */
+/**
+ * Result of a visit. `elsewhere`: a client at another node retains the device. `nowhere`: no node holds it. `here`: the
+ * visitor gets it, regardless of the record.
+ */
 export type Whereabouts = 'elsewhere' | 'nowhere' | 'here';
 
-/** The questions to the nodes that have devices. */
+/** Requests to the nodes that hold devices. */
 export interface VisitPeers {
-  /** Asks a node whether it keeps the device. */
+  /** Passes a visit to a node, and resolves with true if that node retains the device. */
   readonly visit: (node: string, visit: Visit) => Promise<boolean>;
-  /** Asks all nodes which one has a device. */
+  /** Queries all nodes for the one that holds a device. */
   readonly findHolder: (name: string) => Promise<string | undefined>;
 }
 
-/** A node that has kept a device against a visitor. */
+/** A node that has retained a device against a visitor. */
 interface Incumbent {
   readonly node: string;
-  /** Until when further messages need not ask again. */
+  /** Until this time, further messages of the visitor need no new request. */
   readonly until: number;
 }
 
-/** Finds out whether a client at another node has a device, so that a second client takes it over there no more than on one node. */
+/**
+ * Checks whether a client at another node holds a device. This way a second client cannot take a device over by
+ * connecting to another node, if it could not do so on the same node.
+ */
 export class DeviceVisits {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
@@ -50,7 +62,10 @@ export class DeviceVisits {
     this.#peers = peers;
   }
 
-  /** Never rejects. A new visitor gets the device if no answer comes in time, because its node may be the only one that still works. */
+  /**
+   * Decides who gets the device. A new visitor gets it if no response arrives in time, because its node may be the only
+   * one that still works. Never rejects.
+   */
   find(visit: Visit): Whereabouts | Promise<Whereabouts> {
     const { members, clock } = this.#context;
     if (members.size <= 1 || this.#held.find(visit.name) !== undefined) return 'here';
@@ -61,18 +76,21 @@ export class DeviceVisits {
       : this.#askAgain(incumbent.node, visit);
   }
 
-  /** The other side of `find`: says whether this node keeps the device. */
+  /** Handles a visit from another node's `find`, and returns whether this node retains the device. */
   receive({ name, clientId, hasConnection, isMessage, reply }: Visit): boolean {
     const held = this.#held.find(name);
     if (held?.isConnected !== true || held.edge !== undefined) return false;
-    // The same client has connected again, or a device without a connection has a new address.
+    // Give the device up if the same client has reconnected, or if a connectionless device has a new address.
     if (hasConnection ? held.port.clientId === clientId : held.port.onlineForMs !== undefined) return false;
     if (isMessage) this.#held.onHeard(held);
     if (reply !== undefined) held.port.answer?.(reply);
     return true;
   }
 
-  /** A node that is only slow keeps its device. Otherwise each pause of it would let a steady reporter disconnect the device. */
+  /**
+   * Checks again with the known holder. If it is only slow, it retains the device. Otherwise any pause of that node
+   * would let a steadily reporting visitor disconnect the device.
+   */
   async #askAgain(node: string, visit: Visit): Promise<Whereabouts> {
     const keeps = this.#peers.visit(node, visit).catch((error: unknown) => {
       reportRetry(this.#context, error);
@@ -123,6 +141,6 @@ function keyOf({ name, clientId }: Visit): string {
 }
 
 const answerMs = 500;
-/** The rest of the time is for asking all nodes. */
+/** Timeout for reading the record. The rest of `answerMs` is left for querying all nodes. */
 const recordMs = 250;
 const knownMs = 500;

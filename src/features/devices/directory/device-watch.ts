@@ -13,34 +13,40 @@ import { Rounds } from './rounds.js';
 
 interface Watched {
   event: StateEvent;
-  /** The state that the reader got last. */
+  /** The state that was last yielded to the reader. */
   told: DeviceState | undefined;
-  /** The count of events when the last one about this device arrived. */
+  /** The value of `#arrivals` when the last event about this device arrived. */
   arrival: number;
-  /** Since when the owner has no record of it. */
+  /** When the owner was first found to have no record of the device. */
   missingAt: number | undefined;
 }
 
-/** Time for a device's node to write a lost record again. */
+/** Time allowed for a device's node to rewrite a lost record. */
 const repairMs = 10_000;
 
-/** One call of `watch`. It follows the owners' events. They can be lost with a node, so it also compares each slot with its owner. */
+/**
+ * The iterator behind one `watch` call. It subscribes to the state events that the record owners publish. Events can be
+ * lost when a node fails, so it also periodically compares each slot with its owner. Changes are coalesced: a slow
+ * reader gets only the latest state of each device.
+ */
 export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefined> {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #filter: ScopedFilter;
   readonly #all: Set<DeviceWatch>;
   readonly #slots = new Map<number, Map<string, Watched>>();
-  /** Of slots without an event since they were read. */
+  /** The owner's digest of each slot that has had no event since it was read. */
   readonly #digests = new Map<number, number>();
+  /** Devices whose state may differ from the one that the reader got last. */
   readonly #changed = new Set<Watched>();
   readonly #readers: (() => void)[] = [];
   readonly #subscription: BusSubscription;
   readonly #rounds: Rounds;
   readonly #abort: AbortListener | undefined;
+  /** Counts accepted events, so that a comparison can recognize those that arrived while it ran. */
   #arrivals = 0;
 
-  /** The watch is in `all` until it ends. */
+  /** @param all - The active watches. This one is a member until it stops. */
   constructor(
     context: DirectoryContext,
     owners: Owners,
@@ -111,17 +117,18 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     const isWanted = matches(this.#filter, event);
     if (!isWanted && known === undefined) return;
     this.#digests.delete(slot);
-    // An owner with a slow clock may have begun the record again.
+    // Verify a suspicious event with the owner. A lower version can be valid, if an owner with a slow clock has
+    // recreated the record.
     if (known !== undefined && (event.version < known.event.version || this.#isMistaken(event, known))) {
       return this.compareSoon();
     }
     this.#arrivals += 1;
-    // Of a device that has left the filter, the reader learns nothing more.
+    // A device that no longer matches the filter is reported as `unknown`, without further details.
     this.#set(slot, isWanted ? event : { device: event.device, state: 'unknown', version: event.version }).arrival =
       this.#arrivals;
   }
 
-  /** The owner missed a node that this one still has. That node will correct the record. */
+  /** True if the owner considers a node lost that is still a member here. That node will correct the record. */
   #isMistaken({ reason }: StateEvent, known: Watched | undefined): boolean {
     const { node = '', epoch } = known?.event ?? {};
     return reason === 'node-lost' && epoch !== undefined && this.#context.members.get(node) === epoch;
@@ -168,7 +175,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     else this.#digests.delete(slot);
   }
 
-  /** Looks at the devices that the owner did not name. Returns false if the slot must be read again. */
+  /** Handles the watched devices that the owner did not list. Returns false if the slot must be read again. */
   #settle(slot: number, found: ReadonlySet<string>, begun: number): boolean {
     let isSettled = true;
     for (const [name, watched] of this.#slots.get(slot) ?? []) {
@@ -177,7 +184,10 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     return isSettled;
   }
 
-  /** The record is in another half of the cluster, or lost. Returns false while a node may still write it again. */
+  /**
+   * Handles a device whose record is lost, or on the other side of a partition. Returns false while a node may still
+   * rewrite it.
+   */
   #settleMissing(slot: number, watched: Watched): boolean {
     const { clock, members } = this.#context;
     const { epoch, ...event } = watched.event;

@@ -1,22 +1,23 @@
 import type { Clock } from '../../../base/clock.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';
 
-/** Devices that one turn of the event loop works on. */
+/** Number of devices that are processed in one turn of the event loop. */
 export const devicesPerTurn = 32;
 
-/** Bytes that take as long to decode as the work on one device, if they are all small objects. */
+/** Number of bytes that cost as much to decode as the work on one device, if they consist of small objects. */
 export const bytesPerDevice = 2000;
 
 /**
- * The budget of the directory, counted in the work on one usual device. Other work can make turns long. With a fixed count, the directory would then
- * fall behind the logins and reports that need it, until its calls time out.
+ * Creates the directory's CPU budget, in units of the work on one typical device. The budget grows when other work
+ * makes turns long. With a fixed count the directory would fall behind the logins and reports that depend on it, until
+ * its calls time out.
  */
 export function createDirectoryBudget(clock: Clock): TurnBudget {
   const background = { pauseMs: 0.25, costPerMs: 4, costMax: 8 * devicesPerTurn };
   return new TurnBudget(clock, devicesPerTurn, { background });
 }
 
-/** Works on all items, on `width` of them at a time. Rejects with the first error, after all others were tried. */
+/** Processes all items with a concurrency of `width`. Rejects with the first error, after all items were tried. */
 export async function forEachAtOnce<T>(
   items: readonly T[],
   width: number,

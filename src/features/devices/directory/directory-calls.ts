@@ -7,77 +7,93 @@ import type { Activity } from './activity.js';
 import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
 import type { DeviceRecord, KeptCommand } from './device-record.js';
 
-/** What a node has to tell about one device. */
+/** A change of one device, which a node sends to the owner of its record. */
 export interface DirectoryUpdate {
   readonly name: string;
   readonly claim: Claim | undefined;
   readonly activity: Activity | undefined;
   /**
-   * Only in updates that a backup or a data folder keeps, and in the unit of versions: the values are from the device that had this name then. A removal
-   * after it ends them.
+   * Identifies which device of this name the values belong to, as a time in microseconds like versions. A later removal
+   * invalidates them. Set only in updates that a backup or a data directory stores.
    */
   readonly since?: number | undefined;
-  /** When a node saved them in its data folder. */
+  /** When a node saved the values in its data directory. */
   readonly savedMs?: number | undefined;
 }
 
-/** Ends the session of a device at a node, unless it has a newer one. `version` is the newest that the owner knows. */
+/**
+ * Instructs a node to end its session of a device, unless it has a newer one. `version` is the newest that the owner
+ * knows.
+ */
 export interface Eviction {
   readonly name: string;
   readonly session: number;
   readonly version: number;
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
   /**
-   * With it nothing ends: this session has the device, but stored values are from the connection `version`, which would pass for a later one.
-   * `session` is then -1, so an earlier release only learns the version.
+   * If set, nothing is evicted. The session `stays` holds the device, but the stored values are from the connection
+   * `version`, which would wrongly count as later. `session` is then -1, so that an earlier release only learns the
+   * version.
    */
   readonly stays?: number;
 }
 
-/** The devices of a slot after this name. */
+/** Selects the devices of a slot whose names sort after `after`. */
 export interface SlotCursor {
   readonly after: string;
 }
 
-/** The calls to the owner of a device or of a slot: the input and the answer of each. */
+/** The calls to the owner of a device or of a slot, each as a pair of request and response type. */
 export interface OwnerCalls {
-  /** The record has only the outcome of the command with this id, unless it has nothing but outcomes. Nodes of earlier releases send nothing, and get all. */
+  /**
+   * Reads a record. It includes only the outcome of the command `outcomeOf`, unless it has nothing but outcomes. Nodes
+   * of earlier releases send no input, and get all outcomes.
+   */
   readonly get: [
     { readonly outcomeOf?: string; readonly withWanted?: true } | undefined,
     {
       readonly record: DeviceRecord;
       readonly isPartial: boolean;
-      /** `null` if nothing is wanted. It is missing if the owner cannot tell. */
+      /** The desired state, or `null` if there is none. Missing if the owner cannot determine it. */
       readonly wanted?: DeviceWanted | null;
       readonly refused?: DeviceInfo['refused'];
     },
   ];
+  /** Changes the desired values of the device. */
   readonly want: [WishChange, { readonly wish: Wish; readonly isChanged: boolean }];
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
   readonly secret: [SecretChange, { readonly refusal?: string }];
   readonly tryPut: [DeviceEntry, DevicePutTrial];
   readonly remove: [undefined, boolean];
-  /** The device has said that it is offline, at a node that does not have it. */
+  /** Reports that the device has declared itself offline, at a node that does not hold it. */
   readonly leave: [undefined, void];
+  /** Queues a command. */
   readonly keep: [KeptCommand, undefined];
-  /** Takes the id of a kept command. */
+  /** Cancels the queued command with this id. */
   readonly cancel: [string, void];
+  /** Applies updates to the devices of one slot, and returns the sessions that the sender must end. */
   readonly tell: [readonly DirectoryUpdate[], readonly Eviction[]];
-  /** If the digest differs: the devices that the records give to this holder, with the hashes of their versions. */
+  /**
+   * If the digest differs, returns the devices that the records assign to this holder, with the hashes of their
+   * versions.
+   */
   readonly compare: [
     { readonly holder: number; readonly digest: number },
     readonly (readonly [string, number])[] | undefined,
   ];
   readonly list: [SlotCursor & { readonly query: ScopedQuery; readonly limit: number }, readonly DeviceInfo[]];
   readonly count: [ScopedFilter, Record<DeviceState, number>];
-  /** A page of states; none if the slot still has the given digest. */
+  /** Returns a page of states, or none if the slot still has the given digest. */
   readonly states: [
     SlotCursor & { readonly filter: ScopedFilter; readonly digest: number | undefined },
     { readonly digest: number; readonly states?: readonly StateEvent[] },
   ];
 }
 
-/** The calls to a node about all slots that it owns. The answers name these slots, so that the caller can ask for the others. */
+/**
+ * The calls to a node about all slots that it owns. Each response lists these slots, so that the caller can query the
+ * others.
+ */
 export interface NodeCalls {
   readonly list: [OwnerCalls['list'][0], SortedPage<DeviceInfo> & { readonly slots: readonly number[] }];
   readonly count: [
@@ -86,14 +102,16 @@ export interface NodeCalls {
   ];
 }
 
-/** States in one answer. */
+/** Maximum number of states in one response. */
 export const statesPerPage = 256;
 
-/** The way to the owners of records. */
+/** Client for the owners of device records. */
 export interface Owners {
   readonly slots: readonly number[];
   slotOf(name: string): number;
-  /** Calls the owner of a device, given by its name, or of a slot. Rejects like a call of placement. */
+  /**
+   * Calls the owner of a device, given by name, or of a slot, given by number. Rejects like a call through placement.
+   */
   call<Kind extends keyof OwnerCalls>(
     target: string | number,
     kind: Kind,

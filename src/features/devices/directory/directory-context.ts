@@ -10,7 +10,7 @@ import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
 import type { Uptime } from '../api/uptime.js';
 
-/** What all parts of the directory on one node share. */
+/** State and services that all parts of the device directory on one node share. */
 export interface DirectoryContext {
   readonly bus: BusApi;
   readonly clock: Clock;
@@ -22,7 +22,7 @@ export interface DirectoryContext {
   readonly notes: HistoryNotes;
   readonly hold: Pick<MessageHold, 'isUpdating'>;
   readonly dataKeys: DataKeys;
-  /** This node has stored or read a secret that is not encrypted. */
+  /** Called when this node has stored or read an unencrypted secret. */
   readonly onPlainSecret: () => void;
   /** This node. Its epoch can change. */
   readonly self: NodeId;
@@ -31,7 +31,7 @@ export interface DirectoryContext {
   readonly count: (event: DirectoryEvent) => void;
 }
 
-/** What the directory counts. */
+/** The events that the device directory counts. */
 export type DirectoryEvent =
   | 'changed'
   | 'node-lost'
@@ -45,7 +45,7 @@ export type DirectoryEvent =
   | 'wanted-written'
   | 'wanted-refused';
 
-/** Publishes an event about a device. If the bus refuses it, that is logged. */
+/** Publishes an event about a device. Logs an error if the bus refuses it. */
 export function announce({ bus, logger }: DirectoryContext, topic: string, key: string, value: object): void {
   try {
     bus.publish(topic, value, { key });
@@ -54,7 +54,7 @@ export function announce({ bus, logger }: DirectoryContext, topic: string, key: 
   }
 }
 
-/** Reports a failure of work that is repeated by itself. */
+/** Counts and logs the failure of work that is retried automatically. */
 export function reportRetry({ count, logger }: DirectoryContext, error: unknown): void {
   count('retried');
   logger.debug('work of the device directory failed and will be repeated', { error });

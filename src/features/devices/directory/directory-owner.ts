@@ -26,7 +26,6 @@ import { RecordSweeper } from './record-sweeper.js';
 import { SlotQueries } from './slot-queries.js';
 import { splitUpdates } from './kept/split-updates.js';
 
-/** What the owner of device records needs. */
 export interface OwnerDeps {
   readonly placement: Placement;
   readonly wire: DirectoryWire;
@@ -34,7 +33,10 @@ export interface OwnerDeps {
   readonly secrets: Secrets;
   readonly usage: Usage;
   readonly slots: number;
-  /** A merge would drop one of two changes of an entry, and both halves would send a kept command. */
+  /**
+   * Makes the placement of records strict. Otherwise a merge after a partition would drop one of two changes of an
+   * entry, and both sides would send a queued command.
+   */
   readonly isStrict: boolean;
 }
 
@@ -42,16 +44,29 @@ type Handlers = {
   readonly [Kind in keyof OwnerCalls]: (call: OwnedCall, input: OwnerCalls[Kind][0]) => Promise<OwnerCalls[Kind][1]>;
 };
 
-/** This node's share of the device records, and its way to the other shares. */
+/**
+ * Serves the device records that this node owns, and routes calls for other records to their owners.
+ *
+ * Records are divided into slots, which placement assigns to nodes and replicates. All changes of a record go through
+ * its owner: entries and queued commands from callers, and claims and latest values from the holder, which is the node
+ * to which the device is connected. The owner decides between competing claims, and evicts the session that loses.
+ *
+ * Invariants:
+ * - Every call is idempotent, because placement repeats it after a failover.
+ * - Nothing is awaited between reading a record and starting its write, so concurrent changes do not overwrite each
+ *   other.
+ * - Log lines and values alone never create a record, so that made-up names cannot fill the directory.
+ * - A removed device leaves an empty record as a tombstone.
+ */
 export class DirectoryOwner implements Owners {
   readonly slots: readonly number[];
   readonly queries: SlotQueries;
   readonly index: RecordIndex;
-  /** Hears of stored values that a limit has ended. */
+  /** Called when values of a device are dropped, for example at a limit. */
   onDrop: (name: string, why: string) => void = () => undefined;
   /** See `SweepHandlers.onOrphan`. */
   onOrphan: (name: string, claim: Claim) => void = () => undefined;
-  /** Desired state sets it when it is loaded. */
+  /** Changes the desired values of a device. The desired state module sets this when it is loaded. */
   changeWish: (name: string, change: OwnerCalls['want'][0]) => Promise<OwnerCalls['want'][1]> = () =>
     Promise.reject(wishesOutOfReach());
   readonly #wanted: WantedGate;
@@ -62,7 +77,7 @@ export class DirectoryOwner implements Owners {
   readonly #secrets: OwnedSecrets;
   readonly #sweeper: RecordSweeper;
   readonly #refusals: RecentRefusals;
-  /** A key in each slot, to call its owner. */
+  /** One key that maps to each slot, used to address the slot's owner. */
   readonly #slotKeys = new Map<number, string>();
   readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
   readonly #handlers: Handlers = {
@@ -78,7 +93,7 @@ export class DirectoryOwner implements Owners {
     remove: ({ key }) => this.#remove(key),
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
     keep: async ({ key, body }, command) => {
-      // The command is checked and encoded twice.
+      // The cost is higher, because the command is validated and encoded twice.
       await this.#context.throttle.awaitTurn((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
       return this.#kept.keep(key, command);
     },
@@ -151,9 +166,10 @@ export class DirectoryOwner implements Owners {
     const { placement, wire } = this.#deps;
     const key = typeof target === 'string' ? target : (this.#slotKeys.get(target) ?? '');
     const body = wire.encode([kind, input]);
-    // This turn has parsed, checked and encoded the command, and this node may be its owner too.
+    // Charge for this turn, which has parsed, validated and encoded the command. This node may be the record's owner
+    // too.
     if (kind === 'keep') this.#context.throttle.spend((4 * body.length) / bytesPerDevice);
-    // Every call is idempotent.
+    // Every call is idempotent, so placement may repeat it.
     return wire.decode(await placement.call({ role: roleName, key, body, repeat: true }));
   }
 
@@ -185,7 +201,10 @@ export class DirectoryOwner implements Owners {
     throw new ClusterError('incompatible', `the device directory of this node does not know ${kind}: update it`);
   }
 
-  /** A version that somebody has seen is stored first, so that it never stands for other values. */
+  /**
+   * Reads the desired state. A version is stored before anyone sees it, so that it can never be reused for other
+   * values.
+   */
   async #readWanted(name: string): Promise<Pick<OwnerCalls['get'][1], 'wanted'>> {
     const records = this.#records;
     await this.#wanted.starting;
@@ -211,7 +230,7 @@ export class DirectoryOwner implements Owners {
     if (entry.disabled === true) await this.#revoke(name, before, 'kicked');
     else if (!isEmpty(before) && endsLogins(present, entry)) {
       const told = await this.#deps.holders.revoke(name, 'has a new secret');
-      // A node of an earlier release can only disconnect the device.
+      // A node of an earlier release cannot revoke logins, so disconnect the device instead.
       if (!told.includes(before.claim?.node ?? '')) this.#evict(name, before.claim, 'kicked');
     }
     if (before.entry !== undefined) return 'changed';
@@ -226,19 +245,22 @@ export class DirectoryOwner implements Owners {
     return { result: present === undefined ? 'added' : 'changed', changes: listEntryChanges(present, entry) };
   }
 
-  /** The entry before and after a change. It writes nothing. */
+  /** Computes the entry before and after a change, without writing it. */
   #applyChange(
     name: string,
     stored: DeviceEntry | undefined,
     change: DeviceEntry,
   ): { present: DeviceEntry | undefined; entry: DeviceEntry; isAboutSecrets: boolean } {
-    // Any other change leaves the secrets as they are stored, so it needs no key.
+    // A change without secrets leaves the stored ones encrypted, so it needs no key.
     const isAboutSecrets = Object.keys(change.secrets ?? {}).length > 0;
     const present = isAboutSecrets && stored ? openEntry(this.#context.dataKeys, name, stored) : stored;
     return { present, entry: changeEntry(present, change), isAboutSecrets };
   }
 
-  /** An empty record stays for a while, so that an older one from another half of the cluster does not bring the device back. */
+  /**
+   * Removes a device. An empty record remains for a while as a tombstone, so that an older record from the other side
+   * of a partition does not bring the device back.
+   */
   async #remove(name: string): Promise<boolean> {
     const before = this.#records.read(name);
     this.#refusals.delete(name);
@@ -251,8 +273,8 @@ export class DirectoryOwner implements Owners {
   }
 
   /**
-   * Takes updates about devices of one slot that this node owns. Large records change in several writes. If one fails, the caller repeats all updates, which
-   * changes nothing twice.
+   * Applies updates to the devices of one slot that this node owns. Large records are split across several writes. If
+   * one fails, the caller repeats all updates, which is idempotent.
    */
   async tell(updates: readonly DirectoryUpdate[]): Promise<readonly Eviction[]> {
     const evictions: Eviction[] = [];
@@ -265,7 +287,7 @@ export class DirectoryOwner implements Owners {
   }
 
   async #writeUpdates(incoming: readonly DirectoryUpdate[], evictions: Eviction[]): Promise<void> {
-    // Saved values can have several parts for one name.
+    // Updates restored from disk can have several parts for one name.
     const byName = new Map<string, RecordUpdate>();
     for (const one of incoming) {
       const { name, claim } = one;
@@ -289,20 +311,23 @@ export class DirectoryOwner implements Owners {
       this.onDrop(name, 'saved values have found no record of their device');
     }
     if (activity !== undefined) this.#refusals.note(name, activity.log, !isEmpty(claimed));
-    // A stranger must not fill the directory with refused names.
+    // Activity does not create a record, or an unauthenticated client could fill the directory with refused names.
     if (activity === undefined || isEmpty(claimed)) return claimed;
     const stored = wire.activityOf(record);
     evictions.push(...findOvertaken(name, claimed.claim, stored, activity));
     const merged = mergeActivity(stored, activity, (why) => this.onDrop(name, why));
     const bytes = wire.encode(merged);
-    // What a backup or a data folder has kept is stored already, and has its own limit.
+    // Values from a backup or a data directory do not count as growth: they are already stored, under their own limit.
     const growth = (since ?? savedMs) === undefined ? bytes.length - (record.activity?.length ?? 0) : 0;
     const refusal = this.#records.findRefusal(name, 'acknowledged', () => growth);
     if (refusal === undefined) return { ...claimed, activity: bytes };
     return { ...claimed, activity: wire.encode(withoutGrowth(stored, merged, () => this.onDrop(name, refusal.why))) };
   }
 
-  /** A node that was away can bring a connection of its earlier life, and has not heard that the device was removed since. */
+  /**
+   * Detects a stale claim from an earlier epoch of a node that was away, and has not learned that the device was
+   * removed since.
+   */
   #isFromBeforeRemoval(claim: Claim, record: DeviceRecord): boolean {
     return isEmpty(record) && claim.session !== undefined && claim.version < record.revision && !this.#isLive(claim);
   }
@@ -328,13 +353,19 @@ export class DirectoryOwner implements Owners {
     return { ...record, claim: applyClaim(present, claim) };
   }
 
-  /** The eviction comes last, because it would publish the will of the device. */
+  /**
+   * Revokes the logins of a device, then evicts it. The eviction comes last, because it would otherwise publish the
+   * device's will.
+   */
   async #revoke(name: string, before: DeviceRecord, reason: 'kicked' | 'removed'): Promise<void> {
     if (!isEmpty(before)) await this.#deps.holders.revoke(name, reason === 'removed' ? 'was removed' : 'is disabled');
     this.#evict(name, before.claim, reason);
   }
 
-  /** If this fails, the node learns it when it next compares its devices with the records. */
+  /**
+   * Ends the session of a claim, without waiting. If this fails, the holder finds out when it next compares its devices
+   * with the records.
+   */
   #evict(name: string, claim: Claim | undefined, reason: Eviction['reason']): void {
     if (claim?.session === undefined || claim.isOld === true || !this.#isLive(claim)) return;
     const { node, session, version } = claim;
@@ -344,16 +375,23 @@ export class DirectoryOwner implements Owners {
   }
 }
 
-/** Only the owner sends kept commands, and their inputs and outcomes can be most of a record. */
+/**
+ * Strips a record for a `get` response. Command inputs and outcomes can be most of its size, and only the owner sends
+ * queued commands.
+ */
 function toAnswer(record: DeviceRecord, wish: OwnerCalls['get'][0], wire: DirectoryWire): DeviceRecord {
   if ((record.kept ?? record.ended) === undefined) return record;
   const kept = record.kept?.map((command) => ({ ...command, input: undefined }));
-  // Only its outcomes tell an otherwise empty record from that of a removed device.
+  // An otherwise empty record retains its outcomes, because only they distinguish it from the tombstone of a removed
+  // device.
   const ended = record.ended?.filter(([id]) => wish === undefined || isEmpty(record) || id === wish.outcomeOf);
   return mapValues({ ...record, kept, ended }, (value) => wire.unpack(value));
 }
 
-/** See `Eviction.stays`. */
+/**
+ * Detects stored values from a connection with a higher number than the current one, and creates the notice for the
+ * holder. See `Eviction.stays`.
+ */
 function findOvertaken(
   name: string,
   claim: Claim | undefined,

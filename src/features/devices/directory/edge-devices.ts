@@ -17,29 +17,35 @@ import type { HeldDevices } from './held-devices.js';
 /** An edge that is connected to this node. */
 export interface DeviceEdge {
   readonly name: string;
-  /** Stands before its topics, such as `/hall1`; or empty. */
+  /** Prefix of the edge's topics, such as `/hall1`, or empty. */
   readonly prefix: string;
   readonly mayTell: (device: DeviceRef) => boolean;
   readonly mayReport: (device: DeviceRef) => boolean;
   readonly mayCommand: (topic: string) => boolean;
-  /** Counts its online devices, if it has `devicesMax`. */
+  /** Counts the edge's online devices, if it has a `devicesMax`. */
   readonly quota?: Pick<Holding, 'add' | 'findRefusal'> | undefined;
 }
 
 const devicesMax = 100_000;
-/** Capacity can come without a word from this connection: an earlier one ends, a device moves, or the heap recovers. */
+/**
+ * Retry interval for devices above the quota. Capacity can free up without a message on this connection: an earlier
+ * connection ends, a device moves, or the heap recovers.
+ */
 const retryMs = 5000;
 
-/** At a hub: the devices of one edge, for as long as one connection lasts. */
+/** Tracks the devices of one edge at a hub, for the duration of one connection. */
 export class EdgeDevices {
   readonly #context: DirectoryContext;
   readonly #held: HeldDevices;
   readonly #edge: DeviceEdge;
-  /** By their names at the hub. Those that are online have a handle. */
+  /** The edge's devices by their names at the hub. Only online devices have a handle. */
   readonly #devices = new Map<string, AttachedDevice | undefined>();
-  /** Devices that are online above the quota, the oldest first. An edge tells a state only once, so they are attached when there is capacity. */
+  /**
+   * Online devices that exceed the quota, oldest first. An edge reports each state only once, so they are attached
+   * later, when there is capacity.
+   */
   readonly #waiting = new Map<string, () => void>();
-  /** By their names at the edge: the devices whose latest values were asked for. */
+  /** Devices whose latest values have been requested, by their names at the edge. */
   readonly #asked = new Set<string>();
   readonly #reports: BusSubscription;
   #cancelRetry: CancelTimer | undefined;
@@ -53,7 +59,10 @@ export class EdgeDevices {
     this.#reports = context.bus.subscribe(pattern, (event) => this.#onReport(event), { broker: false });
   }
 
-  /** Takes a state or latest values from the edge, which is not trusted. Reports may have been missed, so the first state of a device gives a request. */
+  /**
+   * Handles a state or latest values from the edge, which is not trusted. The first state of a device returns a request
+   * for its values, because reports may have been missed.
+   */
   async take(item: unknown): Promise<ValuesRequest | undefined> {
     await this.#context.throttle.awaitTurn(1);
     const own = findName(readField(item, 'device'));
@@ -96,13 +105,13 @@ export class EdgeDevices {
   }
 
   #admit(name: string, own: string, via: string | undefined): void {
-    // A device that is online has its place, also if an earlier connection of this edge has told it.
+    // An online device already counts towards the quota, even if an earlier connection of this edge reported it.
     if (this.#held.find(name)?.edge === this.#edge.name || this.#hasCapacity()) return this.#attach(name, own, via);
     this.#waiting.set(name, () => this.#attach(name, own, via));
     this.#planRetry();
   }
 
-  /** Returns false if no device waits, or if there is no capacity. */
+  /** Attaches the oldest waiting device. Returns false if none is waiting, or if there is no capacity. */
   #admitNext(): boolean {
     const [attach] = this.#waiting.values();
     if (attach === undefined || !this.#hasCapacity()) return false;
@@ -125,13 +134,13 @@ export class EdgeDevices {
     return this.#edge.quota?.findRefusal('devices') === undefined;
   }
 
-  /** Notes the handle of a device, or that it has none. */
+  /** Sets or clears the handle of a device, and updates the quota. */
   #set(name: string, attached: AttachedDevice | undefined): void {
     this.#edge.quota?.add('devices', Number(attached !== undefined) - Number(this.#devices.get(name) !== undefined), 0);
     this.#devices.set(name, attached);
   }
 
-  /** The edge is partitioned: nobody here knows how its devices are. */
+  /** Called when the connection has ended. The state of the edge's devices is then unknown. */
   async end(isReplaced: () => boolean): Promise<void> {
     this.#isEnded = true;
     this.#waiting.clear();
@@ -186,7 +195,7 @@ export class EdgeDevices {
   #onReport(event: BusEvent): void {
     const properties = readField(event.value, 'properties');
     if (event.headers[viaHeader]?.split(' ').at(-1) !== this.#edge.name || typeof properties !== 'object') return;
-    // The first report arrives before the state.
+    // The device need not be known yet, because its first report arrives before its state.
     const own = findCapturedName(event.captures);
     const name = own === undefined ? undefined : findName(this.#atHub(own));
     if (name === undefined) return;
@@ -194,7 +203,7 @@ export class EdgeDevices {
     if (good === undefined) return this.#held.reportDrop(name, 'a report with quality is too large for latest values');
     const isPartial = readField(event.value, 'partial') === true;
     const nowMs = this.#context.clock.wallMs();
-    // An earlier release at the edge does not say whether the time is that of the device.
+    // An edge of an earlier release does not say whether the timestamp is the device's own.
     const ownMs = event.headers[orderHeader] === undefined ? undefined : findOrder(event, nowMs)?.[3];
     const order = this.#held.nextOrder(this.#held.find(name), ownMs);
     this.#held.outbox.keep(name, { properties: good, timeMs: Math.min(ownMs ?? nowMs, nowMs), isPartial, order });

@@ -6,15 +6,17 @@ import type { Logger } from '../../../base/logger.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { Devices, DeviceStatus } from '../api.js';
 
-/** A hub asks its edge for the latest values of a device, once in each connection. */
+/** A hub's request to an edge for the latest values of a device. Sent once per device and connection. */
 export interface ValuesRequest {
-  /** The name at the edge. */
+  /** Name of the device at the edge. */
   readonly device: string;
-  /** The time of the hub. The edge gives its times by that clock, as the hub does for live reports. */
+  /**
+   * The hub's current time. The edge converts its timestamps to that clock, which the hub also uses for live reports.
+   */
   readonly nowMs: number;
 }
 
-/** The answer. It has no field `device`, which would make it a state. */
+/** Response to a `ValuesRequest`. It must not have a `device` field, which would make the hub read it as a state. */
 interface EdgeValues {
   readonly valuesOf: string;
   readonly values: readonly (readonly [name: string, timeMs: number, value: unknown])[];
@@ -23,10 +25,13 @@ interface EdgeValues {
 type Requests = AsyncIterable<ValuesRequest & { readonly arrivedMs: number }>;
 type Parts = { readonly clock: Clock; readonly logger: Logger };
 
-/** Time for the edge to learn that the hub subscribes to live reports. Each report is then among the values, or crosses by itself. */
+/**
+ * Delay that lets the edge learn of the hub's subscription to live reports. After it, each report is either included in
+ * the values or forwarded live.
+ */
 const subscribeMs = 1000;
 
-/** The states of the devices of an edge, and between them the answers to the requests. It ends with the states. */
+/** Interleaves the states of an edge's devices with the responses to value requests. Ends when the states end. */
 export async function* sendWithValues(
   states: AsyncIterable<DeviceStatus>,
   requests: Requests,
@@ -35,7 +40,7 @@ export async function* sendWithValues(
 ): AsyncGenerator<DeviceStatus | EdgeValues, void> {
   const watch = states[Symbol.asyncIterator]();
   const sources = [watch, readValues(requests, devices, parts)];
-  // Each source is read only after its last item has gone, so a slow link holds both back.
+  // Each source is read only after its previous item was consumed, so a slow link applies backpressure to both.
   const ready = new PushQueue<
     readonly [AsyncIterator<DeviceStatus | EdgeValues>, IteratorResult<DeviceStatus | EdgeValues>]
   >();

@@ -6,26 +6,26 @@ import type { Logger } from '../../../base/logger.js';
 import { every } from '../../../base/time/every.js';
 import type { EndedLogin, Holders } from './holders.js';
 
-/** What `EndedLogins` needs. */
 export interface EndedLoginsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly links: Pick<Links, 'listen'>;
   readonly holders: Pick<Holders, 'endedSince'>;
-  /** Ends the logins of a device that this node has learned of late. */
+  /** Called for a revocation that this node had missed, to end the device's logins. */
   readonly onMissed: (ended: EndedLogin) => void;
 }
 
 /**
- * The last change of each device whose logins have ended. Every node keeps those that it has heard of, and asks each node that it meets again. So one
- * that was out of reach learns what it has missed, also if the owner of the record has gone meanwhile.
+ * The latest login revocation of each device. Every node stores those that it has received, and fetches those of a peer
+ * whenever their link comes up. A node that was unreachable thus catches up, even if the record's owner has gone in the
+ * meantime.
  */
 export class EndedLogins {
   readonly #deps: EndedLoginsDeps;
   readonly #last = new BoundedMap<string, EndedLogin>(devicesMax);
-  /** The nodes to ask, each with the time until which that is tried. */
+  /** Nodes to query, each with the deadline for retries. */
   readonly #due = new Map<string, MonotonicMs>();
-  /** No connection of this node is older. */
+  /** Start time of this node. None of its connections is older, so earlier revocations do not matter. */
   readonly #sinceMs: number;
   readonly #unlisten: Unlisten;
   #cancel: CancelTimer | undefined;
@@ -39,7 +39,7 @@ export class EndedLogins {
     });
   }
 
-  /** Says whether the change is new to this node. */
+  /** Records a revocation, and returns whether it is new to this node. */
   add(ended: EndedLogin): boolean {
     const isNew = ended.atMs > (this.#last.get(ended.name)?.atMs ?? -Infinity);
     if (isNew) this.#last.set(ended.name, ended);
@@ -75,7 +75,7 @@ export class EndedLogins {
     const all = await holders.endedSince(node, this.#sinceMs - clockErrorMs).catch((error: unknown) => {
       logger.debug('a node has not said which logins of devices have ended', { node, error });
     });
-    // Its services become known a moment after its link.
+    // Retry, because a peer's services become known shortly after its link.
     if (all === undefined) return this.#plan(node, until);
     for (const ended of all) if (this.add(ended)) onMissed(ended);
   }

@@ -32,17 +32,30 @@ import { isOfOtherCluster, userHeader } from '../../../cluster/access/system-nam
 import { hasTopic } from '../../../cluster/bus/answers.js';
 import { busRootOf } from '../../../base/tenant-names.js';
 
-/** What a host asks other nodes. */
+/** Requests that a `GatewayHost` sends to other nodes. */
 export interface HostPeers extends VisitPeers {
-  /** Whether a device has an entry or latest values. */
+  /** Checks whether a device has an entry or latest values. */
   readonly isKnown: (name: string) => Promise<boolean>;
   readonly register: Register;
 }
 
-/** Sends a command by a client that does not have the device, see `DevicePort.command`. `undefined` if the gateway has no such client. */
+/**
+ * Sends a command through a client that does not hold the device; see `DevicePort.command`. Returns `undefined` if the
+ * gateway has no such client.
+ */
 export type Relay = (device: DeviceRef, route: LastRoute, command: PortCommand) => Promise<unknown> | undefined;
 
-/** What the gateways of a node tell the cluster. It publishes `online` and `offline`, and has one responder for all command topics. */
+/**
+ * The interface between the gateways of a node and the device directory. There is one per node, shared by all its
+ * gateways.
+ *
+ * Gateways call it to check logins, to attach devices and to write their logs. Attached devices are tracked in `held`,
+ * which publishes `online` and `offline`. In the other direction it delivers commands to devices, both from calls to
+ * this node and from requests on the bus.
+ *
+ * While at least one gateway is open, it has two subscriptions: one responder for all command topics, and one for the
+ * `online` events of other nodes, which show that a device has moved.
+ */
 export class GatewayHost {
   readonly held: HeldDevices;
   readonly visits: DeviceVisits;
@@ -52,7 +65,7 @@ export class GatewayHost {
   readonly #logins: DeviceLogins;
   readonly #gateways = new Set<{ readonly relay: Relay | undefined }>();
   #subscriptions: readonly BusSubscription[] = [];
-  /** What stands before the patterns. */
+  /** Prefixes of the subscribed patterns: the empty one, and that of tenants once they are enabled. */
   #roots: readonly string[] = [''];
 
   constructor(context: DirectoryContext, owners: Owners, peers: HostPeers) {
@@ -64,7 +77,7 @@ export class GatewayHost {
     this.#logins = new DeviceLogins(context, owners, this.held, peers.register);
   }
 
-  /** A gateway starts. It calls the returned function when it stops. */
+  /** Registers a gateway that is starting. The gateway calls the returned function when it stops. */
   open(relay?: Relay): Unlisten {
     const { bus } = this.#context;
     if (this.#gateways.size === 0) {
@@ -91,7 +104,7 @@ export class GatewayHost {
     };
   }
 
-  /** Also takes the topics of tenants from now on. */
+  /** Extends the subscriptions to the topics of tenants. */
   followTenants(): void {
     this.#roots = ['', busRootOf('{tenant}')];
     if (this.#gateways.size === 0) return;
@@ -104,7 +117,10 @@ export class GatewayHost {
     return this.#roots.map((root) => root + pattern);
   }
 
-  /** Says whether a device may come online; at once if its product accepts every device and there is no `check`. Logs a refusal. Never rejects. */
+  /**
+   * Decides whether a device may come online. The result is synchronous if its product accepts every device and there
+   * is no `check`. Logs a refusal. Never rejects.
+   */
   admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict> {
     if (findName(device) === undefined) return 'not-authorized';
     const policy = this.#context.products.find(device.product)?.model;
@@ -123,29 +139,32 @@ export class GatewayHost {
     return this.#logins.decide({ device, verify, ...more });
   }
 
-  /** The old secrets whose connections at this node must end. */
+  /** Rotated secrets whose connections at this node must be closed when their overlap ends. */
   get overlaps(): DeviceLogins['overlaps'] {
     return this.#logins.overlaps;
   }
 
-  /** A login that only names the device. */
+  /** Checks a login that names the device, but presents no secret. */
   identify(device: DeviceRef): Promise<DeviceVerdict> {
     return this.#logins.decide({ device, lacksProof: true });
   }
 
-  /** The device is online at this node. A second call replaces the port, without `drop`; the earlier handle then does nothing. */
+  /**
+   * Marks the device as online at this node. A second call replaces the port without calling `drop`, and the earlier
+   * handle then does nothing.
+   */
   attach(device: DeviceRef, port: DevicePort): AttachedDevice {
     return this.held.attach(device, port);
   }
 
-  /** The device has said that it is offline. Ends it at the node that has it. */
+  /** Handles a device that has declared itself offline, by ending its session at the node that holds it. */
   leave(device: DeviceRef): void {
     this.#owners.call(refToName(device), 'leave', undefined).catch((error: unknown) => {
       this.#context.logger.warn('a device said that it is offline, but its record is out of reach', { device, error });
     });
   }
 
-  /** Says which of these devices were removed from the directory, and when. */
+  /** Finds which of these devices were removed from the directory, and when. */
   findRemovals(names: readonly string[]): Promise<readonly Removal[]> {
     return findRemovedRecords(this.#owners, names);
   }
@@ -156,12 +175,12 @@ export class GatewayHost {
     if (name !== undefined) this.held.log(name, kind, text);
   }
 
-  /** Counts and logs something of a device that is given up, see `HeldDevices.reportDrop`. */
+  /** Counts and logs dropped data of a device. See `HeldDevices.reportDrop`. */
   reportDrop(device: DeviceRef, why: string): void {
     this.held.reportDrop(refToName(device), why);
   }
 
-  /** Whether a device has an entry or has reported. False if its record is out of reach. */
+  /** Checks whether a device has an entry or has reported values. False if its record is unreachable. */
   isKnown(device: DeviceRef): Promise<boolean> {
     return this.#peers.isKnown(refToName(device)).catch((error: unknown) => {
       reportRetry(this.#context, error);
@@ -169,7 +188,7 @@ export class GatewayHost {
     });
   }
 
-  /** Sends a command to a device of this node; `undefined` if it is not here. */
+  /** Sends a command to a device that this node holds. Resolves with `undefined` if it does not hold the device. */
   command(name: string, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
     return traceCommand(this.#context.bus.tracing, { kind: 'server', name, order }, () =>
       this.#command(name, order, caller),
@@ -183,7 +202,10 @@ export class GatewayHost {
     return this.#send(name, order, caller, (command) => this.#run(held, command));
   }
 
-  /** Sends a command to a device that has no connection; `undefined` if no client here takes its commands. */
+  /**
+   * Sends a command to a connectionless device. Resolves with `undefined` if no client at this node accepts its
+   * commands.
+   */
   relay(name: string, route: LastRoute, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
     return this.#send(name, order, caller, (command) => this.#relay(name, route, command));
   }
@@ -242,7 +264,7 @@ export class GatewayHost {
     }
   }
 
-  /** The device of a command topic, if it is connected to this node. */
+  /** Returns the device of a command topic, if it is connected directly to this node. */
   #findCommanded(topic: string): HeldDevice | undefined {
     const segments = topicToSegments(topic);
     const tenant = segments[0] === 'device' ? undefined : segments.splice(0, 2)[1];
@@ -252,7 +274,10 @@ export class GatewayHost {
     return held?.edge === undefined ? held : undefined;
   }
 
-  /** Nodes of earlier releases send a request to every gateway. All but the device's node end it without an answer. */
+  /**
+   * Handles a command request from the bus. Nodes of earlier releases send it to every gateway, so all nodes but the
+   * device's end it without a reply.
+   */
   #onRequest(event: BusEvent, cancel: CancelToken): unknown {
     const held = this.#findCommanded(event.topic);
     if (held === undefined) return noAnswers();
