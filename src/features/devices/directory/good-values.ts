@@ -4,14 +4,17 @@ import { isHeavy } from '../../../io/codec/known-bytes.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The properties of a report without the paths that its `quality` names. The latest values and the history have only good values. */
+/**
+ * Returns the properties of a report without the paths listed in its `quality`. Only these good values go into the
+ * latest values and the history.
+ */
 export function goodValues(properties: Fields, quality: unknown): Fields {
   return hasFields(quality) ? withoutPaths(properties, quality, '') : properties;
 }
 
 /**
- * The same for a report that no gateway has checked. Properties that are no object count as none. Returns `undefined` if a report with `quality`
- * is too heavy to be copied.
+ * Like `goodValues`, for a report that no gateway has validated. Properties that are not an object count as empty.
+ * Returns `undefined` if a report with `quality` is too large to copy.
  */
 export function findGoodValues(report: unknown): Fields | undefined {
   const [properties, quality] = [readField(report, 'properties'), readField(report, 'quality')];

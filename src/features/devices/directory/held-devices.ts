@@ -18,59 +18,96 @@ import { forEachAtOnce } from './directory-budget.js';
 import { Rounds } from './rounds.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 
-/** A device that this node has. */
+/** A device that this node holds: it is connected here, or counts as online here after its last message. */
 export interface HeldDevice {
   readonly name: string;
   readonly ref: DeviceRef;
   readonly port: DevicePort;
-  /** Behind an edge. The edge publishes its events and answers its command topics. */
+  /** The edge behind which the device is, if any. The edge publishes its events and responds on its command topics. */
   readonly edge: string | undefined;
+  /**
+   * How long the device stays online after each message, even without a connection. If undefined, it is online while it
+   * is connected.
+   */
   readonly onlineForMs: number | undefined;
-  /** Time without a message after which it is silent. */
+  /** Time without a message after which the device counts as silent. */
   readonly quietMs: number | undefined;
   readonly openedAt: MonotonicMs;
   state: 'online' | 'silent' | 'ended';
   isConnected: boolean;
-  /** Another node has had it, and no client has brought it here. */
+  /** True if the device was taken over from a lost node, and no client has attached it here. */
   readonly isAdopted?: true;
+  /**
+   * Identifies this session, and decides conflicts between nodes. Normally the version of its first claim. While it is
+   * 0, the next claim assigns it.
+   */
   session: number;
-  /** See `ReportOrder`. It begins as the version with which the device has come. */
+  /** Connection number for `ReportOrder`. Initially the version of the device's first claim. */
   connection: number;
-  /** Only after a report with a time. */
+  /** Tracks the device's clock. Created by the first report with a timestamp. */
   lag: ClockLag | undefined;
+  /** Version of the latest claim. */
   version: number;
+  /** Wall time at which the device entered its current state. */
   sinceMs: number;
+  /** When the last message arrived. Updated only if the device has `quietMs`. */
   heardAt: MonotonicMs;
-  /** With `onlineForMs`: a message from this time on needs a new claim, because it keeps the device online beyond the last one. */
+  /**
+   * For a device with `onlineForMs`: a message at or after this time needs a new claim, because it keeps the device
+   * online beyond what the last claim covers.
+   */
   renewAt: number;
   cancelTimer: CancelTimer | undefined;
 }
 
-/** Reasons after which a device is not expected back at once. */
+/** Disconnect reasons after which a device is not expected to return immediately. */
 const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported']);
-/** Old nodes take two connections within this time for simultaneous, and let the greater node name win. */
+/**
+ * Nodes of earlier releases treat two connections within this time as simultaneous, and let the greater node name win.
+ */
 const concurrentMs = 1000;
-/** A session that gives way counts as older by this time, in the unit of versions. */
+/** A session with `givesWay` is backdated by this many microseconds, so that it loses against a concurrent one. */
 const givesWayUs = 1_000_000;
 
-/** The owner of a record has answered the first claim of a connection within this time. */
+/** Time within which the record's owner is expected to respond to the first claim of a connection. */
 const firstAnswerMs = 5000;
 
-/** A claim promises this part of `onlineFor` in addition, so that few messages need a new one. After a crash, a device is silent that much later. */
+/**
+ * Fraction of `onlineFor` by which a claim is extended, so that few messages need a new claim. After a crash, a device
+ * becomes silent that much later.
+ */
 const spareShare = 0.25;
 
-/** The devices of this node. It announces them, and keeps their records in step with what it has. */
+/**
+ * Tracks the devices that this node holds, publishes their `online` and `offline` events, and keeps their records up to
+ * date.
+ *
+ * Gateways and edges attach devices. Each change creates a claim, a versioned statement of where a device is and in
+ * which state, which the outbox sends to the record's owner. The owner decides between the claims of different nodes by
+ * their sessions, and evicts the loser.
+ *
+ * A device is `online`, `silent` (connected, but without a message for `quietMs`) or `ended`. A device with
+ * `onlineForMs` stays online without a connection, and ends when that time has passed. If its node is lost, the
+ * record's owner adopts it.
+ *
+ * Invariants:
+ * - There is at most one `HeldDevice` per name, and an ended one is in none of the maps.
+ * - Every claim has a new, higher version.
+ * - Each slot is periodically compared with its owner, which repairs lost or wrong records.
+ */
 export class HeldDevices {
   readonly outbox: UpdateOutbox;
   readonly versions: Versions = new Versions();
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
-  /** By slot, then by name. A slot stays when it is empty, because its records may still name this node. */
+  /** Held devices by slot, then by name. An empty slot is retained, because its records may still name this node. */
   readonly #slots = new Map<number, Map<string, HeldDevice>>();
+  /** Children that go offline with their parent, by the parent's name. */
   readonly #children = new Map<string, Set<HeldDevice>>();
   readonly #rounds: Rounds;
   readonly #log: LimitedLog;
   readonly #dropLimit = new KeyLimit(60_000, 10_000);
+  /** Number of reports that this node has ordered. See `arrival` in `ReportOrder`. */
   #arrivalCount = 0;
   #isStopped = false;
 
@@ -93,7 +130,7 @@ export class HeldDevices {
     const { name } = held;
     const slot = this.#owners.slotOf(name);
     const earlier = this.find(name);
-    // A device that opens a connection for each message has been online all the time.
+    // A device that opens a connection for each message counts as continuously online.
     const continues =
       earlier?.state === 'online' && earlier.onlineForMs !== undefined && parentOf(earlier) === parentOf(held);
     if (earlier !== undefined) this.#remove(earlier);
@@ -101,10 +138,12 @@ export class HeldDevices {
     this.#add(held);
     if (continues) {
       const { session, connection, version, sinceMs } = earlier;
-      // Commands look for the client of the claim, if the device has a server.
+      // If a server carries the device's messages, commands go to the client in the claim, so another client needs a
+      // new claim.
       const isSame = port.onlineForMs !== undefined || earlier.port.clientId === port.clientId;
       Object.assign(held, { session, connection, version, sinceMs, renewAt: isSame ? earlier.renewAt : 0 });
-      // Its first message here is newer than all that its earlier node has.
+      // An adopted device starts a new session, because its first message here is newer than anything at its previous
+      // node.
       if (earlier.isAdopted === true) held.session = held.connection = held.renewAt = 0;
       this.onHeard(held);
     } else {
@@ -114,7 +153,7 @@ export class HeldDevices {
     return new DeviceHandle(this, held, slot);
   }
 
-  /** The order of a report that arrives now. Without `held` its connection is unknown. */
+  /** Returns the order of a report that arrives now. Without `held`, its connection is unknown. */
   nextOrder(held: HeldDevice | undefined, ownMs: number | undefined): ReportOrder {
     this.#arrivalCount += 1;
     const nowMs = this.#context.clock.wallMs();
@@ -124,7 +163,7 @@ export class HeldDevices {
     return held.lag.isLive(nowMs, order[3]) ? [order[0], order[1], nowMs, order[3], true] : order;
   }
 
-  /** See `Eviction.stays`. */
+  /** Raises the connection number of a device above that of its stored values. See `Eviction.stays`. */
   onOvertaken({ name, stays, version }: Eviction): void {
     const { clock } = this.#context;
     const held = this.find(name);
@@ -132,12 +171,16 @@ export class HeldDevices {
     if (held === undefined || held.session !== stays || held.connection >= version) return;
     const { connection } = held;
     held.connection = this.versions.next(clock.wallMs());
-    // Only a wrong clock makes the first values of a connection look old. Otherwise they are old, as after a pause of this node.
+    // Renumber pending values only if a wrong clock has made them look old. Otherwise they really are old, as after a
+    // pause of this node.
     const isNew = clock.now() < after(held.openedAt, firstAnswerMs);
     if (isNew && version > 1000 * clock.wallMs()) this.outbox.renumber(name, connection, held.connection);
   }
 
-  /** Keeps a device of a node that is gone online for the rest of its time. It has no connection here, and no event says that it has come. */
+  /**
+   * Takes over a device of a lost node, and keeps it online for the rest of its time. It has no connection here, and no
+   * `online` event is published.
+   */
   adopt(name: string, claim: Claim): void {
     if (this.#isStopped || this.find(name) !== undefined) return;
     const { clock } = this.#context;
@@ -160,7 +203,7 @@ export class HeldDevices {
       heardAt: toMonotonicMs(clock.now() + heardMs - clock.wallMs()),
       isConnected: false,
       isAdopted: true,
-      // A little older, because the other node may only be partitioned, and then keeps the device.
+      // A slightly older session, because the other node may only be partitioned, and should then retain the device.
       session: session - 2,
       sinceMs,
     };
@@ -175,7 +218,10 @@ export class HeldDevices {
     this.outbox.log(name, [this.versions.next(timeMs), timeMs, self.name, kind, text.slice(0, 200)]);
   }
 
-  /** Counts something of a device that is given up. The logs of the node and of the device get each reason once a minute. */
+  /**
+   * Counts dropped data of a device. Each reason is written to the node's log and the device's log at most once a
+   * minute.
+   */
   reportDrop(name: string, why: string): void {
     const { count, clock } = this.#context;
     count('dropped');
@@ -184,29 +230,35 @@ export class HeldDevices {
     this.log(name, 'dropped', why);
   }
 
-  /** The time of the connection, because one that has missed a removal still belongs to the removed device. */
+  /**
+   * Returns the `since` of a device's updates. For a held device it is the time of its connection, because a connection
+   * that has missed a removal still belongs to the removed device.
+   */
   findSince(name: string): number {
     const held = this.find(name);
     if (held === undefined || held.session === 0) return this.versions.peek(this.#context.clock.wallMs());
     return held.session + (held.port.givesWay === true ? givesWayUs : 0);
   }
 
-  /** `atMs` is by the clock of the record's owner. A later connection must not look older, also if the clock here is slow. */
+  /**
+   * Handles the removal of a device. `atMs` is by the clock of the record's owner. Versions advance past it, so that a
+   * later connection does not look older even if the local clock is slow.
+   */
   onRemoved(name: string, atMs: number | undefined, isLate = false): void {
     const removed = atMs === undefined ? Infinity : Math.floor(atMs) * 1000;
     this.versions.see(removed);
     this.outbox.onRemoved(name, removed, isLate);
   }
 
-  /** Keeps values of a device that need not be online. */
+  /** Stores latest values of a device that need not be online. */
   keepValues(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial: boolean): void {
-    // Values need a record. This claim makes one, and loses against every other claim.
+    // Values need a record. This claim creates one, and loses against every other claim.
     const needsClaim = this.find(name) === undefined && !this.outbox.hasClaim(name);
     if (needsClaim) this.release(name, { state: 'unknown', epoch: 0, version: 0 });
     this.outbox.report(name, timeMs, properties, isPartial);
   }
 
-  /** Says whether the device was here. */
+  /** Ends a device's session unless it is newer than the evicted one. Returns whether it was ended. */
   evict({ name, session, version, reason }: Eviction): boolean {
     const held = this.find(name);
     this.versions.see(version);
@@ -216,7 +268,7 @@ export class HeldDevices {
     return true;
   }
 
-  /** Another node has announced a device. Old nodes give no session. */
+  /** Handles an `online` event of another node. Nodes of earlier releases send no session. */
   onOnlineAt(node: string, name: string, session: number | undefined): void {
     const { clock, self } = this.#context;
     const held = this.find(name);
@@ -227,12 +279,12 @@ export class HeldDevices {
         : isNewerSession({ node, session }, { node: self.name, session: held.session });
     if (hasMoved) return this.#drop(held, 'moved');
     if (session === undefined) held.session = 0;
-    // The other node may have taken reports meanwhile.
+    // Start a new connection number, because the other node may have received reports in the meantime.
     held.connection = 0;
     this.#assert(held);
   }
 
-  /** Tells the owner about a device that this node does not have. */
+  /** Sends the owner a claim for a device that this node does not hold. Returns the claim's version. */
   release(name: string, facts: Pick<Claim, 'state'> & Partial<Claim>, mayReturn = false): number {
     const { clock, self } = this.#context;
     const sinceMs = clock.wallMs();
@@ -261,7 +313,10 @@ export class HeldDevices {
     return this.outbox.stop();
   }
 
-  /** The owner of its record adopts the device when this node has gone. */
+  /**
+   * Releases a device on shutdown without marking it offline. The owner of its record adopts it when this node has
+   * gone.
+   */
   #leaveOnline(held: HeldDevice): void {
     this.#claim(held, 0);
     this.#remove(held);
@@ -311,7 +366,7 @@ export class HeldDevices {
     if (siblings?.delete(held) === true && siblings.size === 0) this.#children.delete(parent);
   }
 
-  /** A message of the device has arrived. */
+  /** Called for each message of the device. Resets its silence timeout, and renews its claim if necessary. */
   onHeard(held: HeldDevice): void {
     if (held.quietMs === undefined || held.state === 'ended') return;
     held.heardAt = this.#context.clock.now();
@@ -341,7 +396,7 @@ export class HeldDevices {
     );
   }
 
-  /** The device stays connected, so `online` and `offline` say nothing. */
+  /** Switches between online and silent. The device stays connected, so no `online` or `offline` event is published. */
   #change(held: HeldDevice, state: 'online' | 'silent'): void {
     held.state = state;
     held.sinceMs = this.#context.clock.wallMs();
@@ -375,6 +430,7 @@ export class HeldDevices {
     this.outbox.claim(held.name, withoutUndefined(claim), false);
   }
 
+  /** Sends a new claim, and publishes `online`. */
   #assert(held: HeldDevice): void {
     this.#claim(held);
     const { version, session, port, ref } = held;
@@ -390,7 +446,7 @@ export class HeldDevices {
     if (held.isConnected) held.port.drop(reason);
   }
 
-  /** Ends a device without a word to its port. */
+  /** Ends a device and its children, without notifying its own port. */
   end(held: HeldDevice, reason: string): void {
     if (held.state === 'ended') return;
     const { name, edge, ref } = held;
@@ -398,7 +454,7 @@ export class HeldDevices {
     this.log(name, 'disconnected', reason);
     const ownState = reason === 'silent' ? 'silent' : 'offline';
     const facts = { state: edge === undefined ? ownState : 'unknown', reason, edge, via: parentOf(held) } as const;
-    // After a move the claim counts only if the other node fails before it has told the owner.
+    // After a move, this claim takes effect only if the other node fails before its own claim reaches the owner.
     const version = this.release(name, facts, !finalReasons.has(reason));
     if (reason === 'moved') this.outbox.onMoved(name);
     else this.#announce(held, offlineTopic(ref), { reason, version });
@@ -418,7 +474,10 @@ export class HeldDevices {
     });
   }
 
-  /** Records can be lost, or changed by an owner that missed this node. A digest finds that with one small call for each slot. */
+  /**
+   * Compares the devices of a slot with their records, and repairs differences. Records can be lost, or changed by an
+   * owner that considered this node dead. A digest detects that with one small call per slot.
+   */
   async #compare(slot: number, devices: ReadonlyMap<string, HeldDevice>): Promise<void> {
     const { throttle, self, count } = this.#context;
     await throttle.awaitTurn(1 + devices.size / 50);
@@ -440,7 +499,7 @@ export class HeldDevices {
   }
 }
 
-/** A class, because closures would take 400 bytes more for each device. */
+/** The handle that `attach` returns. It is a class, because closures would take 400 more bytes per device. */
 class DeviceHandle implements AttachedDevice {
   readonly #devices: HeldDevices;
   readonly #held: HeldDevice;

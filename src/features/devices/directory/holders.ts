@@ -11,30 +11,33 @@ import type { Eviction, NodeCalls } from './directory-calls.js';
 import type { IndexAnswer } from './record-index.js';
 import { type DeviceOverlap, overlapToKey } from './secrets/overlap-ends.js';
 
-/** Why the logins of a device end. */
+/** Why the logins of a device are revoked. */
 export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';
 
-/** A change of a device that has ended its logins. */
+/** A revocation of the logins of a device. */
 export interface EndedLogin {
   readonly name: string;
   readonly reason: LoginEnd;
-  /** By the clock of the owner of its record. */
+  /** Time of the revocation, by the clock of the record's owner. */
   readonly atMs: number;
-  /** The logins end later, and only those of old secrets. `name` is then the key of this. */
+  /**
+   * If set, only logins with old secrets are revoked, and only when the overlap ends. `name` is then the key of the
+   * overlap.
+   */
   readonly overlap?: DeviceOverlap | undefined;
 }
 
-/** A device that was removed, by the clock of the owner of its record. */
+/** A removed device, with the time of the removal by the clock of the record's owner. */
 export type Removal = readonly [name: string, atMs: number];
 
-/** How the messages of a device came, as its claim has it. */
+/** The route by which a device's last messages arrived, as recorded in its claim. */
 export interface LastRoute {
   readonly topic: string;
   readonly clientId?: string | undefined;
   readonly via?: string | undefined;
 }
 
-/** Lets other nodes reach the devices of a node. */
+/** The service through which other nodes reach the devices and records of a node. */
 export const holderContract = defineService('scalebus.device-holder', {
   version: '1.0.0',
   methods: {
@@ -44,7 +47,7 @@ export const holderContract = defineService('scalebus.device-holder', {
       DeviceCommandOutcome | undefined
     >(),
     evict: call<Eviction, boolean>(),
-    /** Earlier builds give no time. */
+    /** Revokes the logins of a device. Earlier builds send no `atMs`. */
     revoke: call<Omit<EndedLogin, 'atMs'> & { readonly atMs?: number }>({ idempotent: true }),
     endedSince: call<number, readonly EndedLogin[]>({ idempotent: true }),
     removals: call<readonly string[], readonly Removal[]>({ idempotent: true }),
@@ -59,10 +62,12 @@ export const holderContract = defineService('scalebus.device-holder', {
   },
 });
 
-/** Time for a node to answer from its memory. */
+/** Timeout of a call that a node can serve from memory. */
 const answerMs = 1000;
 
-/** The way to the nodes that have devices. The methods reject like a call of a service. */
+/**
+ * Client for the holders, which are the nodes to which devices are connected. Its methods reject like any service call.
+ */
 export class Holders {
   readonly #node: Pick<HostNode, 'rpc' | 'bus' | 'parts'>;
   readonly #client;
@@ -72,19 +77,22 @@ export class Holders {
     this.#client = rpc.client(holderContract);
   }
 
-  /** `undefined` if the node does not have the device. */
+  /** Sends a command through a node. Resolves with `undefined` if that node does not hold the device. */
   command(node: string, name: string, order: Order, signal?: AbortSignal): Promise<DeviceCommandOutcome | undefined> {
-    // The device's node ends the wait, so that a silent device is not mistaken for a silent node.
+    // The call has a longer timeout than the command, so that a silent device is not mistaken for a silent node.
     const timeoutMs = order.timeoutMs + 2 * answerMs;
     return this.#client.command({ name, order }, withoutUndefined({ node, signal, timeoutMs }));
   }
 
-  /** The nodes that know `relay`. */
+  /** Lists the nodes that support `relay`. */
   listRelays(): readonly string[] {
     return this.#nodesWith('relay');
   }
 
-  /** Like `command`, for a device without a connection. `undefined` if no client of the node takes its commands. */
+  /**
+   * Like `command`, for a connectionless device. Resolves with `undefined` if no client of the node accepts its
+   * commands.
+   */
   relay(
     node: string,
     input: { readonly name: string; readonly order: Order; readonly route: LastRoute },
@@ -100,7 +108,7 @@ export class Holders {
     return this.#client.evict(eviction, { node });
   }
 
-  /** Ends the logins of a device on all nodes. Resolves with the nodes that have done it. Never rejects. */
+  /** Revokes the logins of a device on all nodes. Resolves with the nodes that have confirmed it. Never rejects. */
   async revoke(name: string, reason: LoginEnd, overlap?: DeviceOverlap): Promise<readonly string[]> {
     const nodes = this.#nodesWith('revoke');
     const atMs = this.#node.parts.clock.wallMs();
@@ -112,12 +120,18 @@ export class Holders {
     return nodes.filter((_node, index) => answers[index]?.status === 'fulfilled');
   }
 
-  /** Tells all nodes when an old secret ends. A node that is out of reach learns it like a revocation. Never rejects. */
+  /**
+   * Notifies all nodes of when an old secret expires. An unreachable node catches up as with a revocation. Never
+   * rejects.
+   */
   async tellOverlap(overlap: DeviceOverlap): Promise<void> {
     await this.revoke(overlapToKey(overlap), 'has a new secret', overlap);
   }
 
-  /** Lets all nodes read the wishes for products and labels again. Resolves with false if one has not done it. Never rejects. */
+  /**
+   * Makes all nodes reload the desired values for products and labels. Resolves with false if any node fails. Never
+   * rejects.
+   */
   async refreshWishes(): Promise<boolean> {
     const asked = this.#nodesWith('refreshWishes').map((node) =>
       this.#client.refreshWishes(undefined, { node, timeoutMs: 3 * answerMs }),
@@ -125,20 +139,23 @@ export class Holders {
     return (await Promise.allSettled(asked)).every(({ status }) => status === 'fulfilled');
   }
 
-  /** The nodes that keep device records and do not know desired state. */
+  /** Lists the nodes that store device records, but do not support desired state. */
   listWithoutWishes(): readonly string[] {
     return findLacking(this.#node.rpc.instances(holderContract.name), byMethod('refreshWishes'));
   }
 
-  /** Says whether a node keeps a device although another client wants it. */
+  /** Checks whether a node retains a device that another client is trying to use. See `DeviceVisits`. */
   visit(node: string, visit: Visit): Promise<boolean> {
     const options = { node, timeoutMs: answerMs };
     if (this.#nodesWith('visit').includes(node)) return this.#client.visit(visit, options);
-    // An older node could not take the reply.
+    // Fallback for an older node, which could not accept the visit's reply.
     return visit.hasConnection && !visit.reply ? this.#client.has(visit.name, options) : Promise.resolve(false);
   }
 
-  /** Asks each node that can for its part of a page. The slots spread the names evenly, so three standard deviations more nearly always fill the page. */
+  /**
+   * Requests part of a page from each node that supports it. Slots spread the names evenly, so the mean share plus
+   * three standard deviations nearly always fills the page.
+   */
   list(input: NodeCalls['list'][0]): readonly Promise<NodeCalls['list'][1]>[] {
     const nodes = this.#nodesWith('list');
     const mean = input.limit / nodes.length;
@@ -146,65 +163,68 @@ export class Holders {
     return nodes.map((node) => this.#client.list({ ...input, limit }, { node }));
   }
 
-  /** Asks each node that can for the counts of its records. */
+  /** Requests the record counts from each node that supports it. */
   count(input: NodeCalls['count'][0]): readonly Promise<NodeCalls['count'][1]>[] {
     return this.#nodesWith('count').map((node) => this.#client.count(input, { node }));
   }
 
-  /** The logins whose end a node has heard of. `undefined` while it is not known to have a directory. */
+  /**
+   * Fetches the revocations that a node knows. Resolves with `undefined` while the node is not known to run the
+   * directory.
+   */
   async endedSince(node: string, sinceMs: number): Promise<readonly EndedLogin[] | undefined> {
     const instance = this.#node.rpc.instances(holderContract.name).find((one) => one.node === node);
     if (instance === undefined) return undefined;
     return 'endedSince' in instance.service.methods ? this.#client.endedSince(sinceMs, { node }) : [];
   }
 
-  /** Asks one node which of these devices were removed. Finds none if no node can tell. */
+  /** Queries a random node for which of these devices were removed. Finds none if no node supports the query. */
   async removals(names: readonly string[]): Promise<readonly Removal[]> {
     const nodes = this.#nodesWith('removals');
     const node = findRandom(this.#node.parts.random, nodes);
     return node === undefined ? [] : this.#client.removals(names, { node, timeoutMs: 20 * answerMs });
   }
 
-  /** Asks each node that can for its records with these keys. */
+  /** Queries each node that supports it for its records with these index keys. */
   search(keys: readonly string[]): { readonly asked: readonly Promise<IndexAnswer>[]; readonly hasOldNodes: boolean } {
     const nodes = this.#nodesWith('search');
     const asked = nodes.map((node) => this.#client.search(keys, { node, timeoutMs: 5 * answerMs }));
     return { asked, hasOldNodes: nodes.length < this.#nodesWith('has').length };
   }
 
-  /** The nodes that know `lastVersion`. */
+  /** Lists the nodes that support `lastVersion`. */
   listVersioned(): readonly string[] {
     return this.#nodesWith('lastVersion');
   }
 
-  /** See `Versions.last`. */
+  /** Fetches a node's `Versions.last`. */
   lastVersion(node: string): Promise<number> {
     return this.#client.lastVersion(undefined, { node, timeoutMs: 5 * answerMs });
   }
 
-  /** What the node has not told the owner yet. */
+  /** Fetches the activity that a node has not yet sent to the record's owner. */
   activity(node: string, name: string): Promise<Activity> {
     return this.#client.activity(name, { node, timeoutMs: answerMs });
   }
 
-  /** Says whether a node without the directory answers a command topic. */
+  /** Checks whether a node without the directory responds on a command topic. */
   hasOldResponder(topic: string): boolean {
     const holders = new Set(this.#node.rpc.instances(holderContract).map(({ node }) => node));
     return this.#node.bus.explain(topic).responders.some(({ node }) => !holders.has(node));
   }
 
-  /** Asks all nodes, for a short time, which one has a device. Never rejects. */
+  /** Queries all nodes, with a short timeout, for the one that holds a device. Never rejects. */
   find(name: string): Promise<string | undefined> {
     return new Promise((resolve) => {
       const asked = this.#node.rpc.instances(holderContract).map(async ({ node }) => {
         if (await this.#client.has(name, { node, timeoutMs: answerMs })) resolve(node);
       });
-      // A node that does not answer could not send a command either.
+      // Failures are ignored, because a node that does not respond could not send a command either.
       void Promise.allSettled(asked).then(() => resolve(undefined));
     });
   }
 
-  /** Nodes of earlier releases lack some methods. */
+  /** Lists the nodes that have a method. Nodes of earlier releases do not have all of them. */
   #nodesWith(method: keyof typeof holderContract.methods): readonly string[] {
     return findCapable(this.#node.rpc.instances(holderContract.name), byMethod(method));
   }

@@ -5,10 +5,13 @@ import { dataKeysOf } from '../../../host/node-data-keys.js';
 import { hasStoredRole } from '../../../state/placement/api/stored-roles.js';
 import type { Devices } from '../api.js';
 
-/** The placement role that has the records of devices. */
+/** Name of the placement role that stores device records. */
 export const roleName = 'devices';
 
-/** An isolated node runs no listener that would start its directory, and the other nodes would wait for its records. */
+/**
+ * Starts the directory on an isolated node that has stored records. Such a node runs no listener that would start it,
+ * and the other nodes would wait for its records.
+ */
 export function serveIsolatedRecords(host: FeatureHost, start: () => Promise<unknown>): void {
   if (!isIsolated(host) || host.storage === undefined || !hasStoredRole(host.storage.state, roleName)) return;
   start().catch((error: unknown) => {
@@ -18,8 +21,8 @@ export function serveIsolatedRecords(host: FeatureHost, start: () => Promise<unk
 }
 
 /**
- * The directory starts with its first use, and only then converts its secrets. So a new data key starts it where records are stored. Otherwise the node
- * would report that the earlier key can go.
+ * Starts the directory on a node that has stored records and a new data key. The directory normally starts on first
+ * use, and only then re-encrypts its secrets. Without this, the node would report that the previous key can be removed.
  */
 export function convertIdleRecords(host: FeatureHost, devices: Pick<Devices, 'count'>): void {
   const keys = dataKeysOf(host);
@@ -27,7 +30,7 @@ export function convertIdleRecords(host: FeatureHost, devices: Pick<Devices, 'co
   const holder: SecretHolder = {
     isConverted: async () => false,
     convert: async () => {
-      // When each slot has answered, it has an owner that converts it.
+      // Once every slot has responded to the count, each has an owner that re-encrypts it.
       await devices.count();
       keys.holders.delete(holder);
       return false;

@@ -1,4 +1,4 @@
-/** For nodes of release 2ec91f2, which take a command only as a request on the bus. */
+/** Compatibility with nodes of release 2ec91f2, which accept a command only as a request on the bus. */
 import { AbortListener } from '../../../base/abort-listener.js';
 import { CancelSource } from '../../../base/cancel.js';
 import { commandTopic } from '../api/device-topic.js';
@@ -10,7 +10,7 @@ import type { Holders } from './holders.js';
 import { notedHeader } from './note-command.js';
 import type { DirectoryContext } from './directory-context.js';
 
-/** Sends a command to the gateways of such nodes, if there are any. Never rejects. */
+/** Sends a command to the gateways on nodes of that release, if there are any. Never rejects. */
 export async function requestOnBus(
   { context, holders }: { readonly context: DirectoryContext; readonly holders: Holders },
   name: string,

@@ -1,4 +1,4 @@
-/** For nodes of release 2ec91f2, which have no device directory. */
+/** Compatibility with nodes of release 2ec91f2, which have no device directory. */
 import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
 import { readField } from '../../../base/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
@@ -6,7 +6,10 @@ import { findCapturedName } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 
-/** Such nodes only publish `online` and `offline`, without a version. One newer node makes a claim of each such event. */
+/**
+ * Converts the unversioned `online` and `offline` events of old nodes into claims. A subscription group ensures that
+ * one newer node handles each event.
+ */
 export function followOldNodes({ bus, members, clock }: DirectoryContext, held: HeldDevices): BusSubscription {
   const onEvent = (event: BusEvent): void => {
     const { value, source: node, topic } = event;

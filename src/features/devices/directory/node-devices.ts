@@ -72,33 +72,43 @@ import { fullText, Registrations } from './registrations.js';
 import { SecretChanges } from './secrets/secret-changes.js';
 import type { SlotQueries } from './slot-queries.js';
 
-/** What `node.devices` needs. */
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly node: HostNode;
   readonly history: HistorySources;
-  /** Only with the option `copies`. */
+  /** Present only with replication (`copies`). */
   readonly durable: { readonly publisher: Sinks; readonly store: StateStore; readonly log: ValueLog } | undefined;
-  /** The `registeredDevicesMax` of a tenant. */
+  /** Returns the `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
   readonly loadWanted: () => Promise<(parts: WantedParts) => RunningWanted>;
 }
 
-/** What desired state gets of the directory. */
+/** The parts of the directory that the desired state module uses. */
 export interface WantedParts {
   readonly context: DirectoryContext;
   readonly deps: OwnerDeps;
   readonly owner: DirectoryOwner;
-  /** Gives a device an entry. */
+  /** Creates an entry for a device. */
   readonly put: (name: string) => Promise<unknown>;
 }
 
-/** For this time after a device has connected, a backup may still have values from its earlier node. */
+/** For this long after a device has connected, a backup may still have values from its previous node. */
 const recentMs = 60_000;
 
-/** The devices of the cluster, seen from one node. */
+/**
+ * Implements `node.devices`: the devices of the whole cluster, as seen from one node. It also assembles the parts of
+ * the directory on this node.
+ *
+ * Each device has one record, stored at its owner, which is the node to which placement has assigned its slot
+ * (`DirectoryOwner`). A connected device also has a holder, the node with its connection (`GatewayHost`, reached
+ * through `Holders`). Most methods validate their input and call the owner. Commands and `kick` read the record to find
+ * the holder, and then call that node.
+ *
+ * Latest values reach the record with a delay, so reads merge the record with the values that are still pending at the
+ * holder or in a backup. The desired state module is loaded lazily, through `wantedGate`.
+ */
 export class NodeDevices implements Devices {
   readonly host: GatewayHost;
-  /** Answers other nodes about the records of this one. */
+  /** Serves the queries of other nodes about this node's records. */
   readonly queries: SlotQueries;
   readonly wantedGate: WantedGate;
   readonly #sources: ListSources;
@@ -172,23 +182,29 @@ export class NodeDevices implements Devices {
     return this.wantedGate.isOpen && (await this.wantedGate.open()).unwant(target);
   }
 
-  /** Without a target, it lists the products and labels of `tenant`. */
+  /** Lists desired values. Without a target, it lists those for the products and labels of `tenant`. */
   async wanted(target?: string, tenant?: string): Promise<readonly WantedValues[]> {
     return this.wantedGate.isOpen ? (await this.wantedGate.open()).list(target, tenant) : [];
   }
 
-  /** Answers a device. It must not hear that nothing is wanted only because the owner of its record cannot tell. */
+  /**
+   * Reads the desired state on behalf of a device. Rejects if the record's owner cannot determine it, because the
+   * device must not be told that there is none.
+   */
   async askWanted(device: DeviceName): Promise<Pick<DeviceWanted, 'version' | 'values'>> {
     const { wanted } = await this.#owner.call(toName(device), 'get', { withWanted: true });
     if (wanted === undefined && this.wantedGate.isOpen) throw wishesOutOfReach();
     return { version: wanted?.version ?? 0, values: wanted?.values ?? {} };
   }
 
-  /** Like `get`, and says what the owner cannot tell: it has begun without its records, or has not read the wishes yet. */
+  /**
+   * Like `get`, with flags for what the owner cannot determine: it has started without its records, or has not loaded
+   * the desired values yet.
+   */
   async getWithDoubts(name: string): Promise<DeviceInfo & { mayLackEntry: boolean; isWantedUnknown: boolean }> {
     const { record, wanted, isPartial } = await this.#owner.call(name, 'get', { withWanted: true });
     const mayLackEntry = isPartial && record.entry === undefined && record.entryRevision === undefined;
-    // An owner of an earlier release will never tell.
+    // An owner of an earlier release will never report desired state, so it does not count as unknown.
     const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutWishes().length === 0;
     return {
       ...toInfo(name, record, wanted ?? undefined),
@@ -205,7 +221,7 @@ export class NodeDevices implements Devices {
     return countDevices(this.#sources, filter);
   }
 
-  /** How many more devices a tenant may register; `undefined` without a limit. */
+  /** Returns how many more devices a tenant may register, or `undefined` if it has no limit. */
   findCapacity(tenant: string): Promise<number | undefined> {
     return this.#registrations.findCapacity(toClusterName(tenant, ''));
   }
@@ -314,7 +330,9 @@ export class NodeDevices implements Devices {
     };
   }
 
-  /** Stores the values that `change` returns, unless newer ones have come. The value `undefined` hides a property. */
+  /**
+   * Stores the values that `change` returns, unless newer ones have arrived. The value `undefined` hides a property.
+   */
   async changeLatest(
     name: string,
     change: (latest: readonly LastValue[]) => Promise<readonly LastValue[]>,
@@ -334,7 +352,10 @@ export class NodeDevices implements Devices {
     return log.map(([, timeMs, node, kind, text]) => ({ timeMs, node, kind, text }));
   }
 
-  /** Checks a login that a device protocol has read. One without a proof passes only for a device without secrets. */
+  /**
+   * Checks a login that a device protocol has decoded. A login without a secret succeeds only for a device that has no
+   * secrets.
+   */
   async login({ device, secret, verify }: DeviceLogin): Promise<DeviceVerdict> {
     if (verify !== undefined) {
       return this.host.login(device, (secrets) => verify(secrets, this.#context.clock.wallMs()));
@@ -343,7 +364,7 @@ export class NodeDevices implements Devices {
     return this.host.login(device, ({ password }) => this.#isSame(password, secret));
   }
 
-  /** Answers a protocol. Rejects if records are out of reach. */
+  /** Handles a protocol's directory lookup. Rejects if records are unreachable. */
   async answer({ device, children, via }: DirectoryQuestion): Promise<DirectoryAnswer> {
     if (children !== undefined) return { products: await this.#search.findProducts(device, children) };
     const [{ settings = {}, parent, registered }, { properties }] = await Promise.all([
@@ -370,12 +391,12 @@ export class NodeDevices implements Devices {
     return rotateProduct(this.#deps.node, this.secrets, product, options);
   }
 
-  /** An edge begins to tell the states of its devices. */
+  /** Starts to track the device states that an edge reports. */
   openEdge(edge: DeviceEdge): EdgeDevices {
     return new EdgeDevices(this.#context, this.host.held, edge);
   }
 
-  /** Records and events may have been lost, or two halves of the cluster have met. */
+  /** Triggers reconciliation, because records and events may have been lost, or a partition may have healed. */
   onMembersChanged(): void {
     this.#owner.onMembersChanged();
     this.wantedGate.onMembersChanged();
@@ -397,7 +418,10 @@ export class NodeDevices implements Devices {
     this.#owner.stop();
   }
 
-  /** With `tenant` it finds only the devices of that tenant, and the caller MUST keep the client inside it. */
+  /**
+   * Authenticates a device by its token. With `tenant` it finds only that tenant's devices, and the caller MUST confine
+   * the client to the tenant.
+   */
   async admitByToken(token: string, tenant?: string): Promise<Admission> {
     const found = await this.#search
       .findByToken(token, tenant)
@@ -412,13 +436,13 @@ export class NodeDevices implements Devices {
     const { verdict, proof } = await this.#prove(device, tokenSecret, token);
     if (verdict !== 'admitted') return { kind: 'refused', reason: verdict };
     const user = refToName(device);
-    // An open product would also admit a device whose secrets have just been removed.
+    // Require a proof, because an open product would also admit a device whose secrets have just been removed.
     return proof === undefined
       ? { kind: 'refused', reason: 'bad-credentials' }
       : { ...toAdmission(user, proof, token), user };
   }
 
-  /** Checks a change of an entry, and gives it the form that is stored. */
+  /** Validates a change of an entry, and converts it to its stored form. */
   async #toChange(name: string, given: DeviceEntry): Promise<DeviceEntry> {
     checkEntry(name, given);
     const { displayName, ...entry } = given;
@@ -442,7 +466,10 @@ export class NodeDevices implements Devices {
     return { verdict, proof };
   }
 
-  /** The comparison always takes the time for the given text, so it does not show the length of the secret. */
+  /**
+   * Compares secrets in a time that depends only on the given string, so that it does not reveal the length of the
+   * stored secret.
+   */
   #isSame(stored: string | undefined, given: string): boolean {
     const { secrets } = this.#deps;
     if (stored === undefined) return false;
@@ -456,8 +483,8 @@ export class NodeDevices implements Devices {
   }
 
   /**
-   * The device's node has the newest values, and a backup has them if that node is gone. The record is read again after them, because both forget
-   * what is stored there.
+   * Reads the current activity of a device. The holder has the newest values, or a backup if the holder is gone. The
+   * record is read again afterwards, because both forget values once they are stored in it.
    */
   async #activity(name: string): Promise<Activity> {
     const { holders, wire } = this.#deps;
@@ -478,11 +505,15 @@ export class NodeDevices implements Devices {
     return mergeActivity(wire.activityOf(await this.#record(name)), unsent);
   }
 
-  /** True if the node of the claim has all values that the record lacks. Then a reader asks no backup while that node answers. */
+  /**
+   * True if the node of the claim has all values that are missing from the record. No backup is then queried as long as
+   * that node responds.
+   */
   #isSettled(claim: DeviceRecord['claim']): boolean {
     const { members, clock } = this.#context;
     if (claim?.session === undefined || members.get(claim.node) !== claim.epoch) return false;
-    // A device that moves keeps its `sinceMs`. The session is the time of its connection, in microseconds.
+    // Use the session, which is the connection time in microseconds, because `sinceMs` does not change when a device
+    // moves.
     return clock.wallMs() - claim.session / 1000 >= recentMs;
   }
 }

@@ -4,22 +4,25 @@ import type { DeviceCommandOutcome } from '../api.js';
 import { nameToRef } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
 
-/** Marks a request on the bus whose sender tells the history itself. */
+/** Header that marks a bus request whose sender records the command in the history itself. */
 export const notedHeader = 'scalebus-noted';
 
-/** A command as it was given. */
+/** A command as it was issued. */
 export interface GivenCommand {
   readonly name: string;
   readonly input: unknown;
-  /** The account, if it did not come from a program. */
+  /** The account that issued the command, unless a program did. */
   readonly by?: string | undefined;
-  /** The node that it came from. */
+  /** The node at which the command was issued. */
   readonly node?: string;
-  /** Of a kept command. */
+  /** Id of the command, if it was queued. */
   readonly id?: string;
 }
 
-/** Call it when a command begins. The result takes its outcome; it is `undefined` if the device has no history. */
+/**
+ * Call this when a command begins. Returns a function that records the outcome in the history, or `undefined` if the
+ * device has no history.
+ */
 export function beginNote(
   { notes, clock }: Pick<DirectoryContext, 'notes' | 'clock'>,
   device: string,

@@ -1,14 +1,20 @@
 import { shareOfHeap } from '../../../base/heap-table.js';
 
-/** What the waiting values of one device take of the heap. */
+/** The heap usage of the pending values of one device. */
 export interface Weighed {
   heapBytes: number;
 }
 
-/** Usual reports fit into this, so devices with heavy values cannot take the capacity of the others. */
+/**
+ * Bytes per device that do not count towards the limit. Typical reports fit into this, so devices with large values
+ * cannot crowd out the others.
+ */
 const freeBytes = 4096;
 
-/** Limits the heap of the latest values that wait on a node. They wait as objects, which can take many times the bytes of their report. */
+/**
+ * Limits the heap used by the pending latest values of a node. They are held as objects, which can take many times the
+ * size of their report.
+ */
 export class OutboxCapacity {
   readonly #bytesMax: number;
   #bytes = 0;
@@ -17,7 +23,10 @@ export class OutboxCapacity {
     this.#bytesMax = shareOfHeap('deviceUpdates', heapLimitBytes);
   }
 
-  /** Counts a change. Returns false, and counts nothing, if the device would grow although there is no capacity. */
+  /**
+   * Accounts for a change in size. Returns false, and changes nothing, if the device would grow while the limit is
+   * reached.
+   */
   change(device: Weighed, bytes: number): boolean {
     const counted = Math.max(0, device.heapBytes + bytes - freeBytes) - Math.max(0, device.heapBytes - freeBytes);
     if (counted > 0 && this.#bytes >= this.#bytesMax) return false;
@@ -30,7 +39,7 @@ export class OutboxCapacity {
     this.change(device, -device.heapBytes);
   }
 
-  /** True if the values of this device should go to its record at once, so that capacity is left for the next ones. */
+  /** True if this device's values should be sent to its record immediately, to leave capacity for the next ones. */
   isUrgent({ heapBytes }: Weighed): boolean {
     return heapBytes > freeBytes && this.#bytes >= this.#bytesMax / 4;
   }

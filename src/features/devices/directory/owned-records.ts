@@ -20,22 +20,24 @@ export interface RecordUpdate {
 
 /** Keeps the desired state in the records up to date. */
 export interface RecordReviewer {
-  /** Gets each record that is about to be written, and returns it with its present state. */
+  /** Called for each record that is about to be written. Returns it with its current desired state. */
   revise(name: string, record: DeviceRecord): DeviceRecord;
-  /** The present desired state, and whether the record has it already. It changes nothing. */
+  /** Returns the current desired state, and whether the record already has it. Has no side effects. */
   describe(
     name: string,
     record: DeviceRecord,
   ): { readonly wanted: DeviceWanted | undefined; readonly isStored: boolean };
-  /** True if each record of the slot has its present desired state. */
+  /** True if every record of the slot has its current desired state. */
   isCurrent(slot: number): boolean;
-  /** The slot has other records now. */
+  /** Called when the records of a slot have been loaded or replaced. */
   onLoaded(slot: number): void;
 }
 
-/** Heads that cost as much as the work on one device. */
+/** Number of record headers that cost as much to scan as the work on one device. */
 const headsPerDevice = 100;
-/** Most of a usual record is its activity, which is not decoded with it. */
+/**
+ * Size up to which a record has no extra cost. Most of a typical record is its activity, which is not decoded with it.
+ */
 const usualBytes = 8192;
 
 /** The device records that this node owns. Reading and writing throw `unavailable` for the records of other nodes. */
@@ -43,9 +45,9 @@ export class OwnedRecords {
   readonly role: PlacedRole;
   readonly wire: DirectoryWire;
   readonly names: SortedNames;
-  /** Hears each change, also one that then fails. */
+  /** Called before each change is written, so also for one that then fails. */
   onWrite: (update: RecordUpdate) => void = () => undefined;
-  /** Only in a cluster that has desired values. */
+  /** Set only if the cluster has desired values. */
   reviewer: RecordReviewer | undefined;
   readonly #context: DirectoryContext;
   readonly #usage: Usage;
@@ -62,12 +64,18 @@ export class OwnedRecords {
     return this.wire.readRecord(this.role.read(name));
   }
 
-  /** How many further devices the reading of this record counts as: 0 for a usual one, and for that of another node. */
+  /**
+   * Returns the extra cost of reading a record, in devices of the CPU budget. It is 0 for a typical record, and for one
+   * that another node owns.
+   */
   weigh(name: string): number {
     return Math.max(0, this.#sizeOf(name) - usualBytes) / bytesPerDevice;
   }
 
-  /** Says why a record may not grow, and reports it. `findGrowth` gives the bytes, and runs only while memory is short. */
+  /**
+   * Checks whether a record may grow, and reports a refusal. `findGrowth` returns the growth in bytes, and is called
+   * only while memory is short.
+   */
   findRefusal(name: string, change: 'asked' | 'acknowledged', findGrowth: () => number): UsageRefusal | undefined {
     const growth = this.#usage.hasHeavyRecords() ? findGrowth() : 0;
     if (growth <= 0) return undefined;
@@ -79,7 +87,7 @@ export class OwnedRecords {
     });
   }
 
-  /** Counts the bytes of a slot again, because records also come and go without `write`. */
+  /** Recounts the bytes of a slot, because records are also added and removed without `write`. */
   recount(slot: number): void {
     const { records } = this.#usage;
     records.release(slot);
@@ -90,13 +98,13 @@ export class OwnedRecords {
     Array.from(this.role.records(slot, count));
   }
 
-  /** This node does not own the slot any more. */
+  /** Called when this node no longer owns the slot. */
   release(slot: number): void {
     this.names.forget(slot);
     this.#usage.records.release(slot);
   }
 
-  /** Visits the heads of the records of a slot, over several turns if they are many. */
+  /** Visits the record headers of a slot, over several turns of the event loop if there are many. */
   async walk(slot: number, visit: (name: string, head: RecordHead) => void): Promise<void> {
     let visited = 0;
     const needsPause = (name: string, { block, start }: ValuePlace): boolean => {
@@ -107,7 +115,7 @@ export class OwnedRecords {
     for (const _ of this.role.records(slot, needsPause)) await this.#context.throttle.awaitTurn(1);
   }
 
-  /** Changes records of one slot at once. When that is confirmed, it tells the watchers and resolves. */
+  /** Changes records of one slot in a single write. Once that is confirmed, it notifies watchers and resolves. */
   async write(updates: readonly RecordUpdate[]): Promise<void> {
     if (updates[0] === undefined) return;
     const context = this.#context;
@@ -116,7 +124,7 @@ export class OwnedRecords {
     const slot = this.role.slotOf(updates[0].name);
     for (const { name } of updates) this.names.add(slot, name);
     for (const update of updates) this.onWrite(update);
-    // A write can fail before or after it has changed the records, so they are measured.
+    // Measure the sizes before and after, because a failing write may or may not have changed the records.
     this.#count(slot, updates, -1);
     const writing = this.role.writeSlot(slot, changes);
     this.#count(slot, updates, 1);
@@ -136,7 +144,10 @@ export class OwnedRecords {
     announce(this.#context, `${deviceTopic(ref)}/${kind}`, name, value);
   }
 
-  /** Nodes and the operator follow all devices on one topic. A tenant gets the event again, with its own names. */
+  /**
+   * Publishes a state change. Nodes and the operator watch all devices below one topic root. A tenant gets a second
+   * event, with its own device names.
+   */
   #announceState(event: StateEvent): void {
     const { device: name } = event;
     announce(this.#context, stateTopic(nameToRef(name)), name, event);
@@ -171,7 +182,10 @@ function hasOtherWanted({ sync: one }: DeviceRecord, { sync: other }: DeviceReco
   return one?.version !== other?.version || one?.state !== other?.state;
 }
 
-/** Watchers also follow the node of a device: if the record is lost with that node, they alone can tell. */
+/**
+ * Checks whether watchers need an event. They also track a device's node, because if the record is lost with that node,
+ * only they can report it.
+ */
 function isChanged({ claim: one, entry }: DeviceRecord, { claim: other, entry: next }: DeviceRecord): boolean {
   return entry !== next || one?.state !== other?.state || one?.node !== other?.node || one?.epoch !== other?.epoch;
 }

@@ -8,15 +8,15 @@ import type { OwnedRecords } from './owned-records.js';
 import { forEachAtOnce } from './directory-budget.js';
 import { isSealedWith, markEntry, openEntry, sealEntry } from './sealed-secrets.js';
 
-/** Records in one write. An entry has up to 16 KiB. */
+/** Maximum number of records in one write. An entry has up to 16 KiB. */
 const recordsPerWrite = 50;
 
-/** Keeps the secrets in the device records of this node under its data key. */
+/** Encrypts the secrets in this node's device records with its data key, and re-encrypts them after a key change. */
 export class OwnedSecrets implements SecretHolder {
   readonly #context: DirectoryContext;
   readonly #keys: DataKeys;
   readonly #records: OwnedRecords;
-  /** Slots that need no look. The data key of a node never changes while it runs. */
+  /** Slots that need no re-encryption. The data key of a node never changes while it runs. */
   readonly #converted = new Set<number>();
 
   constructor(context: DirectoryContext, records: OwnedRecords) {
@@ -25,7 +25,7 @@ export class OwnedSecrets implements SecretHolder {
     this.#records = records;
   }
 
-  /** An open entry as it is stored. */
+  /** Converts a decrypted entry to its stored form. */
   seal(name: string, entry: DeviceEntry): DeviceEntry {
     if (entry.secrets === undefined) return entry;
     const key = this.#keys.choice?.keyToWrite();
@@ -35,7 +35,10 @@ export class OwnedSecrets implements SecretHolder {
     return findTenant(name) === undefined ? entry : markEntry(entry, 'entry');
   }
 
-  /** Nothing waits between the look at the record and its change, so of two changes the second sees the first. */
+  /**
+   * Changes a secret. Nothing is awaited between reading and writing the record, so the second of two changes sees the
+   * first.
+   */
   async change(name: string, change: SecretChange): Promise<{ readonly refusal?: string }> {
     const before = this.#records.read(name);
     const entry = before.entry && openEntry(this.#keys, name, before.entry);
@@ -47,14 +50,14 @@ export class OwnedSecrets implements SecretHolder {
     return {};
   }
 
-  /** The slot may have records that need a conversion. */
+  /** Marks a slot as possibly having records that need re-encryption. */
   onLoaded(slot: number): void {
     this.#converted.delete(slot);
   }
 
   async isConverted(key: string): Promise<boolean> {
     for (const slot of this.#openSlots()) {
-      // Before the walk, so that a change during the walk takes it back.
+      // Mark the slot before the scan, so that a change during the scan clears the mark.
       this.#converted.add(slot);
       let isDone = false;
       try {
@@ -71,7 +74,7 @@ export class OwnedSecrets implements SecretHolder {
 
   async convert(key: string): Promise<boolean> {
     let hasWritten = false;
-    // A record that cannot be read must not keep the others as plain text.
+    // An unreadable record must not prevent the others from being encrypted.
     const faults: unknown[] = [];
     await forEachAtOnce(this.#openSlots(), 32, async (slot) => {
       const names = await this.#findOld(slot, key);
@@ -101,7 +104,10 @@ export class OwnedSecrets implements SecretHolder {
     return names;
   }
 
-  /** The revisions stay: watchers hear nothing, and a real change in another half of the cluster wins a merge. */
+  /**
+   * Re-encrypts one record. Its revisions do not change, so watchers get no event, and a real change on the other side
+   * of a partition wins the merge.
+   */
   #toChange(name: string, key: string, faults: unknown[]): { key: string; value: Uint8Array }[] {
     const record = this.#records.read(name);
     if (record.entry === undefined) return [];

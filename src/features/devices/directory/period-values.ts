@@ -7,7 +7,7 @@ type Total =
   | { readonly kind: 'object' | 'list'; readonly inner: PeriodValues }
   | { readonly kind: 'other'; readonly value: unknown };
 
-/** The reports of one period as one: at each path the mean of the numbers, or else the last value. */
+/** Aggregates the reports of one period: at each path the mean of the numbers, or else the last value. */
 export class PeriodValues {
   readonly #totals = new Map<string, Total>();
 
@@ -28,7 +28,7 @@ function addTo(total: Total | undefined, value: unknown): Total {
     return total;
   }
   if (isNumber(value)) return { kind: 'numbers', sum: value, count: 1 };
-  // A sensor that has no value once must not cost the means of its fields.
+  // A single `null` from a sensor must not discard the means of its fields.
   if (value === null && total !== undefined && total.kind !== 'other') return total;
   if (!hasFields(value) && !isChannels(value)) return { kind: 'other', value };
   const kind = Array.isArray(value) ? 'list' : 'object';
@@ -41,7 +41,10 @@ function isNumber(value: unknown): value is number {
   return Number.isFinite(value);
 }
 
-/** The items of other lists, such as the rows of a table, have no fixed places. */
+/**
+ * True for a short list of numbers, which is averaged by position. In other lists, such as the rows of a table,
+ * positions have no fixed meaning.
+ */
 function isChannels(value: unknown): value is readonly unknown[] {
   return isShortList(value) && value.length > 0 && value.every((item) => typeof item === 'number' || item === null);
 }

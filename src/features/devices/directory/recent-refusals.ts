@@ -5,23 +5,29 @@ import type { LogLine } from './activity.js';
 
 type Refusal = NonNullable<DeviceInfo['refused']>;
 
-/** A fault that lasts is refused again within this time. */
+/** How long a refusal is shown. A persistent error causes another refusal within this time. */
 const shownMs = 3_600_000;
 const knownMax = 5000;
 const unknownMax = 1000;
 
-/** The last refusal of the devices whose records this node owns. It is only in memory, so that made-up names cost no disk. The oldest make space. */
+/**
+ * The last refusal of each device whose record this node owns. Held only in memory, so that made-up names cost no disk
+ * space. The oldest are evicted.
+ */
 export class RecentRefusals {
   readonly #clock: Pick<Clock, 'wallMs'>;
   readonly #known = new BoundedMap<string, Refusal>(knownMax);
-  /** Apart, so that a stranger cannot push out the refusals of real devices. */
+  /**
+   * Refusals of names without a record. They are separate, so that an unauthenticated client cannot evict the refusals
+   * of real devices.
+   */
   readonly #unknown = new BoundedMap<string, Refusal>(unknownMax);
 
   constructor(clock: Pick<Clock, 'wallMs'>) {
     this.#clock = clock;
   }
 
-  /** Takes new lines of the log of a device. */
+  /** Records the last refusal among new lines of a device's log. */
   note(name: string, log: readonly LogLine[], hasRecord: boolean): void {
     const line = log.findLast((one) => one[3] === 'refused' || one[3] === 'unreadable');
     if (line === undefined) return;

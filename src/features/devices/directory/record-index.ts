@@ -10,44 +10,47 @@ import type { OwnedRecords, RecordUpdate } from './owned-records.js';
 import { forEachAtOnce } from './directory-budget.js';
 import { openEntry, secretNamesOf } from './sealed-secrets.js';
 
-/** A record that has one of the keys of a question. */
+/** A record that matches one of the keys of a query. */
 export interface IndexHit {
   readonly key: string;
   readonly name: string;
-  /** Its entry says so. Otherwise only its last connection does. */
+  /** True if the key comes from the device's entry, and false if only from its last connection. */
   readonly isEntered: boolean;
   readonly revision: number;
 }
 
-/** What one node finds in its records. */
+/** The search result of one node. */
 export interface IndexAnswer {
   readonly hits: readonly IndexHit[];
-  /** How many slots it has searched. */
+  /** Number of slots that the node has searched. */
   readonly slots: number;
 }
 
-/** The secret that logs a device in without its name. */
+/** Name of the secret with which a device logs in without giving its name. */
 export const tokenSecret = 'accessToken';
 
-/** The key of a child whose product is not known. `parent` is `product/id`. */
+/** Returns the index key of a child whose product is unknown. `parent` is `product/id`. */
 export function childKey(parent: string, id: string): string {
   return JSON.stringify([parent, id]);
 }
 
 /**
- * The key of a token. It is a hash, so that no token travels or stays in memory. Each tenant has keys of its own, so that its tokens cannot
- * show or lock out those of others.
+ * Returns the index key of a token. It is a hash, so that tokens are neither sent nor held in memory. Keys differ per
+ * tenant, so that one tenant's tokens cannot reveal or lock out those of another.
  */
 export function tokenKey(secrets: Secrets, token: string, tenant: string | undefined): string {
   return bytesToBase64(secrets.hmac(textToBytes(toLoginName(tenant, tokenSecret)), textToBytes(token)));
 }
 
-/** Finds the records of this node by something else than their name. It costs nothing until the first question. */
+/**
+ * Secondary index of this node's records, by child key and token key. It is built on the first query, and costs nothing
+ * before.
+ */
 export class RecordIndex {
   readonly #context: DirectoryContext;
   readonly #secrets: Secrets;
   readonly #records: OwnedRecords;
-  /** A name may be out of date, so each is checked against its record. */
+  /** Device names by key. A name may be stale, so each is checked against its record. */
   readonly #names = new Map<string, readonly string[]>();
   readonly #walks = new Map<number, Promise<void>>();
   readonly #walked = new Set<number>();
@@ -60,13 +63,13 @@ export class RecordIndex {
     records.onWrite = (update) => this.#onWrite(update);
   }
 
-  /** The slot has other records now. */
+  /** Invalidates the index of a slot whose records have been loaded or replaced. */
   onLoaded(slot: number): void {
     this.#walks.delete(slot);
     this.#walked.delete(slot);
   }
 
-  /** Rejects with `unavailable` if a slot moves meanwhile. */
+  /** Finds the records with these keys. Rejects with `unavailable` if a slot moves in the meantime. */
   async find(keys: readonly string[]): Promise<IndexAnswer> {
     const { role } = this.#records;
     const open = [...role.owned()].filter((slot) => !this.#walked.has(slot));
@@ -75,13 +78,13 @@ export class RecordIndex {
     return { hits, slots: [...role.owned()].filter((slot) => this.#walked.has(slot)).length };
   }
 
-  /** The write may fail, so no key is removed here. */
+  /** Indexes a changed record. Old keys are not removed here, because the write may fail. */
   #onWrite({ name, before, after }: RecordUpdate): void {
     const hasOtherKeys = before.entry !== after.entry || before.claim?.via !== after.claim?.via;
     if (this.#walks.size === 0 || !hasOtherKeys) return;
     this.#add(name, after);
     this.#changes += 1;
-    // Old keys would pile up, so the index starts again when they could be half of it.
+    // Stale keys accumulate, so the index is reset when they could make up half of it.
     if (this.#changes < Math.max(changesMin, this.#names.size / 2)) return;
     this.#changes = 0;
     for (const all of [this.#names, this.#walks, this.#walked]) all.clear();
@@ -123,7 +126,7 @@ export class RecordIndex {
     }
   }
 
-  /** Each key, and whether it comes from the entry. */
+  /** Returns each key of a record, and whether it comes from the entry. */
   #keysOf(name: string, { entry, claim }: DeviceRecord): ReadonlyMap<string, boolean> {
     const keys = new Map<string, boolean>();
     const parent = entry?.parent ?? claim?.via;
@@ -136,13 +139,13 @@ export class RecordIndex {
         keys.set(tokenKey(this.#secrets, token, findTenant(name)), true);
       }
     } catch (error) {
-      // The keys report a missing key themselves, and the other records must still be found.
+      // Debug level suffices, because `DataKeys` reports a missing key itself. The other records must still be indexed.
       this.#context.logger.debug('the token of a device cannot be decrypted', { device: name, error });
     }
     return keys;
   }
 }
 
-/** Names with one key. The oldest gives way; two are enough to see that a key is not unique. */
+/** Maximum number of names per key. The oldest is evicted; two are enough to see that a key is not unique. */
 const namesMax = 16;
 const changesMin = 10_000;

@@ -8,41 +8,53 @@ import type { OwnedRecords, RecordUpdate } from './owned-records.js';
 import { devicesPerTurn, forEachAtOnce } from './directory-budget.js';
 import { Rounds } from './rounds.js';
 
-/** Time for claims that waited for a new owner, so that a device that has reconnected is not reported offline. */
+/**
+ * Grace period after a slot is loaded, for claims that were waiting for the new owner. It keeps a device that has
+ * reconnected from being reported offline.
+ */
 const arrivalMs = 400;
-/** When two halves meet, records can arrive before the updates which say that their nodes are alive. */
+/**
+ * Grace period after a partition heals, because records can arrive before the membership updates that show their nodes
+ * to be alive.
+ */
 const meetingMs = 2000;
-/** Slots are swept side by side, because each waits for its writes. */
+/** Number of slots that are swept concurrently, because each waits for its writes. */
 const slotsAtOnce = 32;
-/** A device without an entry is forgotten when it was offline for this time. */
+/** A device without an entry is forgotten after it has been offline for this many seconds. */
 export const forgetS: number = forgetMs / 1000;
 
-/** Costs in the budget of the directory, where a usual device is 1. No measurement is recorded for these two; they date from commit d7c3d2329. */
+/** Cost of sweeping a slot in the directory's CPU budget, where a typical device costs 1. */
 const slotCost = 0.5;
 const forgetCost = 1;
 /**
- * A lost device is a record and an event. With a cost of 1 and writes twice as large, learning of a failure and reporting the first devices took
- * about 10 ms (commit 5493a3744).
+ * Cost of a lost device, which needs a record write and an event. With a cost of 1 and writes twice as large, detecting
+ * a failure and reporting the first devices took about 10 ms.
  */
 const lostDeviceCost = 1.5;
 const lostPerWrite = devicesPerTurn / 4;
 
-/** What the sweeper finds. */
+/** Callbacks for records that the sweeper finds. */
 export interface SweepHandlers {
   readonly onKept: (name: string) => void;
-  /** The node of a device is gone, but the device is online for a time after each message. */
+  /** Called for a device whose node is gone, but which stays online for a time after each message. */
   readonly onOrphan: (name: string, claim: Claim) => void;
 }
 
-/** Walks through the owned records: reports the devices of dead nodes, finds kept commands, and forgets old records. */
+/**
+ * Periodically scans the owned records. It marks the devices of dead nodes as offline, finds queued commands, and
+ * deletes unused records.
+ */
 export class RecordSweeper {
   readonly #context: DirectoryContext;
   readonly #records: OwnedRecords;
   readonly #handlers: SweepHandlers;
   readonly #rounds: Rounds;
   readonly #loadedAt = new Map<number, number>();
+  /** The `hashHolder` of each current member. */
   #live: ReadonlySet<number> = new Set();
+  /** When a member was last lost. */
   #lostAt = -Infinity;
+  /** No device is reported lost before this time. See `meetingMs`. */
   #pausedUntil = -Infinity;
 
   constructor(context: DirectoryContext, records: OwnedRecords, handlers: SweepHandlers) {

@@ -4,26 +4,32 @@ import { countRegistered, type ListSources } from './device-lists.js';
 import type { OwnerCalls, Owners } from './directory-calls.js';
 import { markEntry } from './sealed-secrets.js';
 
-/** What this node knows of the registered devices of one tenant. */
+/** This node's cached count of the registered devices of one tenant. */
 interface Tally {
   counted: Promise<number>;
   untilMs: number;
-  /** Devices that this node has registered since the count began, or is registering. */
+  /** Devices that this node has registered since the count began, or is still registering. */
   added: number;
   running: number;
 }
 
-/** A count visits the names of all devices, so many registrations share one. */
+/** How long a count is cached. Counting visits the names of all devices, so many registrations share one count. */
 const countMs = 5000;
-/** How long after its start a node waits for the nodes that have not returned from a restart of all. They may never come. */
+/**
+ * How long after its start a node waits for nodes that have not returned from a full cluster restart. They may never
+ * return.
+ */
 const missingWaitMs = 600_000;
 
-/** The records, and the nodes that may have more of them. */
+/** Access to the records, plus the missing nodes that may have more of them. */
 interface RegistrationSources extends ListSources {
   readonly owners: Owners & { readonly missingNodes: readonly string[] };
 }
 
-/** Writes entries, and keeps each tenant within its `registeredDevicesMax`. Other nodes' registrations are seen with the next count. */
+/**
+ * Writes entries, and enforces each tenant's `registeredDevicesMax`. Registrations at other nodes are only seen with
+ * the next count.
+ */
 export class Registrations {
   readonly #sources: RegistrationSources;
   readonly #waitsUntilMs: number;
@@ -36,7 +42,10 @@ export class Registrations {
     this.#waitsUntilMs = sources.context.clock.now() + missingWaitMs;
   }
 
-  /** `full`: the device is new, and its tenant has no capacity. Rejects if records are out of reach. */
+  /**
+   * Writes an entry. Resolves with `full` if the device is new and its tenant is at the limit. Rejects if records are
+   * unreachable.
+   */
   async put(name: string, given: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
     const { owners } = this.#sources;
     const tenant = findTenant(name);
@@ -57,7 +66,7 @@ export class Registrations {
     }
   }
 
-  /** How many more devices the tenant of this one may have; `undefined` without a limit. */
+  /** Returns how many more devices the tenant of this device may have, or `undefined` if it has no limit. */
   async findCapacity(name: string): Promise<number | undefined> {
     const tenant = findTenant(name);
     const most = tenant === undefined ? undefined : this.#findMax(tenant);
@@ -67,13 +76,16 @@ export class Registrations {
     return most - (await tally.counted) - tally.added;
   }
 
-  /** Its capacity is free at once. */
+  /** Expires the tenant's cached count, so that the capacity of a removed device is available immediately. */
   onRemoved(name: string): void {
     const tally = this.#tallies.get(findTenant(name) ?? '');
     if (tally !== undefined && Number.isFinite(tally.untilMs)) tally.untilMs = -Infinity;
   }
 
-  /** Each record has a second replica, so the count lacks none while only one node is missing. */
+  /**
+   * Throws `unavailable` if the count could be incomplete. Each record has a second replica, so one missing node does
+   * not matter.
+   */
   #requireAllRecords(): void {
     const { owners, context } = this.#sources;
     if (owners.missingNodes.length < 2 || context.clock.now() >= this.#waitsUntilMs) return;
@@ -93,15 +105,15 @@ export class Registrations {
     this.#tallies.set(tenant, tally);
     if (clock.now() < tally.untilMs) return tally;
     tally.untilMs = Infinity;
-    // The count may miss the writes that are under way.
+    // The count may miss writes that are in flight.
     tally.added = tally.running;
     tally.counted = countRegistered(sources, { registeredOf: tenant, scope: [toClusterName(tenant, '*')] });
     const [result] = await Promise.allSettled([tally.counted]);
-    // Each caller gets a failure from `counted`, and the next one counts again.
+    // A failure reaches each caller through `counted`, and is not cached.
     tally.untilMs = result.status === 'fulfilled' ? clock.now() + countMs : -Infinity;
     return tally;
   }
 }
 
-/** Why a device is not registered. */
+/** Message for a device that is refused because of its tenant's limit. */
 export const fullText = 'its tenant has as many registered devices as its registeredDevicesMax allows';

@@ -2,7 +2,10 @@ import type { Owners } from './directory-calls.js';
 import type { Removal } from './holders.js';
 import { forEachAtOnce } from './directory-budget.js';
 
-/** Those of the devices whose record is the empty one that a removal leaves. A device that the directory never had has no record. */
+/**
+ * Finds the devices whose record is the tombstone that a removal leaves. A device that the directory never knew has no
+ * record at all.
+ */
 export async function findRemovedRecords(owners: Owners, names: readonly string[]): Promise<readonly Removal[]> {
   const removals: Removal[] = [];
   await forEachAtOnce(names, 16, async (name) => {

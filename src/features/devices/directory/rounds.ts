@@ -4,12 +4,15 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 
 const pauseMsMax = 300_000;
 
-/** Repeats a check: soon after a change or a failure, then with doubling pauses. Two checks never run at once. */
+/**
+ * Runs a check repeatedly: soon after a change or a failure, then with exponential backoff. Two checks never run
+ * concurrently.
+ */
 export class Rounds {
   readonly #context: DirectoryContext;
   readonly #backoff: Backoff;
   readonly #check: () => Promise<void>;
-  /** Checks since the last change or failure. */
+  /** Number of checks since the last change or failure. */
   #quietRounds = Infinity;
   readonly #alarm: Alarm;
   #isRunning = false;
@@ -22,7 +25,7 @@ export class Rounds {
     this.#schedule(pauseMsMax);
   }
 
-  /** Begins again with the shortest pause. */
+  /** Resets the backoff to the shortest delay. */
   restart(delayMs: number = this.#backoff.backoffMs): void {
     this.#quietRounds = 0;
     this.#schedule(delayMs);

@@ -2,10 +2,13 @@ import { type DataKeys, keyOfSealed } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
 import { isNoteName } from '../machine/secret-notes.js';
 
-/** It stands before the name of an encrypted secret. So an older node keeps the value, and never takes it for the password. */
+/**
+ * Prefix of the name of an encrypted secret. An older node thus preserves the value, but never mistakes it for the
+ * password.
+ */
 export const sealedMark = '\0';
 
-/** It stands where an encrypted value has the id of its key. */
+/** Prefix of a plain value under a marked name, in the position where an encrypted value has its key id. */
 const unsealed = 'unsealed:';
 
 /** The names of the secrets of a stored entry. */
@@ -13,7 +16,7 @@ export function secretNamesOf(secrets: Readonly<Record<string, string>>): readon
   return [...new Set(Object.keys(secrets).flatMap((name) => (isNoteName(name) ? [] : name.replace(sealedMark, ''))))];
 }
 
-/** The entry with its secrets as plain text. Throws like `DataKeys.open`. */
+/** Returns the entry with its secrets decrypted. Throws like `DataKeys.open`. */
 export function openEntry(keys: DataKeys, device: string, entry: DeviceEntry): DeviceEntry {
   const stored = Object.entries(entry.secrets ?? {});
   const plain = stored.filter(([name]) => !name.startsWith(sealedMark));
@@ -24,11 +27,11 @@ export function openEntry(keys: DataKeys, device: string, entry: DeviceEntry): D
       name.slice(1),
       value.startsWith(unsealed) ? value.slice(unsealed.length) : keys.open(value, placeOf(device, name.slice(1))),
     ]);
-  // A plain value beside an encrypted one is newer: an older node has written it.
+  // If a secret has both a plain and an encrypted value, the plain one is newer: an older node has written it.
   return { ...entry, secrets: Object.fromEntries([...opened, ...plain]) };
 }
 
-/** An open entry with its secrets encrypted. */
+/** Encrypts the secrets of a decrypted entry. */
 export function sealEntry(keys: DataKeys, key: string, device: string, entry: DeviceEntry): DeviceEntry {
   if (entry.secrets === undefined) return entry;
   const sealed = Object.entries(entry.secrets).map(([name, value]) => [
@@ -39,8 +42,9 @@ export function sealEntry(keys: DataKeys, key: string, device: string, entry: De
 }
 
 /**
- * An open entry, or a change of one, with its plain secrets under the names of encrypted ones. A node that knows no tenants would admit their
- * devices as those of the operator. A change removes the plain names too, because its owner may be such a node.
+ * Moves the plain secrets of a tenant's entry, or of a change, under marked names. Otherwise a node without tenant
+ * support would admit these devices as the operator's. A change also removes the unmarked names, because the record's
+ * owner may be such a node.
  */
 export function markEntry(entry: DeviceEntry, what: 'entry' | 'change'): DeviceEntry {
   if (entry.secrets === undefined) return entry;
@@ -50,7 +54,7 @@ export function markEntry(entry: DeviceEntry, what: 'entry' | 'change'): DeviceE
   return { ...entry, secrets: Object.fromEntries([...marked, ...removed]) };
 }
 
-/** A change as it was before `markEntry`. */
+/** Reverses `markEntry` for a change. */
 export function unmarkChange(change: DeviceEntry): DeviceEntry {
   const marked = Object.entries(change.secrets ?? {}).filter(([name]) => name.startsWith(sealedMark));
   if (marked.length === 0) return change;
@@ -58,12 +62,12 @@ export function unmarkChange(change: DeviceEntry): DeviceEntry {
   return { ...change, secrets: Object.fromEntries(given) };
 }
 
-/** Says whether a stored entry has a secret that is not encrypted. */
+/** Checks whether a stored entry has an unencrypted secret. */
 export function hasPlainSecret({ secrets = {} }: DeviceEntry): boolean {
   return Object.entries(secrets).some(([name, value]) => !name.startsWith(sealedMark) || value.startsWith(unsealed));
 }
 
-/** Says whether each secret of a stored entry is encrypted with this key. */
+/** Checks whether every secret of a stored entry is encrypted with this key. */
 export function isSealedWith(key: string, entry: DeviceEntry | undefined): boolean {
   return Object.entries(entry?.secrets ?? {}).every(
     ([name, value]) => name.startsWith(sealedMark) && keyOfSealed(value) === key,
