@@ -12,19 +12,20 @@ import type { RecentRefusals } from './recent-refusals.js';
 import { NameSearch } from './lists/name-search.js';
 import { RecordSieve } from './lists/record-sieve.js';
 
-/** Names that cost as much as the work on two devices. */
+/** Number of names that cost as much to scan as the work on two devices. */
 const namesPerStep = 64;
-/** Names that one answer about all slots looks at, so that it comes within its deadline. */
+/** Maximum number of names that one query over all slots scans, so that it responds within its deadline. */
 const visitedMax = 100_000;
-/** Names that a list takes from one search through the slots. */
+/** Maximum number of names that a list takes from one search through the slots. */
 const foundMax = 4096;
 
-/** Answers questions about all devices of one slot that this node owns, or of all these slots. */
+/** Runs list, count and watch queries over the devices of one slot that this node owns, or of all its slots. */
 export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #throttle: TurnBudget;
   readonly #wanted: WantedGate;
   readonly #refusals: RecentRefusals;
+  /** Running total of scanned names, used to enforce `visitedMax`. */
   #scanned = 0;
 
   constructor(records: OwnedRecords, throttle: TurnBudget, wanted: WantedGate, refusals: RecentRefusals) {
@@ -34,7 +35,10 @@ export class SlotQueries {
     this.#throttle = throttle;
   }
 
-  /** True if each owned record has its present desired state. Until then, a filter by that state decodes records. */
+  /**
+   * True if every owned record has its current desired state. Until then, filtering by that state must decode the
+   * records.
+   */
   get hasWantedStates(): boolean {
     const { role, reviewer } = this.#records;
     return [...role.owned()].every((slot) => reviewer?.isCurrent(slot) === true);
@@ -92,7 +96,7 @@ export class SlotQueries {
     const search = new NameSearch(this.#records, this.#throttle, new RecordSieve(query), this.#servedSlots());
     const items: DeviceInfo[] = [];
     let visited = 0;
-    // A name that has passed the sieve may not match, so each further search takes more.
+    // A name that passes the prefilter may still not match, so each further search takes more names.
     for (let start = after, count = limit; ; count = Math.min(4 * count, foundMax)) {
       const found = await search.findFirst(start, count);
       for (const name of found.items) {
@@ -107,7 +111,10 @@ export class SlotQueries {
     }
   }
 
-  /** A node with very many devices leaves the rest of its slots to further calls. */
+  /**
+   * Counts the devices of the owned slots. A node with very many devices stops early, and the caller queries the
+   * remaining slots separately.
+   */
   async countOwned(query: ScopedQuery): Promise<NodeCalls['count'][1]> {
     const slots: number[] = [];
     const counts: [number, Record<DeviceState, number>][] = [];
@@ -136,7 +143,7 @@ export class SlotQueries {
     return { digest, states };
   }
 
-  /** It also has devices without a record. */
+  /** Lists recently refused devices, including those without a record. */
   async #listRefused(
     slots: readonly number[],
     { query, after, limit }: OwnerCalls['list'][0],
@@ -163,7 +170,10 @@ export class SlotQueries {
     return this.#findState(query, name, record) && this.#toInfo(name, record);
   }
 
-  /** The stored desired state is behind until a walk has reached the record, so a filter gets the present one. */
+  /**
+   * Returns the state of a device if it matches the query. The stored desired state is stale until a scan has reached
+   * the record, so the filter uses the current one.
+   */
   #findState(query: ScopedQuery, name: string, record: DeviceRecord): StateEvent | undefined {
     const state = toStateEvent(name, record);
     if (query.wanted === undefined) return matches(query, state) ? state : undefined;
@@ -185,7 +195,10 @@ export class SlotQueries {
     return [...role.owned()].filter((slot) => role.isServing(slot));
   }
 
-  /** Waits for its turn before the first record too, because the questions for many small slots arrive together. */
+  /**
+   * Visits the records of a slot. Also waits for the CPU budget before the first record, because the queries for many
+   * small slots arrive together.
+   */
   async #scan(slot: number, visit: (name: string, bytes: Uint8Array) => void): Promise<void> {
     let visited = 0;
     for (const [name, bytes] of this.#records.role.records(slot)) {
@@ -196,7 +209,7 @@ export class SlotQueries {
     }
   }
 
-  /** Gives the devices that match to `take`, in the order of their names, until it returns false. */
+  /** Passes the matching devices to `take` in name order, until it returns false. */
   async #select(
     slot: number,
     sieve: RecordSieve,
@@ -212,14 +225,14 @@ export class SlotQueries {
       if (sieve.passesName(name) && name > after && sieve.passesRecord(name, value, isCurrent)) names.push(name);
       return sieve.isTired;
     };
-    // The questions for many small slots arrive together.
+    // Wait for the CPU budget first, because the queries for many small slots arrive together.
     await this.#throttle.awaitTurn(0.25 + sieve.takeWork());
     for (const _ of this.#records.role.records(slot, visit)) await this.#throttle.awaitTurn(sieve.takeWork());
     await this.#throttle.awaitTurn(sieve.takeWork() + names.length / namesPerStep);
     for (const [index, name] of names.toSorted().entries()) {
       if (index % 8 === 4) await this.#throttle.awaitTurn(4);
       const weight = this.#records.weigh(name);
-      // The goal of the device before may have used up the turn.
+      // Computing the desired state of the previous device may have used up this turn's budget.
       if (weight > 0 || this.#records.reviewer !== undefined) await this.#throttle.awaitTurn(weight);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;

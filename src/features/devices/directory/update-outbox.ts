@@ -32,34 +32,40 @@ import { OutboxCapacity, type Weighed } from './outbox-capacity.js';
 import { devicesPerTurn } from './directory-budget.js';
 import type { ValueBackups } from './backups/value-backups.js';
 
-/** What the owner of a device's record has not confirmed yet. */
+/** The updates of one device that the owner of its record has not confirmed yet. */
 interface Unsent extends Weighed {
   /** See `DirectoryUpdate.since`. */
   readonly since: number;
-  /** The newest connection that was claimed, or 0. */
+  /** The newest session that was claimed, or 0. */
   session: number;
   claim: Claim | undefined;
-  /** The connection before `claim`. It is sent while `claim` waits for the device to return, and a stop saves it. */
+  /**
+   * The claim of the connection before `claim`. It is sent instead while `claim` waits for the device to reconnect, and
+   * is saved on stop.
+   */
   earlier: Claim | undefined;
   values: Map<string, LastValue> | undefined;
-  /** Reports that may still be refused. Readers and backups get their values, but the record does not. */
+  /** Reports that may still be refused. Readers and backups see their values, but the record does not get them yet. */
   pending: Set<KeptReport> | undefined;
   log: readonly LogLine[];
-  /** Values or log have changed since they were last sent. */
+  /** True if the values or the log have changed since they were last sent. */
   isChanged: boolean;
-  /** No backup has the log, so new lines are never deferred. */
+  /** True if the log has unsent lines. Backups do not hold the log, so these are never deferred. */
   hasNewLines: boolean;
 }
 
-/** A device that returns within this time was never offline. */
+/** A device that reconnects within this time is never reported offline. */
 const reconnectMs = 1000;
 const activityMs = 1000;
-/** With 250 names in each gap, a node stores the values of 1000 devices a second. Readers ask it for newer ones. */
+/**
+ * Interval between batches of up to 250 devices, so a node stores the values of 1,000 devices per second. Readers fetch
+ * newer values from the node itself.
+ */
 const activityGapMs = 250;
 const unsentMax = 500_000;
 const stopMsMax = 3000;
 
-/** What the outbox tells the devices of its node. */
+/** Callbacks from the outbox to the devices that this node holds. */
 export interface OutboxHandlers {
   evict(eviction: Eviction): void;
   /** See `Eviction.stays`. */
@@ -69,17 +75,31 @@ export interface OutboxHandlers {
   reportDrop(name: string, why: string): void;
 }
 
-/** Brings claims, values and log lines to the owners of the records. Only the newest of each device waits, and it is repeated until it arrives. */
+/**
+ * Buffers the claims, latest values and log lines of this node's devices, and sends them to the owners of their
+ * records. Updates are coalesced into one entry per device, and retried until the owner confirms them.
+ *
+ * When an entry is sent depends on what has changed:
+ * - A claim is sent immediately, unless the device may reconnect. Then it waits in `#leaving`.
+ * - Values and log lines wait in `#active` for at least `activityMs`, so that many reports share one write.
+ * - Values that a backup holds wait longer, in `#deferred`.
+ *
+ * Invariants:
+ * - Each slot has at most one call in flight, so its updates stay in order.
+ * - An entry is removed only when its claim is confirmed, nothing has changed since it was sent and no report is
+ *   pending, or when the device is removed.
+ * - Memory is bounded by `unsentMax` and `OutboxCapacity`. Data beyond these limits is dropped and reported.
+ */
 export class UpdateOutbox {
-  /** Only with the option `copies`. */
+  /** Set only with replication (`copies`). */
   backups: ValueBackups | undefined;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #handlers: OutboxHandlers;
   readonly #unsent = new SplitMap<string, Unsent>(hashText);
-  /** The names of `#unsent`, by slot. */
+  /** The keys of `#unsent`, grouped by slot. */
   readonly #bySlot = new Map<number, Set<string>>();
-  /** The names to send, for each slot that is being sent to. */
+  /** The names that are due, by slot. A slot is in this map exactly while its send loop runs. */
   readonly #due = new Map<number, Set<string>>();
   readonly #leaving: DelayedNames;
   readonly #active: DelayedNames;
@@ -112,12 +132,13 @@ export class UpdateOutbox {
     return this.#unsent.size;
   }
 
-  /** With `mayReturn`, the claim waits a moment for a new connection of the device. */
+  /** Queues a claim. With `mayReturn`, it is delayed briefly in case the device reconnects. */
   claim(name: string, claim: Claim, mayReturn: boolean): void {
     const unsent = this.#open(name, unsentMax);
     if (unsent === undefined) return;
     this.#leaving.delete(name);
-    // A device that comes and goes within a moment was online all the same.
+    // Retain the previous connection, because a device that connects and disconnects within a moment has still been
+    // online.
     if (unsent.claim?.session !== undefined) unsent.earlier = unsent.claim;
     unsent.claim = claim;
     unsent.session = claim.session ?? unsent.session;
@@ -129,12 +150,12 @@ export class UpdateOutbox {
     return this.#unsent.get(name)?.claim !== undefined;
   }
 
-  /** Keeps values that only their time orders. */
+  /** Queues values that are ordered only by their timestamp. */
   report(name: string, timeMs: number, properties: KeptReport['properties'], isPartial = false): void {
     this.keep(name, { timeMs, properties, isPartial, order: undefined });
   }
 
-  /** Runs for each report. */
+  /** Queues the values of a report. This is a hot path, which runs for every report. */
   keep(name: string, report: KeptReport): void {
     const unsent = this.#open(name, unsentMax);
     if (unsent === undefined) return;
@@ -158,7 +179,7 @@ export class UpdateOutbox {
     const unsent = this.#open(name, unsentMax);
     if (unsent !== undefined) (unsent.pending ??= new Set()).add(report);
     return (isAccepted) => {
-      // The device may have been removed meanwhile.
+      // The device may have been removed in the meantime.
       if (unsent?.pending?.delete(report) !== true || this.#unsent.get(name) !== unsent) return;
       if (isAccepted) {
         this.keep(name, report);
@@ -170,7 +191,7 @@ export class UpdateOutbox {
     };
   }
 
-  /** Gives the waiting values of a connection its new number. */
+  /** Moves the unsent values of a connection to its new connection number. */
   renumber(name: string, connection: number, next: number): void {
     const unsent = this.#unsent.get(name);
     if (unsent === undefined) return;
@@ -184,8 +205,8 @@ export class UpdateOutbox {
   }
 
   /**
-   * Gives the values of a device to a backup, see `ValueBackups.cover`. Its record can then wait for them. That is only for a device of this node,
-   * because readers ask the other nodes only for a while after a move.
+   * Replicates the values of a device to a backup (see `ValueBackups.cover`), so that the write to its record can be
+   * deferred. Only for a device that this node holds, because readers query other nodes only for a while after a move.
    */
   backUp(name: string, slot: number, lingers?: boolean): Promise<boolean> | undefined {
     const { backups } = this;
@@ -196,13 +217,13 @@ export class UpdateOutbox {
     return backups?.cover(name, lingers);
   }
 
-  /** Readers now ask another node about the device, so its values must not wait here. */
+  /** Sends the deferred values of a device that has moved, because readers now query another node. */
   onMoved(name: string): void {
     if (this.#deferred.delete(this.#owners.slotOf(name), name)) this.#send(name);
   }
 
   log(name: string, line: LogLine): void {
-    // Refusals of made-up names leave capacity for claims.
+    // Log lines get only half the capacity, so that refusals of made-up names leave room for claims.
     const unsent = this.#open(name, unsentMax / 2);
     if (unsent === undefined) return;
     unsent.log = addLine(unsent.log, line);
@@ -211,8 +232,9 @@ export class UpdateOutbox {
   }
 
   /**
-   * Nothing may bring the record of the device back, and readers must not get its values. After a late removal, the values may be those of the next
-   * device with this name. For a timely one no times are compared, because the clock here may be fast.
+   * Discards the updates of a removed device, so that they neither recreate its record nor reach readers. If the
+   * removal arrives late, the values may belong to a new device with the same name. For a timely removal no times are
+   * compared, because the local clock may be fast.
    */
   onRemoved(name: string, removed: number, isLate: boolean): void {
     this.backups?.held.forget(name, removed);
@@ -224,7 +246,11 @@ export class UpdateOutbox {
     this.#handlers.reportDrop(name, 'its latest values were mixed with those of a removed device');
   }
 
-  /** `isStored`: its record has all values, so it does no harm if the backup keeps them a little longer. */
+  /**
+   * Deletes the entry of a device.
+   * @param isStored - True if its record has all values, so that it is harmless if the backup holds them a little
+   * longer.
+   */
   forget(name: string, isStored = false): void {
     const unsent = this.#unsent.get(name);
     if (unsent !== undefined) this.#capacity.release(unsent);
@@ -232,7 +258,7 @@ export class UpdateOutbox {
     this.backups?.release(name, isStored);
   }
 
-  /** The values that wait. The claim comes with them, because values need a record. */
+  /** Returns the unstored values of a device, with its claim, because values need a record. */
   findUnstored(name: string): DirectoryUpdate | undefined {
     const unsent = this.#unsent.get(name);
     if (unsent === undefined) return undefined;
@@ -240,7 +266,7 @@ export class UpdateOutbox {
     return { name, claim, since, activity: { values: withPending(unsent), log: noActivity.log } };
   }
 
-  /** All values that wait. A claim comes with them only if the device may have no record yet. */
+  /** Returns all unstored values. A claim is included only if the device may not have a record yet. */
   async listUnstored(): Promise<readonly DirectoryUpdate[]> {
     const updates: DirectoryUpdate[] = [];
     for (const name of this.#unsent.keys()) {
@@ -256,7 +282,7 @@ export class UpdateOutbox {
     return unsent === undefined ? noActivity : { values: withPending(unsent), log: unsent.log };
   }
 
-  /** Sends what waits, for a limited time. The owners find out the rest when this node has left. */
+  /** Flushes the outbox, for a limited time. The owners detect the remaining state changes once this node has left. */
   async stop(): Promise<void> {
     const { clock } = this.#context;
     this.#leaving.clear();
@@ -267,7 +293,7 @@ export class UpdateOutbox {
     this.#isStopped = true;
   }
 
-  /** A value that is too large still ends the one before it. */
+  /** Returns `undefined` for a value that is too large, so that it still invalidates the previous value. */
   #keepSmall(name: string, property: string, given: unknown): unknown {
     if (isSmall(property, given)) return given;
     this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
@@ -311,7 +337,10 @@ export class UpdateOutbox {
     unsent.isChanged = true;
   }
 
-  /** Other devices of the slot go along before their time, because a write costs more than a device in it. Returns the number of all. */
+  /**
+   * Sends a device, and other devices of its slot ahead of their time, because a write costs more than an extra device
+   * in it. Returns the total number.
+   */
   #sendWithSlot(name: string, capacity: number): number {
     const slot = this.#owners.slotOf(name);
     let count = 1;
@@ -338,13 +367,13 @@ export class UpdateOutbox {
       const updates = this.#take(slot, names);
       try {
         const evictions = await this.#owners.call(slot, 'tell', updates);
-        // This may change the values, which a confirmation would forget.
+        // Handle these first: renumbering changes the values, and a confirmation would discard them.
         for (const one of evictions) if (one.stays !== undefined) this.#handlers.onOvertaken(one);
         for (const sent of updates) this.#confirm(sent);
         for (const one of evictions) if (one.stays === undefined) this.#handlers.evict(one);
       } catch (error) {
         reportRetry(this.#context, error);
-        // A value that cannot be encoded must not hold back the states of its slot.
+        // A value that cannot be encoded must not block the state updates of its slot.
         if (readField(error, 'code') === 'invalid-value') this.#dropValues(updates);
         for (const { name } of updates) names.add(name);
         const pause = readField(error, 'code') === 'overloaded' ? 1000 : 100;
@@ -414,12 +443,12 @@ function withPending(unsent: Unsent): readonly LastValue[] {
   return valuesOf({ values });
 }
 
-/** True for a number that has the same items as one of this report would have. */
+/** True if `last` is a number whose tuple has the same shape as a value of this report would have. */
 function isNumberLike(last: LastValue | undefined, { order }: KeptReport): last is LastValue {
   return last?.length === (order === undefined ? 3 : 5) && typeof last[2] === 'number';
 }
 
-/** The usual report makes no new values. */
+/** Updates a value in place, so that a typical report allocates nothing. */
 function replaceValue(last: LastValue, { timeMs, order }: KeptReport, value: number): void {
   if (isOlderValue(timeMs, last[1], order, last[4])) return;
   last[1] = timeMs;

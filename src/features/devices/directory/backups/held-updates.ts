@@ -1,20 +1,23 @@
 import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate } from '../directory-calls.js';
 
-/** A list of updates as a node sends it to its backup, and as the log of the backup has it. */
+/** An encoded list of updates, as a node sends it to its backup and as the backup logs it. */
 export interface EncodedUpdates {
   readonly names: readonly string[];
   readonly bytes: Uint8Array;
 }
 
-/** Throws `invalid-value`. */
+/** Throws `invalid-value` if an update cannot be encoded. */
 export function encodeUpdates(wire: DirectoryWire, updates: readonly DirectoryUpdate[]): EncodedUpdates {
   return { names: updates.map(({ name }) => name), bytes: wire.encode(updates) };
 }
 
 type FindUpdate = (name: string) => DirectoryUpdate | undefined;
 
-/** What a backup has of one life of a node, by the names of the devices. Nearly all updates are replaced unread, so they are decoded only on demand. */
+/**
+ * The updates that a backup holds for one epoch of a node, by device name. Nearly all are replaced without being read,
+ * so they are decoded lazily.
+ */
 export class HeldUpdates {
   readonly #wire: DirectoryWire;
   readonly #entries = new Map<string, DirectoryUpdate | FindUpdate>();
@@ -31,7 +34,7 @@ export class HeldUpdates {
     return this.#entries.keys();
   }
 
-  /** An update that was read no longer keeps the bytes of its list alive. */
+  /** Returns an update, and caches it in decoded form, so that it no longer references the bytes of its list. */
   get(name: string): DirectoryUpdate | undefined {
     const entry = this.#entries.get(name);
     if (typeof entry !== 'function') return entry;

@@ -11,52 +11,62 @@ import { type DeviceMarks, judgeOrigin } from './update-origin.js';
 import type { SavedValues } from './saved-values.js';
 import type { ValueLog } from './value-log.js';
 
-/** What a node gives to its backup. */
+/** A message from a node to its backup. */
 export interface BackupUpdates<Updates = EncodedUpdates> {
   readonly node: string;
   readonly epoch: number;
-  /** The updates. Each replaces the earlier one of its device. */
+  /** The new updates. Each replaces the earlier one of its device. */
   readonly news: Updates;
-  /** The records of these devices have everything. */
+  /** Devices whose records are now up to date, so that the backup can drop them. */
   readonly stored: readonly string[];
-  /** Rises with each try of the sender. */
+  /** Increases with each attempt of the sender. */
   readonly round: number;
-  /** Nothing of earlier rounds is needed any more. */
+  /** True if all updates from earlier rounds can be dropped. */
   readonly endsEarlier: boolean;
-  /** The answer need not wait for a sync. An earlier release never does. */
+  /** True if the response need not wait for a disk sync. An earlier release never waits. */
   readonly skipsSync?: boolean;
 }
 
-/** Updates that their records may lack, by the names of the devices. */
+/** Updates that may still be missing from their records, by device name. */
 interface Waiting {
   keys(): Iterable<string>;
   get(name: string): DirectoryUpdate | readonly DirectoryUpdate[] | undefined;
   delete(name: string): void;
 }
 
-/** What a node holds for another one. */
+/** The updates that this node holds as the backup of one node. */
 interface Held {
   readonly epoch: number;
   readonly updates: HeldUpdates;
   readonly rounds: Map<string, number>;
 }
 
-/** Slots that get the values of a lost node at a time. */
+/** Number of slots to which the values of a lost node are written concurrently. */
 const storesAtOnce = 32;
 const stopMsMax = 3000;
-/** A write without a sync is far quicker on a sound disk. A slow disk must not delay reports that another node has synced. */
+/**
+ * Maximum wait for the unsynced log write of this node's own values. A healthy disk is far quicker, and a slow one must
+ * not delay reports that another node has synced.
+ */
 const ownWriteMsMax = 50;
 
-/** The values that this node has as a backup, or from before its start. It shows them to readers, and stores them if their node is gone. */
+/**
+ * The receiving side of `ValueBackups`: the latest values that this node holds as a backup, or has recovered from
+ * before its start. It serves them to readers, and writes them to their records if their node is gone.
+ *
+ * The updates of a node are in `#held` while that node is a member with the same epoch. After that they are orphans,
+ * and are retried until their records have them. Every change also goes to the `ValueLog`, whose contents become
+ * orphans after a crash. On stop, what is left goes to `SavedValues`.
+ */
 export class HeldValues {
   readonly wire: DirectoryWire;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #saved: SavedValues;
   readonly #log: ValueLog;
-  /** By the names of the nodes. A node has no more than its outbox takes. */
+  /** Backups by node name. Each is bounded by the size of that node's outbox. */
   readonly #held = new Map<string, Held>();
-  /** Of nodes that are gone, and from before a crash of this one, until the records have it. */
+  /** Updates of nodes that are gone, and from before a crash of this node, until their records have them. */
   readonly #orphans = new Set<HeldUpdates>();
   readonly #storing = new Set<Promise<unknown>>();
   #isStopped = false;
@@ -72,9 +82,12 @@ export class HeldValues {
     for (const updates of log.takeFound()) void this.#adopt({ updates });
   }
 
-  /** Resolves when the updates are synced, unless `skipsSync` is set. If the disk fails, it rejects and has them in memory all the same. */
+  /**
+   * Holds the updates of a node. Resolves when they are synced to disk, unless `skipsSync` is set. If the disk fails it
+   * rejects, but still holds them in memory.
+   */
   async hold({ node, epoch, news: updates, stored, round, endsEarlier, skipsSync }: BackupUpdates): Promise<void> {
-    // The stop has saved what it had. After this refusal the node chooses another backup.
+    // Nothing more can be saved after the stop. This refusal makes the sender choose another backup.
     if (this.#isStopped) throw new ClusterError('unavailable', `node ${this.#context.self.name} stops`);
     const earlier = this.#held.get(node);
     if (earlier !== undefined && earlier.epoch !== epoch) void this.#adopt(earlier);
@@ -85,12 +98,13 @@ export class HeldValues {
     held.updates.setEncoded(updates);
     for (const name of updates.names) held.rounds.set(name, round);
     if (endsEarlier) for (const [name, kept] of held.rounds) if (kept < round && drop(held, name)) dropped.push(name);
-    // No later change of the members would tell of a node that has gone already.
+    // If the sender is already gone, no later membership change would trigger the adoption of its updates.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
     if (updates.names.length + dropped.length === 0) return;
     if (skipsSync !== true) return this.#log.add(held.updates, dropped, updates.bytes);
     const logged = this.#log.add(held.updates, dropped, updates.bytes, 'written');
-    // A peer sets `skipsSync` when this disk may hang, so it must not wait. Our own values wait for the write, to survive a crash of the process.
+    // A peer sets `skipsSync` when this disk may hang, so it must not wait. This node's own values wait for the write,
+    // to survive a process crash.
     if (node !== this.#context.self.name) logged.catch((error: unknown) => reportRetry(this.#context, error));
     else await endsInTime(this.#context.clock, ownWriteMsMax, logged);
   }
@@ -103,7 +117,10 @@ export class HeldValues {
       .reduce((sum, { activity = noActivity }) => mergeActivity(sum, activity), noActivity);
   }
 
-  /** The device was removed at this time, in the unit of versions. A node can hear of that late, and have values of the next device with this name. */
+  /**
+   * Drops the values of a device that was removed at `removed`, in microseconds. Newer values are retained: a node can
+   * learn of a removal late, and already hold values of a new device with the same name.
+   */
   forget(name: string, removed: number): void {
     for (const waiting of this.#all) {
       if ([waiting.get(name) ?? []].flat().every(({ since = 0 }) => since < removed)) waiting.delete(name);
@@ -118,16 +135,19 @@ export class HeldValues {
     }
   }
 
-  /** Stores all that this node holds, for a limited time. When it has left, the others may be too few to store anything. */
+  /**
+   * Writes everything that this node holds to the records, for a limited time. After it has left, the remaining nodes
+   * may be too few to store anything.
+   */
   async storeAll(): Promise<void> {
     for (const updates of this.#ofOthers) if (updates.size > 0) void this.#store(updates);
     if (this.#storing.size > 0) await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#storing));
   }
 
-  /** Saves `own`, and what no other node may have, in the data folder. Never rejects. */
+  /** Saves `own`, and the values that possibly no other node has, in the data directory. Never rejects. */
   async stop(own: readonly DirectoryUpdate[]): Promise<void> {
     this.#isStopped = true;
-    // A node that still counts as a member may have died.
+    // Include the updates of current members, because a node that still counts as a member may have died.
     const held = [...this.#orphans, ...this.#ofOthers];
     const left = [
       ...held.flatMap((updates) => [...updates.keys()].flatMap((name) => updates.get(name) ?? [])),
@@ -151,12 +171,12 @@ export class HeldValues {
     }
   }
 
-  /** A node that is its own backup has newer values in its outbox. */
+  /** The updates held for other nodes. A node that is its own backup has newer values in its outbox. */
   get #ofOthers(): readonly HeldUpdates[] {
     return [...this.#held].flatMap(([node, { updates }]) => (node === this.#context.self.name ? [] : [updates]));
   }
 
-  /** The oldest first, because the later of two values with the same time stays. */
+  /** All sources of updates, oldest first, because the later of two values with the same timestamp wins a merge. */
   get #all(): readonly Waiting[] {
     return [this.#saved, ...this.#orphans, ...this.#ofOthers];
   }
@@ -167,7 +187,10 @@ export class HeldValues {
     if (!this.#isStopped) this.#orphans.delete(updates);
   }
 
-  /** Values merge by their times, so it does no harm if their node has stored them too. */
+  /**
+   * Writes updates to their records. Values are merged by time, so it is harmless if their own node has stored them
+   * too.
+   */
   async #store(waiting: Waiting): Promise<void> {
     const bySlot = new Map<number, string[]>();
     for (const name of waiting.keys()) {
@@ -182,12 +205,12 @@ export class HeldValues {
   }
 
   #onStored(waiting: Waiting, updates: readonly DirectoryUpdate[]): void {
-    // A stop may have saved newer values meanwhile, and a node that still runs may have sent some.
+    // Do not delete newer values, which a stop may have saved in the meantime, or a running node may have sent.
     if (this.#isStopped) return;
     for (const one of updates) if (waiting === this.#saved || waiting.get(one.name) === one) waiting.delete(one.name);
   }
 
-  /** A slot that fails goes to the end, so that it holds back no other. */
+  /** Works through the queue of slots. A slot that fails moves to the end, so that it blocks no other. */
   async #storeFrom(waiting: Waiting, queue: [slot: number, names: string[]][]): Promise<void> {
     const { throttle, clock } = this.#context;
     for (let next = queue.shift(); next !== undefined && !this.#isStopped; next = queue.shift()) {
@@ -195,7 +218,7 @@ export class HeldValues {
       const part = names.slice(0, devicesPerTurn);
       await throttle.awaitTurn(part.length);
       try {
-        // A node that still runs may have stored or removed some of them meanwhile.
+        // A node that is still running may have stored or removed some of these updates in the meantime.
         const updates = part.flatMap((name) => waiting.get(name) ?? []);
         if (updates.length > 0) await this.#owners.call(slot, 'tell', updates);
         this.#onStored(waiting, updates);
@@ -209,7 +232,10 @@ export class HeldValues {
   }
 }
 
-/** Says whether the log may have the device. It still has one that `forget` has deleted from `updates`. */
+/**
+ * Drops a device, and returns whether the log may have it. The log still has a device that `forget` has deleted from
+ * `updates`.
+ */
 function drop({ updates, rounds }: Held, name: string): boolean {
   updates.delete(name);
   return rounds.delete(name);

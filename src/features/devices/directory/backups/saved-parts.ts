@@ -3,13 +3,22 @@ import { joinValues, type LastValue, noActivity } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate } from '../directory-calls.js';
 
-/** What one stop has saved of a device. Parts never merge, because a removal between two stops ends only the earlier one. */
+/**
+ * The values of a device that one stop has saved. Parts are never merged, because a removal between two stops
+ * invalidates only the earlier part.
+ */
 export type SavedPart = Omit<DirectoryUpdate, 'name'>;
 
-/** Eight times the values that a device may have, so a record could not take all of them either. */
+/**
+ * Size limit for the earlier parts of a device. It is eight times the limit for its latest values, so a record could
+ * not take them all anyway.
+ */
 const earlierBytesMax = 128 * 1024;
 
-/** What is still needed of earlier parts when `next` follows them. Beyond the limit the oldest ones go, and `isCut` says so. */
+/**
+ * Returns the values of earlier parts that `next` does not replace. Beyond the size limit the oldest parts are dropped,
+ * and `isCut` is true.
+ */
 export function findNeededParts(
   earlier: readonly SavedPart[],
   next: SavedPart,
@@ -24,7 +33,8 @@ export function findNeededParts(
   let bytes = 0;
   for (const part of earlier.toReversed()) {
     const { activity = noActivity, since = 0, claim } = part;
-    // Then each removal that ends `next` ends this part too.
+    // `next` can replace values only if the part is older, because then every removal that invalidates `next`
+    // invalidates this part too.
     const isOlder = since <= (next.since ?? Infinity);
     const values = isOlder ? activity.values.filter((value) => !isReplaced(value)) : activity.values;
     const makesRecord = claim !== undefined && (parts.at(-1) ?? next).claim === undefined;

@@ -6,14 +6,17 @@ import type { DirectoryUpdate } from '../directory-calls.js';
 import type { DirectoryContext } from '../directory-context.js';
 import { findNeededParts, type SavedPart } from './saved-parts.js';
 
-/** The first byte of a row; see docs/reference/formats.md. */
+/** Format version, which is the first byte of a row. See docs/reference/formats.md. */
 const format = 1;
 
 interface Row extends SavedPart {
   readonly earlier?: readonly SavedPart[];
 }
 
-/** The latest values that this node could not bring to their records before it stopped. They wait in its data folder for its next start. */
+/**
+ * The latest values that this node could not write to their records before it stopped. They are saved in its data
+ * directory until its next start.
+ */
 export class SavedValues {
   readonly #context: DirectoryContext;
   readonly #store: StateStore;
@@ -31,7 +34,7 @@ export class SavedValues {
     return Array.from(this.#table.entries(), ([name]) => name);
   }
 
-  /** The oldest first. The row of a newer release is left alone. */
+  /** Returns the saved updates of a device, oldest first. A row in the format of a newer release is ignored. */
   get(name: string): readonly DirectoryUpdate[] {
     return this.#partsOf(name).map((part) => Object.assign(part, { name }));
   }
@@ -44,7 +47,7 @@ export class SavedValues {
     }
   }
 
-  /** Resolves when the values are on the disk. Rejects like `StateStore.stored`. */
+  /** Saves updates, and resolves when they are on disk. Rejects like `StateStore.stored`. */
   async add(updates: readonly DirectoryUpdate[]): Promise<void> {
     const { throttle, clock, count, logger } = this.#context;
     const cut: string[] = [];

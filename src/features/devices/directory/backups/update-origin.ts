@@ -2,15 +2,15 @@ import type { DeviceRecord } from '../device-record.js';
 import type { DirectoryUpdate } from '../directory-calls.js';
 import { forgetS } from '../record-sweeper.js';
 
-/** What tells the present device of a name from earlier ones. */
+/** The record fields that distinguish the current device of a name from earlier, removed ones. */
 export type DeviceMarks = Pick<DeviceRecord, 'removed' | 'entryRevision'>;
 
-/** Why values of an `unknown` origin are given up. */
+/** Reason reported when values of `unknown` origin are dropped. */
 export const unknownOriginText = `saved values are more than ${forgetS / 86_400} days old, and may be from a removed device of this name`;
 
 /**
- * Says whether updates come from the present device, or from a removed one that had the same name. A removal is forgotten after some days. Older updates
- * count only if the entry of the device has not changed since.
+ * Determines whether an update comes from the current device, or from a removed one with the same name. A removal is
+ * forgotten after some days, so an older update is accepted only if the device's entry has not changed since.
  */
 export function judgeOrigin(
   { since, savedMs }: DirectoryUpdate,

@@ -13,12 +13,12 @@ import type { BackupUpdates, HeldValues } from './held-values.js';
 import type { DeviceMarks } from './update-origin.js';
 import { devicesPerBatch } from './value-log.js';
 
-/** What the records lack of the devices of this node. */
+/** Provides the updates of this node's devices that their records do not have yet. */
 export interface UnstoredUpdates {
   findUnstored(name: string): DirectoryUpdate | undefined;
 }
 
-/** The ways to the other nodes. */
+/** Access to the other nodes. */
 export interface BackupWays {
   readonly rpc: RpcManager;
   readonly durablePublisher: Pick<Sinks, 'withReports'>;
@@ -28,54 +28,66 @@ export interface BackupWays {
 const backupContract = defineService('scalebus.device-values', {
   version: '1.0.0',
   methods: {
-    /** Earlier releases know only this form. */
+    /** Unencoded form of `holdEncoded`, and the only one that earlier releases support. */
     hold: call<BackupUpdates<readonly DirectoryUpdate[]>>(),
     holdEncoded: call<BackupUpdates>(),
     activity: call<DeviceMarks & { readonly name: string }, Activity>(),
   },
 });
 
-/** After this time another node is asked, while answers are quick. */
+/** Initial timeout after which another node is tried. It adapts when responses are slow. */
 const answerMs = 1000;
-/** When no other node is left to ask, a round waits this long for a slow one. A report can wait for two rounds. */
+/**
+ * Total time for which a round waits for a slow node when there is no other to try. A report can wait for two rounds.
+ */
 const patienceMs = 10_000;
-/** Pause before nodes that have all failed are asked again. */
+/** Delay before retrying when all nodes have failed. */
 const retryMs = 100;
-/** A node that did not answer is not asked for this time, unless no other one is left. */
+/** A node that failed to respond is avoided for this long, unless there is no other. */
 const avoidMs = 10_000;
 
 type Changes = Pick<BackupUpdates<readonly DirectoryUpdate[]>, 'news' | 'stored'> & {
-  /** Set by the first call that needs it. */
+  /** Cached encoding of `news`, set by the first call that needs it. */
   encoded?: EncodedUpdates;
 };
 
-/** The calls of a round to each backup. With `isWhole`, they have all that it must hold. */
+/** The calls that a round makes to each backup. With `isWhole`, they contain everything that the backup must hold. */
 interface Batches {
   readonly calls: number;
   readonly isWhole: boolean;
   readonly get: (at: number) => Changes;
 }
 
-/** A node that a round gives the values to. */
+/** A node to which a round sends the values. */
 interface Backup {
   readonly node: string;
   readonly skipsSync: boolean;
 }
 
-/** How a round asks one node. */
+/** The parameters of a round's calls to one node. */
 interface Request extends Backup {
   readonly timeoutMs: number;
 }
 
 /**
- * Keeps the newest values of devices on another node until their records have them. That node stands in if this one is lost. Two nodes have them in a
- * log, because a crash can damage the files of one. So an acknowledged report costs a share of one message and of one sync.
- * See docs/decisions/0124-latest-values-in-a-log.md.
+ * Replicates the newest values of this node's devices to backup nodes until their records have them, so that a report
+ * can be acknowledged before its record is written. A backup writes the values to the records if this node is lost. Two
+ * nodes have them in a log, because a crash can corrupt the files of one. An acknowledged report thus costs a share of
+ * one message and of one disk sync. See docs/decisions/0124-latest-values-in-a-log.md.
+ *
+ * The outbox calls `cover` for each report. Changes are sent in rounds: a round is scheduled (`#next`), becomes due
+ * with the node's next batch of reports (`#isDue`), and is then sent (`#isSending`). If a backup fails, the round tries
+ * other nodes.
+ *
+ * Invariants:
+ * - Only one round runs at a time.
+ * - A node that was not a backup in the previous round receives all values, not only the changes.
+ * - A node that is no longer a backup is told to drop what it holds.
  */
 export class ValueBackups {
-  /** The last round has succeeded, on another node if the cluster has one. */
+  /** True if the last round has succeeded, on another node if the cluster has one. */
   hasBackup = false;
-  /** What this node has as the backup of others. */
+  /** The values that this node holds as a backup. */
   readonly held: HeldValues;
   readonly #context: DirectoryContext;
   readonly #rpc: RpcManager;
@@ -84,23 +96,31 @@ export class ValueBackups {
   readonly #client;
   readonly #unstored: UnstoredUpdates;
   readonly #avoidedUntil = new Map<string, number>();
-  /** The nodes, with their epochs, that have everything except for `#changed`. */
+  /** The current backups, as name and epoch. They have everything except `#changed`. */
   #backups: readonly string[] = [];
-  /** Those of `#backups` that have also synced it. */
+  /** The members of `#backups` that have also synced everything to disk. */
   #synced: readonly string[] = [];
-  /** The nodes that may hold something, by their names with epochs. Old updates must not stay there: they would bring removed devices back. */
+  /**
+   * The nodes that may hold updates, keyed by name and epoch. Stale updates must not stay there, because they would
+   * bring removed devices back.
+   */
   readonly #asked = new Map<string, string>();
   #round = 0;
-  /** A new backup must get all values, which only adds load if the whole cluster is slow. */
+  /**
+   * Timeout before another node is tried. It adapts, because a new backup needs all values, which only adds load if the
+   * whole cluster is slow.
+   */
   readonly #timeout: AdaptiveTimeout;
   #isRetryPlanned = false;
-  /** The devices that the backups hold. */
+  /** The devices whose updates the backups hold. */
   readonly #sent = new Set<string>();
+  /** The devices that have changed since the last round began. */
   #changed = new Set<string>();
+  /** The result of the next round, if one is scheduled. */
   #next: Pending<boolean> | undefined;
-  /** All that waits for the next round may linger. */
+  /** True if everything that waits for the next round may linger. */
   #lingers = false;
-  /** The time of the next round has come. */
+  /** True if the next round is due. */
   #isDue = false;
   #isSending = false;
   #isStopped = false;
@@ -118,7 +138,7 @@ export class ValueBackups {
     rpc.register(
       backupContract,
       {
-        // An earlier release gives up after a second and has no log of its own, so it must not wait for this disk.
+        // An earlier release times out after a second and has no log of its own, so it must not wait for this disk.
         hold: (given) => held.hold({ ...given, news: encodeUpdates(held.wire, given.news), skipsSync: true }),
         holdEncoded: (given) => held.hold(given),
         activity: (asked) => held.activityOf(asked.name, asked),
@@ -127,13 +147,16 @@ export class ValueBackups {
     );
   }
 
-  /** Resolves with true when the present values of a device survive this node and a power cut, and with false if no backup has answered. */
+  /**
+   * Replicates the current values of a device. Resolves with true once they would survive the loss of this node and a
+   * power cut, and with false if no backup has responded.
+   */
   cover(name: string, lingers = false): Promise<boolean> {
     this.#changed.add(name);
     return this.#plan(lingers);
   }
 
-  /** The record of a device has everything, or it is gone. */
+  /** Lets the backups drop a device, because its record is up to date or the device is gone. */
   release(name: string, lingers = false): void {
     if (this.#sent.has(name) || this.#isSending) void this.cover(name, lingers);
   }
@@ -143,7 +166,10 @@ export class ValueBackups {
     if (this.#sent.size > 0) void this.#plan();
   }
 
-  /** The values of a device that any backup has, also this node. `silent` is not asked. Never rejects. */
+  /**
+   * Merges the values of a device from all backups, including this node. The node `silent` is not queried. Never
+   * rejects.
+   */
   async findActivity(name: string, { removed, entryRevision }: DeviceMarks, silent?: string): Promise<Activity> {
     const question = { name, removed, entryRevision };
     const own = this.held.activityOf(name, question);
@@ -165,7 +191,7 @@ export class ValueBackups {
     this.#isStopped = true;
   }
 
-  /** The values leave with their reports, so they need no write of their own. */
+  /** Schedules the next round. It is sent with the node's reports, so that it needs no network write of its own. */
   #plan(lingers = false): Promise<boolean> {
     if (this.#next === undefined || (this.#lingers && !lingers)) {
       this.#next ??= new Pending();
@@ -176,12 +202,12 @@ export class ValueBackups {
   }
 
   readonly #onDue = (): void => {
-    // A lingering round may have left earlier, with a report that was in a hurry.
+    // The round may be gone: a lingering round can have been sent early, with an urgent report.
     this.#isDue = this.#next !== undefined;
     if (!this.#isSending) void this.#sendAll();
   };
 
-  /** One round at a time. The reports that come meanwhile share the next one. */
+  /** Sends the due rounds, one at a time. Reports that arrive in the meantime share the next round. */
   async #sendAll(): Promise<void> {
     this.#isSending = true;
     for (let round = this.#next; round !== undefined; round = this.#next) {
@@ -198,7 +224,10 @@ export class ValueBackups {
     this.#isSending = false;
   }
 
-  /** A failed round disconnects the devices whose reports wait for it, so a stall of the only other node must not fail it. */
+  /**
+   * Sends one round, with retries. A failed round disconnects the devices whose reports wait for it, so a stall of the
+   * only other node must not fail it.
+   */
   async #send(changed: ReadonlySet<string>): Promise<boolean> {
     const { clock } = this.#context;
     const beganMs = clock.now();
@@ -207,7 +236,7 @@ export class ValueBackups {
     const firstMs = hasOthers ? this.#timeout.at(beganMs) : patienceMs;
     for (let timeoutMs = firstMs; !this.#isStopped; timeoutMs *= 2) {
       const leftMs = untilMs - clock.now();
-      // A node that the others have left meanwhile may be partitioned.
+      // Fail if all peers have disappeared in the meantime, because this node may be partitioned.
       if (leftMs <= 0 || (hasOthers && this.#listOthers().length === 0)) break;
       if (await this.#sendToAny(changed, Math.min(timeoutMs, leftMs))) return true;
       await sleep(clock, retryMs);
@@ -215,7 +244,7 @@ export class ValueBackups {
     return false;
   }
 
-  /** Asks each node at most once. */
+  /** Tries backups until a full set has succeeded. A node that fails is not tried again. */
   async #sendToAny(changed: ReadonlySet<string>, timeoutMs: number): Promise<boolean> {
     const { self, members } = this.#context;
     const failed = new Set<string>();
@@ -232,7 +261,8 @@ export class ValueBackups {
       const calls = Math.max(Math.ceil(names.length / devicesPerBatch), isNew ? 1 : 0);
       const collect = (at: number): Changes =>
         this.#collect(names.slice(at * devicesPerBatch, (at + 1) * devicesPerBatch));
-      // The first calls to all backups begin together, and most rounds have no other. So these share their work.
+      // The first calls to all backups start together, and most rounds have no others. So they share one collected
+      // batch.
       let first: Changes | undefined;
       const batches = { calls, isWhole: isNew, get: (at: number) => (at === 0 ? (first ??= collect(0)) : collect(at)) };
       const answered = await Promise.all(requests.map((request) => this.#sendTo(request, batches)));
@@ -246,7 +276,7 @@ export class ValueBackups {
     return false;
   }
 
-  /** Tells the nodes that are no backups any more to forget what they hold. No report waits for that. */
+  /** Notifies the nodes that are no longer backups to drop what they hold. No report waits for this. */
   #dismissOthers(): void {
     for (const [name, node] of this.#asked) {
       if (this.#backups.includes(name)) continue;
@@ -332,8 +362,9 @@ export class ValueBackups {
   }
 
   /**
-   * The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two backups are needed. If these have fewer than
-   * two sound disks, the disk of this node is added, or else that of another peer. A round waits for a disk that is not sound only if it has no other.
+   * Chooses the backups: the next nodes by name, with degraded ones last. Larger clusters need two, because two of five
+   * nodes may fail at the same time. If the backups have fewer than two healthy disks, this node is added for its disk,
+   * or else another peer. A round waits for an unhealthy disk only if it has no other.
    */
   #choose(failed: ReadonlySet<string>): readonly Backup[] {
     const { self, clock } = this.#context;
@@ -352,7 +383,8 @@ export class ValueBackups {
     const disks = [...needed, self.name, ...ranked.slice(needed.length)]
       .filter((node) => rank(node) < 2 && !failed.has(node))
       .slice(0, 2);
-    // Beside a synced copy, the log of this node is only written: a second sync for each batch would add a fifth to all syncs.
+    // If another replica is synced, this node only writes its log. A second sync for each batch would add a fifth to
+    // all syncs.
     const synced = disks.filter((node, at) => at === 0 || node !== self.name);
     return Array.from(new Set([...needed, ...disks]), (node) => ({
       node,

@@ -7,25 +7,29 @@ import type { DirectoryUpdate } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { HeldUpdates } from './held-updates.js';
 
-/** A record: the number of the `HeldUpdates` that it changes, the names to delete, and then the encoded list of updates to set. */
+/**
+ * A log record: the id of the `HeldUpdates` that it changes, the names to delete, and the encoded list of updates to
+ * set afterwards.
+ */
 type Change = readonly [source: number, dropped: readonly string[], updates: Uint8Array];
 
-/** With the largest values, this is 4 MiB. */
+/** Maximum number of devices in one batch. With the largest values, a batch has 4 MiB. */
 export const devicesPerBatch = 256;
 
 const logName = 'latest-values';
-/** The topic of each record; see docs/reference/formats.md. */
+/** Format version, which is stored as the topic of each record. See docs/reference/formats.md. */
 const format = '1';
-/** Longer than values usually wait for their records, so most of them are written once. */
+/** Compaction delay. It is longer than values usually wait for their records, so most are written only once. */
 const compactMs = 60_000;
 const readBytes = 0x4_0000;
 
 /**
- * The write-ahead log of what a backup has in memory. It is read only at a start. Once a minute, what is still in memory goes to a new file and the
- * older files are deleted. So neither a record that cannot be stored nor a removed device keeps old files alive.
+ * Write-ahead log of the updates that a backup holds in memory. It is read only at startup. Once a minute, the updates
+ * still in memory are rewritten to a new file and the older files are deleted. So neither a record that cannot be
+ * stored nor a removed device keeps old files alive.
  */
 export class ValueLog {
-  /** Lists all that must stay in the log. */
+  /** Lists all updates that must stay in the log. */
   listNeeded: () => readonly HeldUpdates[] = () => [];
   readonly wire: DirectoryWire;
   readonly #context: DirectoryContext;
@@ -45,7 +49,7 @@ export class ValueLog {
     this.#alarm = new Alarm(context.clock, () => void this.#compact());
   }
 
-  /** Reads what a crash has left. Damaged records are skipped. Rejects like `Logs.open`. */
+  /** Opens the log, and replays what a crash has left. Corrupt records are skipped. Rejects like `Logs.open`. */
   static async open(context: DirectoryContext, logs: Logs, wire: DirectoryWire): Promise<ValueLog> {
     const log = await logs.open(logName, { durability: 'interval' });
     const values = new ValueLog(context, logs, log, wire);
@@ -65,7 +69,10 @@ export class ValueLog {
     return values;
   }
 
-  /** What the log had at its opening, the oldest first. From now on only `listNeeded` keeps it there. A second call gives nothing. */
+  /**
+   * Hands over the updates recovered at startup, oldest first. From then on they stay in the log only through
+   * `listNeeded`. A second call returns nothing.
+   */
   takeFound(): readonly HeldUpdates[] {
     const found = [...this.#found.values()];
     this.#found.clear();
@@ -73,7 +80,10 @@ export class ValueLog {
     return found;
   }
 
-  /** Resolves when a change of `changed` is stored. All changes of one turn share a sync, and one that is only `written` gets it within a second. Rejects like `Log.append` and `Log.stored`. */
+  /**
+   * Appends a change of `changed`, and resolves when it is stored. All changes of one turn share a sync, and one that
+   * is only `written` is synced within a second. Rejects like `Log.append` and `Log.stored`.
+   */
   async add(
     changed: HeldUpdates,
     dropped: readonly string[],
@@ -86,7 +96,7 @@ export class ValueLog {
     await this.#append([source, dropped, updates], durability);
   }
 
-  /** Closes the log, and deletes it unless it `isNeeded`. Never rejects. */
+  /** Closes the log, and deletes it unless `isNeeded`. Never rejects. */
   async close(isNeeded: boolean): Promise<void> {
     this.#alarm.stop();
     try {
@@ -131,7 +141,7 @@ export class ValueLog {
     try {
       const { next } = this.#log;
       this.#log.endFile?.();
-      // The last file of a log is never deleted, so a new one begins also if nothing is needed.
+      // The last file of a log is never deleted, so start a new one even if no updates are needed.
       await this.#append([0, [], this.wire.encode([])], 'synced');
       for (const needed of this.listNeeded()) await this.#writeAgain(needed);
       this.#log.trim(next);
@@ -145,7 +155,7 @@ export class ValueLog {
   async #writeAgain(needed: HeldUpdates): Promise<void> {
     const names = [...needed.keys()];
     for (let at = 0; at < names.length; at += devicesPerBatch) {
-      // Each is read only now, or it would replace a newer one in the log.
+      // Read each update just before writing it, or a stale one could replace a newer one in the log.
       const updates = names.slice(at, at + devicesPerBatch).flatMap((name) => needed.get(name) ?? []);
       await this.add(needed, [], this.wire.encode(updates));
     }

@@ -11,24 +11,33 @@ import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { beginNote } from '../note-command.js';
 import type { OwnedRecords } from '../owned-records.js';
 
+/** Maximum number of distinct command names in the queue of one device. */
 const keptMax = 16;
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 10_000 };
 const longAttemptMs = 900;
-/** Bytes of a kept command, and of its outcome. */
+/** Maximum size of a queued command, and of its outcome. */
 const bytesMax = 16_384;
-/** Enough for an outcome without an answer of the device. */
+/** Size reserved for an outcome that contains no reply of the device. */
 const failureBytes = 128;
 const cancelled = failure('cancelled', 'the command was cancelled before it was sent');
 
 interface Delivery {
   isRunning: boolean;
-  /** The record changed while a step ran. */
+  /** True if the record has changed while a step was running. */
   isDue: boolean;
   pauses: number;
   cancel?: CancelTimer;
 }
 
-/** Sends kept commands from the owner of the device's record: oldest first, one at a time, each at most once. */
+/**
+ * Delivers queued commands to devices. It runs at the owner of the device's record, and sends the oldest command first,
+ * one at a time, and each at most once.
+ *
+ * The queue is part of the record. A command is marked `isSending` there before each attempt, and the mark is cleared
+ * if it definitely was not sent. An owner that finds the mark set cannot know whether the device received the command,
+ * and fails it with `unknown-answer`. A command also ends when it expires, is cancelled, or is replaced by a newer one
+ * with the same name.
+ */
 export class KeptCommands {
   readonly #context: DirectoryContext;
   readonly #records: OwnedRecords;
@@ -42,7 +51,7 @@ export class KeptCommands {
     this.#sender = sender;
   }
 
-  /** Keeping the same command twice changes nothing. */
+  /** Queues a command. Idempotent for the same id. */
   async keep(name: string, command: KeptCommand): Promise<undefined> {
     const before = this.#records.read(name);
     const { kept = [], ended = [] } = before;
@@ -62,17 +71,17 @@ export class KeptCommands {
     this.wake(name);
   }
 
-  /** Ends a command that waits. An attempt that is under way may still succeed. */
+  /** Cancels a queued command. An attempt that is in progress may still succeed. */
   async cancel(name: string, id: string): Promise<void> {
     const command = this.#records.read(name).kept?.find((one) => one.id === id);
     if (command === undefined) return;
-    // An owner of an earlier release knows only `untilMs`.
+    // Also set `untilMs`, because an owner of an earlier release does not know `isCancelled`.
     if (command.isSending === true) await this.#mark(name, command, { isCancelled: true, untilMs: 0 });
     else await this.#end(name, command, cancelled);
     this.wake(name);
   }
 
-  /** Looks at the commands of a device, because something may have changed. */
+  /** Rechecks the queue of a device, because something may have changed. */
   wake(name: string): void {
     const delivery = this.#deliveries.get(name) ?? { isRunning: false, isDue: false, pauses: 0 };
     this.#deliveries.set(name, delivery);
@@ -104,7 +113,7 @@ export class KeptCommands {
     else delivery.cancel = clock.setTimer(after(clock.now(), delayMs), () => void this.#run(name, delivery));
   }
 
-  /** Returns the time until the next step; `undefined` if nothing is left to do. */
+  /** Ends or sends one command. Returns the delay until the next step, or `undefined` if nothing is left to do. */
   async #step(name: string, delivery: Delivery): Promise<number | undefined> {
     if (this.#isStopped || !this.#records.role.owns(name)) return undefined;
     const { kept = [], claim } = this.#records.read(name);
@@ -119,15 +128,15 @@ export class KeptCommands {
     if (claim?.session === undefined || claim.state !== 'online') return expiryMs;
     await this.#mark(name, first, { isSending: true });
     const outcome = await this.#sender.send(name, claim, this.#unpack(first));
-    // Many devices can answer or fail in one turn.
+    // Wait for the CPU budget, because many devices can reply or fail in one turn.
     const weight = this.#records.weigh(name);
     if (weight > 0) await this.#context.throttle.awaitTurn(weight);
     if (!canWait(outcome)) return this.#end(name, first, outcome);
-    // A device often reports before it subscribes to its commands.
+    // Retry, because a device often reports before it subscribes to its commands.
     await this.#mark(name, first, { isSending: false });
     const pauseMs = retryDelayMs(backoff, delivery.pauses, this.#context.random);
     delivery.pauses += 1;
-    // An attempt that waited for the device to ask was its own pause. The device may ask only for a moment.
+    // An attempt that has waited for the device to poll needs no further delay. The device may poll only briefly.
     const waitedMs = dueNowMs(this.#context.clock) - nowMs;
     return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }
@@ -150,7 +159,7 @@ export class KeptCommands {
     return 0;
   }
 
-  /** An outcome as the record keeps it, in the place of the input of its command. */
+  /** Returns the outcome to store in place of the command's input, or a failure if it is too large. */
   #fit(name: string, input: unknown, outcome: DeviceCommandOutcome): DeviceCommandOutcome {
     const bytes = this.#sizeOf(outcome);
     if (bytes > bytesMax) {
@@ -170,7 +179,7 @@ export class KeptCommands {
   }
 }
 
-/** Why a command will not be sent any more. */
+/** Returns the failure of a command that will no longer be sent. */
 function findEnd(command: KeptCommand, kept: readonly KeptCommand[], nowMs: number): DeviceCommandOutcome | undefined {
   if (command.isSending === true) {
     return failure('unknown-answer', 'the node that sent the command lost the record of the device');

@@ -1,12 +1,13 @@
 /**
- * The inputs of kept commands and the answers to them can be 700,000 objects in one record, and most readers need none of them. So they are cut out
- * of the MessagePack of a large record before it is decoded, and put back after it is encoded. The stored bytes stay the same.
+ * The inputs and replies of queued commands can amount to 700,000 objects in one record, and most readers need none of
+ * them. So they are cut out of the MessagePack of a large record before it is decoded, and spliced back in after it is
+ * encoded. The stored bytes stay the same.
  */
 import { ByteWriter } from '../../../../base/bytes.js';
 import { MsgpackCursor } from '../../../../io/codec/msgpack-cursor.js';
 import { plainByte } from '../../../../io/codec/msgpack-forms.js';
 
-/** An input or an answer that is still encoded. `DirectoryWire.unpack` gives its value. */
+/** An input or reply that is still encoded. `DirectoryWire.unpack` decodes it. */
 export class PackedValue {
   readonly bytes: Uint8Array;
 
@@ -14,7 +15,7 @@ export class PackedValue {
     this.bytes = bytes;
   }
 
-  /** The bytes as a codec reads them. */
+  /** Returns the bytes with the format prefix that the codec expects. */
   toMessage(): Uint8Array {
     const message = new Uint8Array(1 + this.bytes.length);
     message[0] = plainByte;
@@ -23,14 +24,17 @@ export class PackedValue {
   }
 }
 
-/** Replaces each input and answer in an encoded record of the plain form. `place` is like `kept 0` or `ended 3`. Throws `invalid-value`. */
+/**
+ * Replaces each input and reply in an encoded record of the plain format. `place` identifies the value, such as
+ * `kept 0` or `ended 3`. Throws `invalid-value`.
+ */
 export function replaceValues(body: Uint8Array, replace: (place: string, bytes: Uint8Array) => Uint8Array): Uint8Array {
   const cursor = new MsgpackCursor(body, 1);
   const writer = new ByteWriter();
   let copiedEnd = 0;
   for (const list of cursor.findFields(['kept', 'ended'])) {
     for (let index = 0, count = cursor.enterList(); index < count; index += 1) {
-      // An outcome comes after its id.
+      // Skip the id that precedes an outcome.
       if (list === 'ended') cursor.skip(cursor.enterList() - 1);
       for (const _ of cursor.findFields(['input', 'output'])) {
         const start = cursor.offset;

@@ -3,14 +3,17 @@ import type { DirectoryUpdate } from '../directory-calls.js';
 /** The updates of one write. */
 export interface UpdatePart {
   readonly updates: DirectoryUpdate[];
-  /** That of its records. See `OwnedRecords.weigh`. */
+  /** Total cost of reading the part's records. See `OwnedRecords.weigh`. */
   weight: number;
 }
 
-/** About 256 kB, as much as 16 kept commands can take. */
+/** Maximum weight of a part: about 256 kB, as much as 16 queued commands can take. */
 const partWeightMax = 128;
 
-/** Divides updates so that one write reads few large records. Usual records stay together, and so do all updates of one device. */
+/**
+ * Splits updates so that each write reads only a few large records. Records of typical size stay together, and so do
+ * all updates of one device.
+ */
 export function splitUpdates(
   updates: readonly DirectoryUpdate[],
   weigh: (name: string) => number,

@@ -1,21 +1,21 @@
 import type { SortedPage } from '../../../../base/collections/sorted-pages.js';
 
-/** Keeps the first `count` of the names that it gets in any order. It holds at most twice as many. */
+/** Selects the `count` smallest of the names that are added in any order. It holds at most twice as many. */
 export class FirstNames {
-  /** Only later names count. */
+  /** Exclusive lower bound of the names. */
   readonly after: string;
   readonly #count: number;
   #names: string[] = [];
   #end: string | undefined;
 
-  /** Only names that go on after `prefix` count. */
+  /** Accepts only names that extend `prefix`. */
   constructor(after: string, prefix: string, count: number) {
     this.after = after > prefix ? after : prefix;
     this.#count = count;
     if (prefix !== '') this.#end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
   }
 
-  /** Only earlier names count. It comes nearer while names are added. */
+  /** Exclusive upper bound of the names. It decreases as names are added. */
   get end(): string | undefined {
     return this.#end;
   }
@@ -28,14 +28,14 @@ export class FirstNames {
     return (this.#end === undefined || name < this.#end) && name > this.after;
   }
 
-  /** The name MUST have capacity. */
+  /** Adds a name, for which `hasCapacityFor` MUST be true. */
   add(name: string): void {
     if (this.#names.push(name) >= 2 * this.#count) this.#cut();
   }
 
   toPage(): SortedPage<string> {
     this.#cut();
-    // A walk meets a name twice if its record is forgotten and written again meanwhile.
+    // Deduplicate, because a scan sees a name twice if its record is deleted and rewritten in the meantime.
     return { items: [...new Set(this.#names)], next: this.#names[this.#count - 1] };
   }
 

@@ -6,19 +6,19 @@ import { FirstNames } from './first-names.js';
 import type { RecordSieve } from './record-sieve.js';
 import { findPlaceAfter } from './sorted-names.js';
 
-/** To sort all names takes several times as long as to look at them, so it is spread over this many searches. */
+/** Sorting all names takes several times as long as scanning them, so it is spread over this many searches. */
 const sortingSearches = 16;
-/** Names whose sorting costs as much as the work on one device. */
+/** Number of names that cost as much to sort as the work on one device. */
 const sortedPerDevice = 64;
-/** To look a record up by its name costs as much as to walk over this many. */
+/** Looking up a record by name costs as much as scanning this many records. */
 const lookUpCost = 4;
 
-/** Finds the first names of this node that pass a sieve, with one look at each slot. */
+/** Finds the smallest device names of this node that pass a prefilter, in one pass over the slots. */
 export class NameSearch {
   readonly #records: OwnedRecords;
   readonly #throttle: TurnBudget;
   readonly #sieve: RecordSieve;
-  /** The token of each slot at the start. It differs if the slot was away since. */
+  /** The ownership token of each slot at the start. It changes if the slot has moved away in the meantime. */
   readonly #tokens: Map<number, number>;
 
   constructor(records: OwnedRecords, throttle: TurnBudget, sieve: RecordSieve, slots: readonly number[]) {
@@ -33,7 +33,7 @@ export class NameSearch {
     return [...this.#tokens.keys()];
   }
 
-  /** The slot has moved, so the caller must ask its new owner. */
+  /** Excludes a slot that has moved, so that the caller queries its new owner. */
   leaveOut(slot: number): undefined {
     this.#tokens.delete(slot);
   }
@@ -49,7 +49,7 @@ export class NameSearch {
       const near = this.#findNear(slot, first);
       if (near === undefined) await this.#walk(slot, first);
       else if (near.length > 0) await this.#lookUp(slot, near, first);
-      // The order saves work only for a search that fills its page.
+      // Sorting saves work only for a search that fills its page.
       if (sortsLeft === 0 || !first.isFull || names.find(slot) !== undefined || !this.#keeps(slot)) continue;
       sortsLeft -= 1;
       sieve.addWork(names.prepare(slot) / sortedPerDevice);
@@ -57,7 +57,10 @@ export class NameSearch {
     return first.toPage();
   }
 
-  /** The names of a slot that can be among the first. `undefined` if a walk through all its records is faster. */
+  /**
+   * Returns the names of a slot that are within the current bounds, or `undefined` if scanning all its records is
+   * faster.
+   */
   #findNear(slot: number, { after, end }: FirstNames): readonly string[] | undefined {
     const sorted = this.#records.names.find(slot);
     if (sorted === undefined) return undefined;
@@ -102,7 +105,7 @@ export class NameSearch {
     return this.#sieve.query.wanted !== undefined && this.#records.reviewer?.isCurrent(slot) === true;
   }
 
-  /** Resolves with false if the slot has moved meanwhile. */
+  /** Waits for the CPU budget. Resolves with false if the slot has moved in the meantime. */
   async #pause(slot: number): Promise<boolean> {
     await this.#throttle.awaitTurn(this.#sieve.takeWork());
     return this.#keeps(slot);

@@ -7,45 +7,51 @@ import { refToName } from '../device-name.js';
 import { readState } from '../device-record.js';
 import { devicesPerTurn } from '../directory-budget.js';
 
-/** Names that cost as much as the work on one device. */
+/** Number of names that cost as much to check as the work on one device. */
 const namesPerDevice = 384;
-/** The same for the beginnings with which a name is compared. */
+/** Number of prefix comparisons that cost as much as the work on one device. */
 const prefixesPerDevice = 2048;
-/** The same for the bytes that a search compares. */
+/** Number of byte comparisons that cost as much as the work on one device. */
 const comparedPerDevice = 49_152;
-/** A search cannot pause, so a record passes if it needs a longer one. */
+/**
+ * Maximum number of bytes to search in one record. A search cannot yield, so a record that needs more passes unchecked.
+ */
 const searchedBytesMax = 500_000;
 const patternBytesMax = 16;
-/** MessagePack begins a short text with this byte plus its length. */
+/** MessagePack begins a short string with this byte plus its length. */
 const shortTextByte = 0xa0;
 const lowerCaseBit = 0x20;
-/** The letters whose other case differs in more than that bit. `i` and `k` are also the lower case of `İ` and of the sign for kelvin. */
+/**
+ * Letters whose upper and lower case differ in more than `lowerCaseBit`. `i` and `k` are included, because they are
+ * also the lower case of `İ` and of the kelvin sign.
+ */
 const irregularLetter = /[ik\p{Mn}\p{Cs}]|(?![a-z])\p{Cased}/u;
 
-/** Bytes to find, and for each byte how far a search may go on when it stands at the end. */
+/** A byte string to search for, with its Horspool shift table (`steps`). */
 interface Pattern {
   readonly text: Uint8Array;
   readonly steps: Uint8Array;
-  /** These bits are set in each byte before it is compared. */
+  /** Bits that are set in each byte before it is compared, to ignore letter case. */
   readonly mask: number;
 }
 
 /**
- * Rules out most devices that a query does not select, without decoding their records. It never rules out a device that matches. It also counts
- * the work of its user, who must pause when it is tired.
+ * Prefilter that rules out most devices that a query does not select, by searching their encoded records. It has false
+ * positives, but no false negatives. It also accumulates the CPU cost of the scan, and the caller must yield when
+ * `isTired` is true.
  */
 export class RecordSieve {
   readonly query: ScopedQuery;
-  /** Each name that matches begins with it. */
+  /** Prefix of every matching name. */
   readonly prefix: string;
-  /** False if each record passes whose name has passed. */
+  /** False if the name alone decides, so that records need not be read. */
   readonly needsRecords: boolean;
   readonly #search: { readonly text: string; readonly pattern: Pattern } | undefined;
   readonly #isOfTenant: boolean;
   readonly #hasScope: boolean;
   readonly #state: ScopedQuery['state'];
   readonly #devices: ReadonlySet<string> | undefined;
-  /** Texts that a record must have: the values of labels, and the parent. */
+  /** Strings that a record must contain: the values of labels, and the parent. */
   readonly #values: readonly Pattern[];
   readonly #wanted: Pattern | undefined;
   readonly #scopeNames: ReadonlySet<string>;
@@ -74,7 +80,7 @@ export class RecordSieve {
     this.#work = patterns / 16 + (scope.length + (devices?.length ?? 0)) / namesPerDevice;
   }
 
-  /** Says whether the work since `takeWork` is enough for one turn. */
+  /** True if the work since the last `takeWork` fills one turn of the event loop. */
   get isTired(): boolean {
     return this.#work >= devicesPerTurn;
   }
@@ -85,7 +91,7 @@ export class RecordSieve {
     return this.#scopeValues.length > 0 || this.#isNamedByScope(name);
   }
 
-  /** `isCurrent` says that the record has its present desired state. */
+  /** @param isCurrent - True if the record has its current desired state. */
   passesRecord(name: string, bytes: ValuePlace, isCurrent: boolean): boolean {
     if (!this.needsRecords) return true;
     const state = this.#state;
@@ -96,7 +102,7 @@ export class RecordSieve {
     return this.#passesSearch(name, bytes) && this.#passesScope(name, bytes);
   }
 
-  /** Counts a name that its user has ruled out. */
+  /** Counts the work for a name that the caller has ruled out itself. */
   skipName(): void {
     this.#work += 1 / namesPerDevice;
   }
@@ -105,14 +111,14 @@ export class RecordSieve {
     this.#work += devices;
   }
 
-  /** The work since the last call, in devices. */
+  /** Returns and resets the accumulated work, in units of one device. */
   takeWork(): number {
     const work = this.#work;
     this.#work = 0;
     return work;
   }
 
-  /** The display name is in the record. */
+  /** Checks the name, and then the record, which contains the display name. */
   #passesSearch(name: string, bytes: ValuePlace): boolean {
     if (this.#search === undefined) return true;
     const { text, pattern } = this.#search;
@@ -132,7 +138,7 @@ export class RecordSieve {
     return this.#scopeNames.has(name);
   }
 
-  /** The search of Horspool, which looks at few bytes of a record. */
+  /** Boyer-Moore-Horspool search, which reads only a few bytes of a record. */
   #has({ block: bytes, start, length }: ValuePlace, { text, steps, mask }: Pattern): boolean {
     const last = text.length - 1;
     if (last < 0) return true;
@@ -161,8 +167,9 @@ function findPrefix({ product, scope = [] }: ScopedQuery): string {
 }
 
 /**
- * A record has each text as plain UTF-8. A short one in ASCII is found with its length, so that `1` is not found in every record. Of a long one, the last
- * bytes rule out enough and bound the time of a search. Half a character has no certain bytes.
+ * Creates the pattern for an exact string, which a record stores as plain UTF-8. A short ASCII string includes its
+ * length byte, so that `1` does not match every record. For a long one, the last bytes are selective enough and bound
+ * the search time. A string with a lone surrogate has no definite encoding, so its pattern matches everything.
  */
 function toPattern(value: string): Pattern {
   const bytes = textToBytes(isWellFormed(value) ? value : '');
@@ -170,7 +177,7 @@ function toPattern(value: string): Pattern {
   return bytesToPattern(isShort ? Uint8Array.of(shortTextByte + bytes.length, ...bytes) : bytes, 0);
 }
 
-/** The longest part of a text that a record must have in some letter case. */
+/** Creates a case-insensitive pattern from the longest part of a search string that has no irregular letter. */
 function toSearchPattern(search: string): Pattern {
   const parts = search
     .slice(0, 4 * patternBytesMax)

@@ -1,6 +1,9 @@
 import type { PlacedRole } from '../../../../state/placement/api.js';
 
-/** The names in owned slots, in order, so that a page costs the same however many devices there are. Only lists sort a slot. */
+/**
+ * Caches the sorted names of owned slots, so that the cost of a page does not depend on the number of devices. A slot
+ * is sorted only when a list query needs it.
+ */
 export class SortedNames {
   readonly #role: PlacedRole;
   readonly #bySlot = new Map<number, string[]>();
@@ -9,7 +12,7 @@ export class SortedNames {
     this.#role = role;
   }
 
-  /** `undefined` unless the slot is sorted. The result changes with the slot. */
+  /** Returns the names of a slot, or `undefined` if it is not sorted. The array is live, and changes with the slot. */
   find(slot: number): readonly string[] | undefined {
     return this.#bySlot.get(slot);
   }
@@ -28,13 +31,13 @@ export class SortedNames {
     if (names[place - 1] !== name) names.splice(place, 0, name);
   }
 
-  /** The slot has come, gone or lost a record. */
+  /** Invalidates a slot that was loaded or released, or has lost a record. */
   forget(slot: number): void {
     this.#bySlot.delete(slot);
   }
 }
 
-/** How many of the sorted names are not after this one. */
+/** Binary search for the number of sorted names that are less than or equal to `name`. */
 export function findPlaceAfter(names: readonly string[], name: string): number {
   let low = 0;
   let high = names.length;

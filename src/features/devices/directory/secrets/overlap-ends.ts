@@ -1,19 +1,22 @@
 import { after, type CancelTimer, type Clock } from '../../../../base/clock.js';
 import type { Overlap } from '../../machine/secret-notes.js';
 
-/** Overlaps that one node waits for. Above it the connections of the oldest one end early, and can log in again. */
+/**
+ * Maximum number of overlaps that one node tracks. Beyond it, the connections of the oldest are closed early, and can
+ * log in again.
+ */
 const overlapsMax = 100_000;
-/** The wall clock may be set meanwhile. */
+/** Maximum timer duration, because the wall clock may be adjusted in the meantime. */
 const waitMsMax = 3_600_000;
 
-/** The overlap of a rotated secret of one device. */
+/** The period during which the old secret of a device stays valid after a rotation. */
 export interface DeviceOverlap extends Overlap {
   readonly device: string;
 }
 
-/** Ends the connections of old secrets at this node when their time is over. It needs no other node for that. */
+/** Closes this node's connections with old secrets when their overlap expires. It does not depend on other nodes. */
 export class OverlapEnds {
-  /** Ends the logins of a device, except those with a secret from `sinceMs` on. */
+  /** Called to revoke the logins of a device, except those with a secret issued at or after `sinceMs`. */
   onEnd: (overlap: DeviceOverlap) => void = () => undefined;
   readonly #clock: Clock;
   readonly #waiting = new Map<string, { readonly overlap: DeviceOverlap; readonly cancel: CancelTimer }>();
@@ -54,7 +57,10 @@ export class OverlapEnds {
   }
 }
 
-/** It is the name of no device, so an older node that takes it for one ends no login. */
+/**
+ * Returns the key of an overlap. It is not a valid device name, so an older node that mistakes it for one revokes no
+ * login.
+ */
 export function overlapToKey({ device, sinceMs }: DeviceOverlap): string {
   return `\0${sinceMs} ${device}`;
 }

@@ -9,21 +9,23 @@ import type { HeldDevices } from '../held-devices.js';
 import type { Holders } from '../holders.js';
 import { openEntry } from '../sealed-secrets.js';
 
-/** What the changes of secrets need. */
 export interface SecretChangesDeps {
   readonly context: DirectoryContext;
   readonly owners: Owners;
   readonly holders: Holders;
   readonly secrets: Secrets;
   readonly held: HeldDevices;
-  /** Gives a device an empty entry. False if its tenant has no capacity. */
+  /** Creates an empty entry for a device. Resolves with false if its tenant is at its device limit. */
   readonly register: (name: string) => Promise<boolean>;
 }
 
 /** Whether a device can get its first secret. */
 export type Eligibility = 'unknown' | 'registered' | { readonly why: string };
 
-/** Issues and rotates the secrets of devices. The owner of a record decides. The methods reject if it is out of reach. */
+/**
+ * Issues and rotates the secrets of devices. The owner of the record decides on each change, and the methods reject if
+ * it is unreachable.
+ */
 export class SecretChanges {
   readonly #deps: SecretChangesDeps;
 
@@ -31,7 +33,7 @@ export class SecretChanges {
     this.#deps = deps;
   }
 
-  /** 128 bits, in characters that every transport carries. */
+  /** Generates a random secret of 128 bits, in hex so that every transport can carry it. */
   draw(): string {
     return bytesToHex(this.#deps.secrets.randomBytes(16), 0, 16);
   }
@@ -43,7 +45,10 @@ export class SecretChanges {
     return entry === undefined ? 'unknown' : 'registered';
   }
 
-  /** Gives a device a new secret in place of an unused one. Rejects with `unauthorized` if it has used one, and with `overloaded`. */
+  /**
+   * Issues a new secret, replacing an unused one. Rejects with `unauthorized` if the device has already used one, and
+   * with `overloaded` if its tenant is full.
+   */
   async issue(device: string, name: string, isUnknown: boolean): Promise<string> {
     const { context, register, held } = this.#deps;
     if (isUnknown && !(await register(device))) {
@@ -56,7 +61,7 @@ export class SecretChanges {
     return secret;
   }
 
-  /** Resolves with the end of the old secret. Rejects with `not-found` or `conflict`. */
+  /** Rotates a secret, and resolves with the expiry time of the old one. Rejects with `not-found` or `conflict`. */
   async rotate(device: string, name: string, secret: string, overlapMs: number): Promise<number> {
     const { context, holders, held } = this.#deps;
     const { entry, entryRevision = 0 } = await this.#read(device);
@@ -74,10 +79,11 @@ export class SecretChanges {
       if (typeof why === 'string') throw new ClusterError('conflict', `device ${device}: ${why}`);
     };
     refuse(changeSecrets({ entry }, change));
-    // First, so that no crash leaves a rotated secret whose connections never end.
+    // Broadcast the overlap first, so that a crash cannot leave a rotated secret whose connections never end.
     await holders.tellOverlap({ device, ...overlap });
     refuse(await this.#change(device, change));
-    // A short overlap may have ended before the change, and the old secret may have logged in again.
+    // Broadcast again if the overlap may have expired before the change, because the old secret may have logged in
+    // again.
     if (context.clock.wallMs() + clockErrorMs >= overlap.untilMs) await holders.tellOverlap({ device, ...overlap });
     held.log(device, 'command', `its ${name} was rotated`);
     return overlap.untilMs;
@@ -87,7 +93,7 @@ export class SecretChanges {
     return this.#deps.owners.call(device, 'secret', change).then(({ refusal }) => refusal);
   }
 
-  /** The record with its secrets as plain text. */
+  /** Reads the record with its secrets decrypted. */
   async #read(device: string): Promise<DeviceRecord> {
     const { owners, context } = this.#deps;
     const { record, isPartial } = await owners.call(device, 'get', {});
