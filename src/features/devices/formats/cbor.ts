@@ -3,14 +3,15 @@ import { bytesToBase64 } from '../../../base/base64.js';
 import { isBytes } from '../../../base/data.js';
 import { errorText } from '../../../base/errors.js';
 
-/** As for JSON. */
+/** Maximum nesting depth, the same as for JSON. */
 const depthMax = 32;
-/** One byte can be an object, which costs about 64 bytes of memory. */
+/** Maximum number of items. One byte of CBOR can encode an object, which costs about 64 bytes of memory. */
 const itemsMax = 65_536;
 
 /**
- * Reads CBOR (RFC 8949) as the value that JSON would give, or says why not. Bytes become base64, numbers as keys become texts, integers
- * above 2^53 become texts, and NaN becomes `null`. Tags are left out, except for long integers and decimal fractions.
+ * Decodes CBOR (RFC 8949) to the equivalent JSON value, or returns an error message. Byte strings become base64,
+ * numeric keys and integers above 2^53 become strings, and NaN becomes `null`. Tags are ignored, except for bignums and
+ * decimal fractions.
  */
 export function readCbor(bytes: Uint8Array): { readonly value: unknown } | string {
   try {
@@ -22,12 +23,12 @@ export function readCbor(bytes: Uint8Array): { readonly value: unknown } | strin
   }
 }
 
-/** Writes a value of JSON. */
+/** Encodes a JSON value as CBOR. */
 export function valueToCbor(value: unknown): Uint8Array {
   return encode(value);
 }
 
-/** The library has no limits of its own, so it only cuts the bytes into tokens. */
+/** Decoder with limits on depth and size. The library has no such limits, so it is used only as a tokenizer. */
 class CborReader {
   readonly #tokens: Tokenizer;
   #left = itemsMax;

@@ -6,24 +6,27 @@ import { readSenml, type SenmlReport } from './senml.js';
 
 type Decode = (message: TransportMessage) => Decoded;
 
-/** Gives CBOR and SenML to a protocol that reads JSON. */
+/** Converts CBOR and SenML messages for a protocol that decodes JSON. */
 export function decodeFormats(decode: Decode, message: TransportMessage, nowMs: number): Decoded {
   const { format, payload } = message;
   const read = format === 'senml+json' ? { value: findJsonBody(payload) } : readCbor(payload);
   if (typeof read === 'string' || read.value === undefined) {
-    // Some devices send JSON, or nothing, under any format.
+    // Some devices send JSON, or an empty payload, regardless of the declared format.
     const plain = decode(message);
     const isUnread = typeof read === 'string' && 'fault' in plain && plain.fault === 'payload-invalid';
     return isUnread ? { ...plain, why: read } : plain;
   }
   const decodeValue = (value: unknown): Decoded => decode({ ...message, payload: textToBytes(JSON.stringify(value)) });
-  // Only a report has named values. An event gets the pack as it is.
+  // Only reports have named values. An event gets the SenML pack unchanged.
   if (format === 'cbor' || !Array.isArray(read.value) || !hasReport(decodeValue({}))) return decodeValue(read.value);
   const reports = readSenml(read.value, nowMs);
   return typeof reports === 'string' ? payloadFault(reports) : decodeReports(decodeValue, reports);
 }
 
-/** An answer to the device is given once, after the last report. */
+/**
+ * Decodes each report of a pack. Other items, such as a response to the device, are emitted only once, for the last
+ * report.
+ */
 function decodeReports(decodeValue: (value: unknown) => Decoded, reports: readonly SenmlReport[]): Decoded {
   const items: DecodedItem[] = [];
   for (const [index, { timeMs, properties }] of reports.entries()) {

@@ -1,8 +1,8 @@
 import { isRecord } from '../../../config/faults.js';
 
-/** The values of a pack that were measured at one time. */
+/** The values of a pack that were measured at the same time. */
 export interface SenmlReport {
-  /** `undefined`: now. */
+  /** Time of the measurement, or `undefined` for now. */
   readonly timeMs: number | undefined;
   readonly properties: Readonly<Record<string, unknown>>;
 }
@@ -11,16 +11,19 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const recordsMax = 10_000;
 const timesMax = 1000;
-/** Each record repeats the base name, so without a limit a small pack could become huge. */
+/**
+ * Maximum length of a resolved name. Each record repeats the base name, so without a limit a small pack could become
+ * huge.
+ */
 const nameLengthMax = 256;
-/** Smaller times count from now (section 4.5.3). */
+/** Times below this value are relative to now (RFC 8428, section 4.5.3). */
 const absoluteS = 2 ** 28;
 
-/** CBOR has numbers for these, from -6 on (section 6). */
+/** Field labels, in the order of their CBOR integer keys, starting at -6 (RFC 8428, section 6). */
 const labels = ['bs', 'bv', 'bu', 'bt', 'bn', 'bver', 'n', 'u', 'v', 'vs', 'vb', 's', 't', 'ut', 'vd'];
 const byNumber: ReadonlyMap<string, string> = new Map(labels.map((label, index) => [String(index - 6), label]));
 
-/** Reads a pack of SenML (RFC 8428) as reports, oldest first, or says why not. Units are left out. */
+/** Converts a SenML pack (RFC 8428) to reports, oldest first, or returns an error message. Units are ignored. */
 export function readSenml(pack: unknown, nowMs: number): readonly SenmlReport[] | string {
   if (!Array.isArray(pack) || pack.length > recordsMax || !pack.every(isRecord)) {
     return `a pack of SenML is a list of up to ${recordsMax} objects`;
@@ -53,7 +56,7 @@ function withLabels(record: Fields): Fields {
   return Object.fromEntries(Object.entries(record).map(([key, value]) => [byNumber.get(key) ?? key, value]));
 }
 
-/** A base field holds until a later record has it. */
+/** A base field applies until a later record overrides it. */
 function toBase(before: Fields, record: Fields): Fields {
   const { bn = before['bn'], bt = before['bt'], bv = before['bv'], bs = before['bs'] } = record;
   return { bn, bt, bv, bs };
@@ -72,7 +75,7 @@ function findFault(record: Fields): string | undefined {
 
 function toValues(record: Fields, { bn = '', bv, bs }: Fields, hasOneBase: boolean): [string, unknown][] | string {
   const { n = '', v, vs, vb, vd, s } = record;
-  // A single URN names the device, as the path does already.
+  // Omit the base name if it is a single URN, which only identifies the device, as the path does already.
   const name = hasOneBase && n !== '' && String(bn).startsWith('urn:') ? String(n) : String(bn) + String(n);
   const found = [v === undefined ? (vs ?? vb ?? vd) : withBase(v, bv), withBase(s, bs)];
   const values = found.filter((value) => value !== undefined);
@@ -82,7 +85,7 @@ function toValues(record: Fields, { bn = '', bv, bs }: Fields, hasOneBase: boole
   return values.map((value, index) => [index === 0 ? name : `${name}_sum`, value]);
 }
 
-/** Without rounding, 0.1 and 0.2 give 0.30000000000000004. */
+/** Adds the base value and rounds the sum, because 0.1 + 0.2 would give 0.30000000000000004. */
 function withBase(value: unknown, base: unknown): unknown {
   if (typeof value !== 'number' || typeof base !== 'number') return value;
   const sum = value + base;

@@ -1,26 +1,29 @@
 import type { DeviceRef } from '../api/device.js';
 import type { HistoryNotes } from '../api/history-notes.js';
 
-/** What `ArrivalTimes` needs. */
 export interface ArrivalDeps {
-  /** Without it no product has a history. */
+  /** Shows which products have a history. If undefined, none has. */
   readonly notes?: Pick<HistoryNotes, 'isOn' | 'isRecorded'> | undefined;
-  /** Counts and logs a part of a message that is not used. */
+  /** Counts and logs a part of a message that is dropped. */
   readonly reportDrop: (device: DeviceRef, why: string) => void;
 }
 
-/** The times of a burst run ahead of the clock by this much at most. */
+/** Maximum time by which the timestamps of a burst may run ahead of the clock. */
 const aheadMaxMs = 10_000;
 const beyondText =
   'a report or event in the history, if the next one replaces it: the device sends more than one in a millisecond for too long, so let it send its own times';
 
 /**
- * The times of messages that bring none. In a history, a reading replaces that of the same time, so the messages of a burst get a
- * millisecond each. Devices are known by name, because not each one has a session here.
+ * Assigns timestamps to messages that have none. In a history, a reading replaces an earlier one with the same time, so
+ * the messages of a burst are spaced one millisecond apart. Devices are tracked by name, because not all of them have a
+ * session at this node.
  */
 export class ArrivalTimes {
   readonly #deps: ArrivalDeps;
-  /** The last time of each device. It leaves with the older table, when the clock has passed it. */
+  /**
+   * The last timestamp of each device. Entries move to `#old` and are then discarded, by which time the clock has
+   * passed them.
+   */
   #young = new Map<string, number>();
   #old = new Map<string, number>();
   #turnedMs = -Infinity;
@@ -31,7 +34,7 @@ export class ArrivalTimes {
     this.#deps = deps;
   }
 
-  /** `key` is the same for all messages of the device. */
+  /** Returns the timestamp for a message. `key` must be the same for all messages of the device. */
   take(device: DeviceRef, key: string, nowMs: number): number {
     if (nowMs !== this.#nowMs) this.#moveTo(nowMs);
     if (!this.#isOn) return nowMs;
@@ -42,7 +45,7 @@ export class ArrivalTimes {
 
   #follow(device: DeviceRef, lastMs: number, nowMs: number): number {
     const aheadMs = lastMs - nowMs;
-    // Only a clock that was set back leaves a time beyond the limit.
+    // The last timestamp exceeds the limit only if the clock was set back.
     if (aheadMs < 0 || aheadMs > aheadMaxMs || this.#deps.notes?.isRecorded(device.product) !== true) return nowMs;
     if (aheadMs < aheadMaxMs) return lastMs + 1;
     this.#deps.reportDrop(device, beyondText);

@@ -2,7 +2,6 @@ import { findTextCost, heapCosts, type Payer } from '../../../cluster/access/mac
 import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage.js';
 import type { DeviceClient, DeviceSession, Sessions } from '../api/device.js';
 
-/** What the counts of a gateway need. */
 export interface ClientChargesDeps {
   readonly usage: Usage;
   readonly sessions: Sessions;
@@ -11,7 +10,7 @@ export interface ClientChargesDeps {
   readonly countsClients: boolean;
 }
 
-/** What each client of a gateway adds to the counts of its login. */
+/** Charges the connections, devices and messages of a gateway's clients to the quotas of their logins. */
 export class ClientCharges {
   readonly #deps: ClientChargesDeps;
   readonly #holdings = new WeakMap<DeviceClient, Holding>();
@@ -20,7 +19,10 @@ export class ClientCharges {
     this.#deps = deps;
   }
 
-  /** Counts a client with the devices that it has already, from now on for this user. After a refusal it MUST be closed. */
+  /**
+   * Starts to charge a client, with the devices that it already has, to this user. If a refusal is returned, the client
+   * MUST be closed.
+   */
   enter(client: DeviceClient, user: string): UsageRefusal | undefined {
     const { usage, sessions, payerOf, countsClients } = this.#deps;
     this.leave(client);
@@ -28,10 +30,10 @@ export class ClientCharges {
     this.#holdings.set(client, holding);
     const devices = sessions.of(client).length;
     holding.add('devices', devices, devices * heapCosts.device);
-    // A client that has no connection cannot hang up, so it would keep its successor out.
+    // A connectionless client is not counted: it never disconnects, so it would lock out its successor.
     if (!countsClients || client.isPooled === true || client.onlineForMs !== undefined) return undefined;
     const [product = '', id = ''] = user.split('/');
-    // The old connection of a device may be dead, so one more may come to take the device over.
+    // Allow one extra connection to take over a device, because its old connection may be dead.
     const refusal = holding.findRefusal('connections', sessions.find({ product, id }) === undefined ? 1 : 0);
     if (refusal !== undefined) return refusal;
     holding.add('connections', 1, heapCosts.connection + findTextCost(client.clientId, client.user));
@@ -43,7 +45,7 @@ export class ClientCharges {
     this.#holdings.get(client)?.close();
   }
 
-  /** Counts a message, unless it is too large or above the rate. */
+  /** Counts a message, or returns a refusal if it is too large or exceeds the rate limit. */
   takeMessage(client: DeviceClient, bytes: number): UsageRefusal | undefined {
     const holding = this.#deps.countsClients ? this.#holdings.get(client) : undefined;
     return holding?.usage.takeMessage(holding.payer, bytes);
@@ -53,7 +55,10 @@ export class ClientCharges {
     return this.#holdings.get(client)?.findRefusal('devices') === undefined;
   }
 
-  /** A device has come or gone. Its record in the directory stays. */
+  /**
+   * Counts a device that has connected (1) or disconnected (-1). Its record in the directory remains, and is still
+   * charged.
+   */
   countDevice({ client, device }: DeviceSession, sign: 1 | -1): void {
     const holding = this.#holdings.get(client);
     holding?.add('devices', sign, sign * heapCosts.device);

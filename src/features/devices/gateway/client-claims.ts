@@ -5,24 +5,24 @@ import type { Visit } from '../directory/device-visits.js';
 import { orderKeyOf } from './online-devices.js';
 
 /**
- * How much a message wants its device. `takes`: from any client. `moves`: only from a client without a connection, because the device has a new
- * address. `shares`: it leaves the device with the client that has it.
+ * Whether a message takes its device over from another client. `takes`: from any client. `moves`: only from a
+ * connectionless client, because the device has a new address. `shares`: never.
  */
 export type Claim = 'takes' | 'moves' | 'shares';
 
 /** Decides whether the messages of one client take their devices over. */
 export class ClientClaims {
   readonly #client: DeviceClient;
-  /** The devices whose commands it has asked for, although it may be a mere reader. */
+  /** The devices to whose commands the client has subscribed, although it may only be an observer. */
   #watched: BoundedMap<string, true> | undefined;
-  /** The device of its last message. */
+  /** The device of the client's last message. */
   #last: DeviceRef | undefined;
 
   constructor(client: DeviceClient) {
     this.#client = client;
   }
 
-  /** Its next message for the device takes the device over. */
+  /** Makes the client's next message for this device take the device over. */
   watch(device: DeviceRef): void {
     (this.#watched ??= new BoundedMap(watchedMax)).set(orderKeyOf(device), true);
   }
@@ -35,7 +35,7 @@ export class ClientClaims {
     return this.#last?.id === id && this.#last.product === product;
   }
 
-  /** The product of its last message. */
+  /** The product of the client's last message. */
   get product(): string | undefined {
     return this.#last?.product;
   }
@@ -45,11 +45,11 @@ export class ClientClaims {
     this.#last = device;
     if (this.#watched?.delete(orderKeyOf(device)) === true || kind === 'online') return 'takes';
     if (takesOver !== true) return 'shares';
-    // The client of another broker carries the commands of all its devices.
+    // A client at another broker carries the commands of all its devices.
     return this.#client.onlineForMs === undefined || hasOtherTopics === true ? 'takes' : 'moves';
   }
 
-  /** What the node that has a device needs to know. Without `message` it is about a subscription. */
+  /** Creates the request for the node that holds a device. Without `message`, it describes a subscription. */
   toVisit(device: DeviceRef, message?: DeviceMessage): Visit {
     const { clientId, onlineForMs } = this.#client;
     const reply = message?.kind === 'reply' ? message : undefined;
@@ -65,7 +65,7 @@ export class ClientClaims {
   }
 }
 
-/** Whether a claim is enough to take a session from its client. */
+/** Checks whether a claim is strong enough to take a session from its client. */
 export function isTakenBy(claim: Claim, { client }: DeviceSession): boolean {
   return claim === 'takes' || (claim === 'moves' && client.onlineForMs !== undefined);
 }

@@ -5,7 +5,10 @@ import type { DeviceClient, DeviceRef } from '../api/device.js';
 import { findName, nameToRef } from '../directory/device-name.js';
 import { orderKeyOf } from './online-devices.js';
 
-/** The principal of a gateway's client, from its connection and its login to their end. */
+/**
+ * Maintains the principal of a gateway's client from connect and login until disconnect, and watches for its
+ * revocation.
+ */
 export class ClientRights {
   readonly #client: DeviceClient;
   readonly #revocations: Revocations;
@@ -14,7 +17,7 @@ export class ClientRights {
   #unlisten: Unlisten | undefined;
   #hasEnded = false;
 
-  /** `onRevoked` ends the connection. */
+  /** @param onRevoked - Closes the connection. */
   constructor(client: DeviceClient, revocations: Revocations, onRevoked: () => void) {
     this.#client = client;
     this.#revocations = revocations;
@@ -26,7 +29,10 @@ export class ClientRights {
     return this.#principal;
   }
 
-  /** The client has logged in by its protocol. `since` is the count of the revocations before the check. */
+  /**
+   * Called when the client has logged in through its protocol. `since` is the revocation count from before the login
+   * check.
+   */
   onLogin(device: DeviceRef, since: number): void {
     this.#principal = this.#follow(orderKeyOf(device), since);
   }
@@ -38,7 +44,7 @@ export class ClientRights {
 
   #follow(name: string, since: number): Principal {
     const client = this.#client;
-    // A login by the protocol has another secret than the connection.
+    // A login through the protocol uses a different secret than the connection.
     const secretSinceMs = name === client.user ? client.pass?.secretSinceMs : undefined;
     const revoked = name.includes('/') ? this.#revocations.signalOf(name, since, secretSinceMs) : neverRevoked;
     this.#unlisten?.();
@@ -55,12 +61,12 @@ export class ClientRights {
 
   #revoke(name: string): void {
     this.#onRevoked();
-    // A pool stays, and checks its credentials again with the next request.
+    // A pooled client stays open, and checks its credentials again with the next request.
     if (this.#client.isPooled === true) this.#principal = this.#follow(name, this.#revocations.count);
   }
 }
 
-/** The device that the user name of a client stands for. */
+/** Returns the device that the user name of a client refers to. */
 export function findUserDevice({ user }: DeviceClient): DeviceRef | undefined {
   const name = findName(user);
   return name === undefined ? undefined : nameToRef(name);

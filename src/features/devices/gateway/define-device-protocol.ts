@@ -17,7 +17,7 @@ import { read } from '../../../config/read.js';
 import { framingField } from '../network/framing/framing-field.js';
 
 /**
- * Makes a protocol from a function that reads frames and one that writes commands. Throws `invalid-options`.
+ * Creates a protocol from a function that decodes frames and one that encodes commands. Throws `invalid-options`.
  *
  * @example
  * const protocol = defineDeviceProtocol({
@@ -53,7 +53,8 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
           definition.decode(bytes, new FrameContext<State>(bytes, topic, client.remote, connection.state)) ?? [];
         for (const message of Array.isArray(said) ? said : [said]) addItems(items, message, product, connection);
       } catch (error) {
-        // `decode` refuses a frame by throwing, but not with these errors. The gateway logs their stack; the fault stays plain data.
+        // `decode` refuses a frame by throwing, but these error types indicate a bug. The gateway logs their stack from
+        // a non-enumerable `cause`, so the result stays plain data.
         const isBug = error instanceof TypeError || error instanceof ReferenceError;
         return isBug ? Object.defineProperty(errorToFault(error), 'cause', { value: error }) : errorToFault(error);
       }
@@ -92,7 +93,10 @@ interface ConnectionState extends Speaker {
   sequence: number;
 }
 
-/** Shared by all protocols, so that connections keep their login when a listener gets a new version of its protocol. */
+/**
+ * State of each connection. Shared by all protocols, so that connections keep their login when a listener gets a new
+ * version of its protocol.
+ */
 const connections = new WeakMap<DeviceClient, ConnectionState>();
 
 function connectionOf(client: DeviceClient): ConnectionState {
@@ -138,7 +142,7 @@ function errorToFault(error: unknown): DeviceFault {
   return { fault: 'payload-invalid', why: (error instanceof Error ? error.message : String(error)).slice(0, 300) };
 }
 
-/** Makes `text` and `view` only for protocols that read them. */
+/** Computes `text` and `view` lazily, so that only protocols that use them pay for them. */
 class FrameContext<State> implements DecodeContext<State> {
   readonly topic: string;
   readonly remote: string;

@@ -8,24 +8,26 @@ import type { Random } from '../../../base/random.js';
 import type { PortReply } from '../api.js';
 import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.js';
 
-/** What sending commands needs. */
 export interface CommandDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly protocol: DeviceProtocol;
-  /** A command without `replyParts` has failed after one reply with `more`, so the device may mean something else by that field. */
+  /**
+   * Called when a command without `replyParts` has failed after a single reply with `more`, which suggests that the
+   * device uses that field for something else.
+   */
   readonly onLonePart: (session: DeviceSession) => void;
 }
 
-/** How many commands can wait, and how long. */
+/** Limits on the number and duration of pending commands. */
 export interface CommandLimits {
-  /** Longest wait for a reply. An earlier deadline of the caller counts. */
+  /** Maximum wait for a reply. An earlier deadline of the caller takes precedence. */
   readonly timeoutMs: number;
   readonly perDeviceMax: number;
   readonly pendingMax: number;
 }
 
-/** A request on the bus, as a command to a device. */
+/** A command to send to a device of this gateway. */
 export interface CommandRequest {
   readonly session: DeviceSession;
   readonly name: string;
@@ -34,7 +36,7 @@ export interface CommandRequest {
   readonly via?: DeviceRef | undefined;
   /** See `DeviceCommand.knownTopic`. */
   readonly knownTopic?: string | undefined;
-  /** `sent`: the command is done when the transport has delivered it. @defaultValue 'replied' */
+  /** With `sent`, the command completes when the transport has delivered it. @defaultValue 'replied' */
   readonly wait?: 'sent' | 'replied' | undefined;
   /** See `ProductPolicy.replyParts`. */
   readonly replyParts?: boolean | undefined;
@@ -43,9 +45,16 @@ export interface CommandRequest {
 }
 
 /**
- * Sends commands to devices and waits for their replies. A reply has the id of its command and must come from the session that got the
- * command. Ids begin with a random text, so that a reply to a command from before a restart matches nothing. Commands whose replies
- * have no id go to a device one at a time.
+ * Sends the commands of one gateway to its devices, and matches their replies.
+ *
+ * A command is pending from `run` until it gets its final reply, times out, is cancelled, or its session ends. A
+ * command that needs no reply completes when it is sent.
+ *
+ * Invariants:
+ * - A reply must have the id of its command, and come from the session that received the command.
+ * - Generated ids have a random prefix, so that a reply to a command from before a restart matches nothing.
+ * - Commands whose replies have no id are sent to a device one at a time, in order.
+ * - A failed command is withdrawn from the transport if possible, so that it does not reach the device later.
  */
 export class DeviceCommands {
   readonly #deps: CommandDeps;
@@ -63,7 +72,7 @@ export class DeviceCommands {
     this.#prefix = deps.random.below(0x1_0000_0000).toString(36);
   }
 
-  /** How many commands wait for a reply. */
+  /** Number of commands that wait for a reply. */
   get size(): number {
     return this.#pending.size;
   }
@@ -115,7 +124,8 @@ export class DeviceCommands {
     }
     if (message.reply !== 'none' && pending.wait !== 'sent') return;
     pending.resolve(undefined);
-    // A reply without an id is still to come, and must not answer the next command.
+    // A reply without an id is still expected. The command stays pending, so that the reply is not matched to the next
+    // one.
     if (message.reply === 'next') return;
     this.#settle(pending);
     this.#remember(pending);
@@ -126,15 +136,15 @@ export class DeviceCommands {
     if (next !== undefined && next.sentTo === undefined) void this.#send(next);
   }
 
-  /** The oldest command of a session that a reply with this id, or without one, answers. */
+  /** Finds the oldest command of a session that expects a reply with this id, or without an id. */
   #find(session: DeviceSession, replyId: string | undefined): Pending | undefined {
     for (const pending of this.#bySession.get(session) ?? []) if (pending.replyId === replyId) return pending;
     return undefined;
   }
 
   /**
-   * Gives a reply to its command. `late`: nobody waits for it any more. `unknown`: this session got no such command. `unasked`: it has no
-   * id, and no command waits.
+   * Matches a reply to its command. Returns `late` if nobody waits for it any more, `unknown` if this session received
+   * no such command, and `unasked` if it has no id and no command is waiting.
    */
   answer(session: DeviceSession, reply: PortReply): 'matched' | 'late' | 'unknown' | 'unasked' {
     const { commandId } = reply;
@@ -156,7 +166,7 @@ export class DeviceCommands {
     return 'matched';
   }
 
-  /** Keeps the commands of a session open while `replace` makes the next one. */
+  /** Moves the pending commands of a session to the one that `replace` creates, instead of failing them. */
   carryOver(previous: DeviceSession, replace: () => DeviceSession | undefined): DeviceSession | undefined {
     const carried = this.#bySession.get(previous);
     this.#bySession.delete(previous);
@@ -168,7 +178,7 @@ export class DeviceCommands {
     return next;
   }
 
-  /** Rejects every command that waits for a session that has ended. */
+  /** Rejects all pending commands of a session that has ended. */
   abandon(session: DeviceSession): void {
     for (const pending of this.#bySession.get(session) ?? []) {
       this.#settle(pending);
@@ -243,32 +253,38 @@ export class DeviceCommands {
 interface Pending {
   readonly id: string;
   session: DeviceSession;
-  /** `undefined` if the reply has no id. */
+  /** The id that the reply will have, or `undefined` if it has none. */
   readonly replyId: string | undefined;
   readonly message: EncodedCommand;
   readonly wait: CommandRequest['wait'];
   readonly replyParts: boolean | undefined;
-  /** `undefined` while it waits for the command before it. */
+  /** The client to which the command was sent, or `undefined` while it waits for the previous command. */
   sentTo: DeviceClient | undefined;
-  /** What has come of a reply in parts. */
+  /** The parts of a multi-part reply that have arrived so far. */
   parts?: { readonly outputs: unknown[]; bytes: number };
   readonly resolve: (output: unknown) => void;
   readonly reject: (error: ClusterError) => void;
-  /** Stop the timers and the listener for the caller's cancellation. */
+  /** Cleanup functions, which stop the timers and the listener for the caller's cancellation. */
   readonly releases: (() => void)[];
 }
 
-/** These ids only separate late from unknown replies in the counters, so a few are enough. */
+/**
+ * Number of expired ids to remember. They only distinguish late from unknown replies in the counters, so a few are
+ * enough.
+ */
 const expiredMax = 1024;
 
-/** The memory for the parts of one reply, which goes to its caller as one message. Above it, the command fails. */
+/** Memory limit for the parts of one reply, which its caller receives as one message. Above it, the command fails. */
 const replyBytesMax = 1_048_576;
 
-/** Keeps a copy, because bytes of a message are valid only during its call. Returns why it cannot. */
+/**
+ * Stores a copy of a reply part, because a message's bytes are valid only during its callback. Returns an error message
+ * if it cannot.
+ */
 function addPart(pending: Pending, output: unknown): string | undefined {
   const parts = (pending.parts ??= { outputs: [], bytes: 0 });
   if (output === undefined) return undefined;
-  // A part without memory of its own still has a place in the list.
+  // Even a part that needs no memory of its own takes a slot in the list.
   parts.bytes += 8 + toLiveBytes(output, replyBytesMax, true);
   if (parts.bytes > replyBytesMax) return `its parts take more than ${replyBytesMax} bytes`;
   const fault = findDataFault(output);
@@ -276,7 +292,10 @@ function addPart(pending: Pending, output: unknown): string | undefined {
   return fault?.why;
 }
 
-/** A command that has failed must not reach its device later. Returns an error if it is certain that it was not sent. */
+/**
+ * Withdraws a failed command, so that it does not reach its device later. Returns an error if it definitely was not
+ * sent.
+ */
 function withdraw({ sentTo, session, message }: Pending): ClusterError | undefined {
   if (sentTo !== undefined && sentTo.withdraw?.(message) !== true) return undefined;
   const why = sentTo === undefined ? 'has not answered the command before it' : 'did not fetch it';

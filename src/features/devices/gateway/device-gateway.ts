@@ -54,41 +54,47 @@ interface Sender {
   readonly device?: DeviceRef | undefined;
 }
 
-/** What a gateway needs. */
 export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'acknowledgements'> {
   readonly bus: BusApi;
-  /** A node has one with replication. An acknowledgement then means that all sinks have the message. */
+  /** Present with replication. An acknowledgement then means that all sinks have the message. */
   readonly durablePublisher?: DurablePublisher | undefined;
   readonly component: NetworkComponent;
   readonly protocol: DeviceProtocol;
-  /** Gateways of one node can share this table: then a device has one session, whatever transport it uses. */
+  /** The session table. If the gateways of a node share it, a device has one session regardless of its transport. */
   readonly sessions: Sessions;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly host: GatewayHost;
-  /** Without it no value is checked. */
+  /** Product models for validation. If undefined, no value is checked. */
   readonly products?: Products;
-  /** Checks the `login` items of the protocol. Without it every login is accepted. */
+  /** Checks the `login` items of the protocol. If undefined, every login is accepted. */
   readonly login?: CheckLogin;
-  /** Without it the directory knows nothing that a protocol asks. */
+  /** Serves the directory lookups of a protocol. If undefined, they find nothing. */
   readonly ask?: AskDirectory;
-  /** Without it a question of a device gets an empty answer. */
+  /** Serves the service requests of devices. If undefined, they get an empty response. */
   readonly services?: ServiceAnswers;
-  /** By `product/id`. Without it a login lasts as long as its connection. */
+  /** Revocations of logins, by `product/id`. If undefined, a login lasts as long as its connection. */
   readonly revocations?: Revocations;
-  /** Without it the gateway counts by itself. */
+  /** Usage accounting of the node. If undefined, the gateway creates its own. */
   readonly usage?: Usage;
-  /** A broker says who pays for the devices of a user. It counts connections and messages itself. */
+  /**
+   * Returns who is charged for the devices of a user. Set by a broker, which counts connections and messages itself.
+   */
   readonly payerOf?: ((user: string) => Payer) | undefined;
 }
 
 /**
- * Connects a network component and a device protocol to the bus: messages of devices become events, and requests on the bus become
- * commands to devices.
+ * Connects a network component and a device protocol to the bus: messages of devices become events, and requests on the
+ * bus become commands to devices.
  *
- * A device is online from its first message, or from its subscription to its commands. A client that may speak for a device and subscribes
- * to its commands takes it over from the client that had it. A client that only sends messages for the device, or may only read, does not, on any node.
+ * The component accepts clients, and each client gets a `DeviceInbox` that decodes and publishes its messages.
+ * `OnlineDevices` tracks the sessions, and `DeviceCommands` the pending commands. This class wires them together,
+ * handles subscriptions, and logs refusals. It can be started only once.
+ *
+ * A device is online from its first message, or from its subscription to its commands. A client that may act for a
+ * device and subscribes to its commands takes it over from the previous client. A client that only sends messages for
+ * the device, or may only read, never takes it over, on any node.
  */
 export class DeviceGateway implements Startable {
   readonly partName: string;
@@ -99,10 +105,10 @@ export class DeviceGateway implements Startable {
   readonly #inboxes: InboxDeps;
   readonly #devices: OnlineDevices;
   readonly #counters = createGatewayCounters();
-  /** When a fault of each client was last logged. */
+  /** When a warning was last logged for each client. */
   readonly #warnedAt = new WeakMap<DeviceClient, number>();
   readonly #log: LimitedLog;
-  /** The products whose ignored time was logged. */
+  /** The products for which an ignored time field has been logged. */
   readonly #timeWarned = new BoundedMap<string, true>(1000);
   #lastRefused: RefusedMessage | undefined;
   #started = false;
@@ -155,7 +161,8 @@ export class DeviceGateway implements Startable {
       clock,
       charges,
       protocol,
-      // A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all clients in one callback.
+      // Yields to the event loop. A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all
+      // clients in one callback.
       pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),
       needsLogin: deps.protocol.needsLogin === true,
       isShared,
@@ -175,12 +182,12 @@ export class DeviceGateway implements Startable {
     };
   }
 
-  /** The present values of all counters. */
+  /** The current values of all counters. */
   get counters(): Readonly<GatewayCounters> {
     return { ...this.#counters, commandsPending: this.#commands.size, devices: this.#devices.size };
   }
 
-  /** The state of the gateway, for a person and for metrics. */
+  /** Returns the state of the gateway, for status output and metrics. */
   stats(): GatewayStats {
     return { counters: this.counters, network: this.#deps.component.stats?.() ?? {}, lastRefused: this.#lastRefused };
   }
@@ -218,7 +225,7 @@ export class DeviceGateway implements Startable {
       isDevice: (device) => this.#devices.isDevice(device),
       onSubscribe: (filter, mayOnlyWatch = false) => this.#onSubscribe(client, inbox, filter, mayOnlyWatch),
       onSharedSubscribe: (filter) => (this.#grants(client, inbox, filter) ? 'granted' : 'not-authorized'),
-      // Filters of one device may overlap, so its session ends with the connection and not with a filter.
+      // The filters of one device may overlap, so its session ends with the connection and not on unsubscribe.
       onUnsubscribe: (filter) => {
         const device = this.#protocol.findCommandTarget(filter, client);
         if (device !== undefined) inbox.claims.unwatch(device);
@@ -242,7 +249,7 @@ export class DeviceGateway implements Startable {
 
   #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayOnlyWatch: boolean): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
-    // A filter for the client's own commands can also have those of its children.
+    // A filter for the client's own commands can also match those of its children.
     const isGranted = this.#grants(client, inbox, filter);
     if (device === undefined && isGranted) {
       this.#sendHostState(client, filter);
@@ -251,7 +258,8 @@ export class DeviceGateway implements Startable {
     if (device === undefined || !inbox.allows({ device })) {
       const isShared = this.#deps.component.isShared === true;
       if (device !== undefined || !isShared) this.#counters.filtersRefused += 1;
-      // A broker grants the filter all the same, and a reader needs no commands.
+      // A broker grants the filter anyway, and a reader needs no commands, so only a standalone gateway logs the
+      // refusal.
       if (!isShared) this.#onFilterRefused(client, filter, device);
       return 'not-authorized';
     }
@@ -318,7 +326,10 @@ export class DeviceGateway implements Startable {
     this.#warn(client, 'an answer to a device was not sent', { reason });
   }
 
-  /** A client that has reached this gateway has reached the host, so no state is stored. The filter counts only after this call. */
+  /**
+   * Sends the host's online state to a new subscriber. No state is stored, because a client that has reached this
+   * gateway has reached the host. Sending is deferred, because the filter takes effect only after this call.
+   */
   #sendHostState(client: DeviceClient, filter: string): void {
     const {
       clock,
@@ -339,15 +350,18 @@ export class DeviceGateway implements Startable {
     const { clientId, remote } = client;
     this.#lastRefused = { clientId, remote, topic, outcome, why, timeMs: this.#deps.clock.wallMs() };
     this.#logDevice(sender, outcome.endsWith('-invalid') ? 'unreadable' : 'refused', `${topic} ${why}`.trim());
-    // A broker publishes such a message as an ordinary one.
+    // A broker publishes a message on an unknown topic as an ordinary MQTT message.
     const isPlain = outcome === 'topic-invalid' && this.#deps.component.isShared === true;
     const text = isPlain ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
     this.#warn(client, text, { topic, reason: why });
-    // Some transports acknowledge `overloaded`, or tell the device to give up.
+    // With replication, use `retry`: for `overloaded`, some transports acknowledge the message or make the device
+    // discard it.
     return outcome === 'overloaded' && this.#deps.durablePublisher !== undefined ? 'retry' : outcome;
   }
 
-  /** Without a device, the line is for the only one that the client carries. */
+  /**
+   * Writes to the log of a device. Without `device`, it uses the client's device, if the client carries exactly one.
+   */
   #logDevice({ client, device }: Sender, kind: DeviceLogEntry['kind'], text: string): void {
     const { sessions, host } = this.#deps;
     if (device !== undefined) return host.log(device, kind, text);
@@ -355,7 +369,10 @@ export class DeviceGateway implements Startable {
     if (session !== undefined && other === undefined) host.log(session.device, kind, text);
   }
 
-  /** One line a minute for each connection is enough: a device that is wrong once is wrong with every message. */
+  /**
+   * Logs at most one warning per minute and connection, because a device that makes a mistake repeats it in every
+   * message.
+   */
   #warn(client: DeviceClient, text: string, fields: LogFields): void {
     const now = this.#deps.clock.now();
     if (client.isPooled !== true && now - (this.#warnedAt.get(client) ?? -Infinity) < 60_000) return;
@@ -389,7 +406,10 @@ export class DeviceGateway implements Startable {
   }
 }
 
-/** A gateway with quotas has its own counts. Otherwise the clients of another one would use them up, or give its rate a new burst with each message. */
+/**
+ * A gateway with quotas has its own accounting. Otherwise the clients of another gateway would use up its quotas, or
+ * give its rate limit a new burst with each message.
+ */
 function toPayer(component: NetworkComponent, user: string, quotas: Quotas = noQuotas): Payer {
   const hasQuotas = Object.values(quotas).some((most) => most !== undefined);
   const place = hasQuotas ? `${component.kind} ${addressToText(component.local)} ` : '';

@@ -29,20 +29,38 @@ import { WaitingMessages } from './waiting-messages.js';
 
 type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' | 'unreadable' }>;
 
-/** Handles the messages of one client, in order. */
+/**
+ * Processes the messages of one gateway client, in order. The gateway creates one inbox per client.
+ *
+ * Each message is decoded into items. For each item the inbox checks the permissions of the client, lets the directory
+ * admit the device, opens or takes over its session, and publishes. The outcome tells the transport whether to
+ * acknowledge the message.
+ *
+ * The fast path is synchronous. If a step must wait, such as a login or a directory lookup, later messages queue in
+ * `#waiting`. Waiting for the confirmation of a published message does not block later ones. Messages that expect a
+ * response bypass the queue.
+ *
+ * If the protocol needs a login, the client starts anonymous, and is bound to one device (`#identity`) by logging in.
+ * Once the inbox is closed or the login is revoked, every item is refused.
+ *
+ * A payload is valid only during the transport's callback, so messages and items are copied before they wait.
+ */
 export class DeviceInbox {
   readonly claims: ClientClaims;
   readonly #deps: InboxDeps;
   readonly #client: DeviceClient;
   readonly #rights: ClientRights;
-  /** After a login the client speaks only for this device and its children. */
+  /** The device that the client has logged in as. It may then act only for this device and its children. */
   #identity: DeviceRef | undefined;
-  /** The login had a secret, so the directory must confirm each child. */
+  /** True if the login had a secret. The directory must then confirm the parent of each child. */
   #isProven = false;
   /** See `LoginPass.showsSecret`. */
   #showsSecret: ((text: string) => boolean) | undefined;
   readonly #waiting = new WaitingMessages();
-  /** How often a message had to wait before all of it was published. The wait for a confirmation does not count, because it holds back no later message. */
+  /**
+   * Counts how often a message had to wait before it was completely published. Callers compare it before and after a
+   * step to detect such a wait. Waiting for a confirmation does not count, because it blocks no later message.
+   */
   #delays = 0;
   #isClosed = false;
   readonly #sinceMs: number;
@@ -57,7 +75,7 @@ export class DeviceInbox {
     this.#rights = new ClientRights(client, deps.revocations, () => deps.devices.revoke(client));
   }
 
-  /** Counts the client for its user, unless it must log in first. */
+  /** Charges the client to its user, unless it must log in first. */
   start(): void {
     const { charges, needsLogin, isShared } = this.#deps;
     if (needsLogin && !isShared) return;
@@ -69,7 +87,7 @@ export class DeviceInbox {
     this.#client.close('overloaded');
   }
 
-  /** Messages wait, as they do while the directory is asked. */
+  /** True while messages are queued, for example during a directory lookup. */
   get isWaiting(): boolean {
     return this.#waiting.tail !== undefined;
   }
@@ -78,7 +96,10 @@ export class DeviceInbox {
     return this.#rights.principal.revoked.cancelled;
   }
 
-  /** The client has gone. Calls `done` after its messages that still wait: many devices send one and hang up. */
+  /**
+   * Called when the client has disconnected. Calls `done` after its queued messages are processed, because many devices
+   * send one message and hang up.
+   */
   close(done: () => void): void {
     const end = (): void => {
       this.#isClosed = true;
@@ -90,14 +111,15 @@ export class DeviceInbox {
   }
 
   /**
-   * The client asks for the commands of a device. If the directory must be asked, it gets them after the answer. With `mayOnlyWatch` it gets only
-   * a device that no client has, and any other one with its first message for it.
+   * Handles a subscription to the commands of a device. If a directory lookup is needed, the client gets the commands
+   * after it completes. With `mayOnlyWatch`, the client immediately gets only a device that no client holds, and any
+   * other with its first message for it.
    */
   takeOver(device: DeviceRef, mayOnlyWatch: boolean): SubscribeOutcome {
     const { host, devices, sessions, counters, isShared } = this.#deps;
     const session = sessions.find(device);
     if (session?.client === this.#client) {
-      // A device that only polls for commands is alive too.
+      // Polling for commands also counts as activity of the device.
       devices.heard(session, { device });
       return 'granted';
     }
@@ -123,7 +145,7 @@ export class DeviceInbox {
     if (typeof verdict === 'string' && typeof where === 'string') return open(verdict, where);
     const finish = async (): Promise<void> => {
       const [answer, found] = await Promise.all([verdict, where, this.#waiting.tail]);
-      // On a broker, a client that is no known device may still watch the topics.
+      // On a broker, a client that is not a known device may still watch the topics.
       const mayStay = open(answer, found) === 'granted' || charges || (isShared && answer === 'not-authorized');
       if (!mayStay) this.#client.close(answer === 'not-authorized' ? answer : 'overloaded');
     };
@@ -131,16 +153,17 @@ export class DeviceInbox {
     return 'granted';
   }
 
-  /** Whether the client may speak for a device, or get its commands. */
+  /** Checks whether the client may send messages for a device, or receive its commands. */
   allows({ device, via }: DeviceOrigin): boolean {
     const identity = this.#identity;
     if (identity === undefined ? this.#deps.needsLogin : !isSameDevice(identity, via ?? device)) return false;
-    // For a child the directory decides, see `#admit`.
+    // Only the parent is checked here. The directory decides about a child; see `#admit`.
     return this.#rights.principal.allows('speak', via ?? device);
   }
 
   onMessage(message: TransportMessage): Outcome {
-    // Requests come from many devices, and have no order among each other.
+    // Messages that expect a response skip the queue: they come from many devices, and are not ordered among each
+    // other.
     return this.#waiting.tail === undefined || message.response !== undefined
       ? this.#read(message)
       : this.#enqueue(this.#waiting.tail, message);
@@ -153,14 +176,17 @@ export class DeviceInbox {
     const take = async (): Promise<{ readonly outcome: Outcome }> => {
       const delays = this.#delays;
       const outcome = this.#read(kept);
-      // In an object, so that the next message does not wait for the confirmation of this one.
+      // Wrapped in an object, so that the next message does not wait for the confirmation of this one.
       return { outcome: delays === this.#delays ? outcome : await outcome };
     };
     const read = turn.then(() => findWriteTimeSlice(this.#deps.clock).runBacklog(() => this.#inTurn(take)));
     return this.#waiting.hold(read, kept.topic.length + kept.payload.length).then(({ outcome }) => outcome);
   }
 
-  /** What has waited has left the turn in which its transport read it. So it needs another one of its tenant, or all of it would be published at once. */
+  /**
+   * Runs work in a time slice of the client's tenant. Work that has waited has left the slice in which its transport
+   * read it, and would otherwise all be published at the same time.
+   */
   #inTurn<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
     return tenantTurnsOf(this.#deps.clock).admit(this.#client.tenant, work);
   }
@@ -170,7 +196,10 @@ export class DeviceInbox {
     return tenant !== undefined && tenantTurnsOf(this.#deps.clock).isUsedUp(tenant);
   }
 
-  /** The parent is checked first, because a broker also passes on a message that cannot be read. The payload of a broker stays valid. */
+  /**
+   * Admits the child, if any, and then decodes the message. The parent is checked first, because a broker also forwards
+   * a message that cannot be decoded. A broker's payload stays valid, so it is not copied.
+   */
   #read(message: TransportMessage): Outcome {
     const { child } = message;
     if (child === undefined) return this.#decode(message);
@@ -219,7 +248,10 @@ export class DeviceInbox {
       : this.#waiting.hold(outcome);
   }
 
-  /** The gateway logs the refusals of a client that has one device. For other clients the protocol knows the device, or else the login does. */
+  /**
+   * Logs an undecodable message for its device, as identified by the protocol or else by the login. For a client with a
+   * single device, the gateway logs it instead.
+   */
   #logUnreadable({ sender, fault, why }: DeviceFault): void {
     const { sessions, host } = this.#deps;
     const client = this.#client;
@@ -232,7 +264,10 @@ export class DeviceInbox {
     host.log(device, 'unreadable', sender === undefined ? why : `for ${orderKeyOf(sender)}: ${why}`);
   }
 
-  /** One refused item does not cost the others. The frame has the outcome of the first refusal, unless an item must be sent again. */
+  /**
+   * Processes the items of one frame. A refused item does not affect the others. The frame gets the outcome of the
+   * first refusal, unless an item must be resent.
+   */
   #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: Outcome): Outcome {
     let result: Outcome = before;
     const goOn = (earlier: Outcome, index: number): Outcome => {
@@ -242,7 +277,7 @@ export class DeviceInbox {
     for (let index = from; index < items.length; index += 1) {
       const item = items[index];
       if (item === undefined || (typeof result === 'string' && isSkippedAfter(result, item))) continue;
-      // An answer to the device often is its acknowledgement.
+      // Wait for the earlier items first, because a response to the device is often its acknowledgement.
       if (typeof result !== 'string' && (item.kind === 'send' || item.kind === 'more')) return goOn(result, index);
       if (index > from && this.#isTurnUsedUp) {
         this.#delays += 1;
@@ -278,7 +313,7 @@ export class DeviceInbox {
     if (isPooled || via !== undefined) this.#openRetained().onLeft(device);
     // The will of an old connection must not end the session of a new one.
     if (session?.client === this.#client) devices.leave(session);
-    // A shared subscription spreads the messages of one device over the nodes.
+    // A shared subscription spreads the messages of one device over the nodes, so its session may be at another node.
     else if (isPooled && this.allows({ device })) host.leave(device);
     return 'taken';
   }
@@ -295,7 +330,8 @@ export class DeviceInbox {
     message: TransportMessage,
   ): Outcome {
     if (message.parent !== undefined && !isStateOfChild(item, message.parent)) return 'taken';
-    // Each client can call its message a copy, and the broker passes it on. So it needs the rights of a live one.
+    // Any client can mark its message with `isCopy`, and the broker forwards it. So such a message needs the same
+    // permissions as a live one.
     if ((item.kind === 'event' || item.kind === 'reply') && message.isCopy !== true) return 'taken';
     if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
     const take = (verdict: DeviceVerdict, kept: typeof item): Outcome => {
@@ -331,7 +367,10 @@ export class DeviceInbox {
     return this.#inTurn(() => this.#onItems(withPauses(publisher.order([decoded].flat())), message, 0, 'taken'));
   }
 
-  /** A client that takes nothing over must not do so by being at another node. */
+  /**
+   * Checks whether another node holds the device. A client that may not take a device over must not be able to do so by
+   * connecting to a different node.
+   */
   #onAdmitted(item: DeviceItem, message: TransportMessage, claim: Claim): Outcome {
     const { sessions, host } = this.#deps;
     const mayBeElsewhere =
@@ -361,7 +400,7 @@ export class DeviceInbox {
     return publisher.publish({ device: item.device, client: this.#client }, known, checked, message);
   }
 
-  /** A reader of the history must not learn how to log in as the device. */
+  /** Removes values that reveal the login secret, so that a reader of the history cannot log in as the device. */
   #withoutSecret(item: PublishedMessage): PublishedMessage {
     const shows = this.#showsSecret;
     if (shows === undefined || !hasSecret(item.kind === 'event' ? item.data : item.properties, shows)) return item;
@@ -378,7 +417,10 @@ export class DeviceInbox {
     if ('kind' in origin && origin.kind === 'reply') devices.find(session)?.answer(origin);
   }
 
-  /** A bridge may bring more topics that look like devices than a client can carry. Their messages go on, without a state. */
+  /**
+   * True if a message should be published without a session. A bridge may deliver more topics that look like devices
+   * than one client can hold.
+   */
   #goesWithoutState(device: DeviceRef): boolean {
     const { sessions, host } = this.#deps;
     if (!this.#mayBePlain(device) || sessions.hasRoom?.(this.#client) !== false) return false;
@@ -391,12 +433,12 @@ export class DeviceInbox {
     return this.#deps.hasPlainTopics && !isItself && !this.#deps.devices.isDevice(device);
   }
 
-  /** Asks about a device that is not online here, and about its parent. */
+  /** Checks with the directory whether a device that is not online here, and its parent, may come online. */
   #admit(origin: DeviceOrigin): DeviceVerdict | Promise<DeviceVerdict> {
     const { sessions, host } = this.#deps;
     const { device, via } = origin;
     const session = sessions.find(device);
-    // `#sessionFor` refuses what the client may not send.
+    // Skip the lookup for a message that the client may not send, because `#sessionFor` refuses it.
     if ((session !== undefined && via === undefined) || !this.allows(origin)) return 'admitted';
     const own = (parent: DeviceVerdict): DeviceVerdict | Promise<DeviceVerdict> =>
       parent !== 'admitted' || session?.client === this.#client
@@ -408,7 +450,7 @@ export class DeviceInbox {
 
   #findChildCheck(child: DeviceRef): ChildCheck | undefined {
     if (this.#isProven || !this.#rights.principal.allows('speak', child)) return 'parent';
-    // A login without a secret must not be a way around the secret of another device.
+    // A login without a secret must not bypass the secret of another device.
     return this.#identity === undefined ? undefined : 'entry';
   }
 
@@ -431,7 +473,7 @@ export class DeviceInbox {
       : this.#refuse(message, 'not-authorized', `the device directory refuses ${orderKeyOf(device)}`);
   }
 
-  /** The device's session; a new one if it has none. */
+  /** Returns the device's session, and opens one if it has none or the client takes it over. */
   #sessionFor(
     origin: DeviceOrigin,
     claim: Claim,
@@ -447,14 +489,17 @@ export class DeviceInbox {
     }
     const session = sessions.find(origin.device);
     const isOwn = session?.client === this.#client;
-    // The rights of a pool change when its credentials are checked again.
+    // The permissions of a pooled client can change when its credentials are rechecked.
     if ((!isOwn || this.#client.isPooled === true) && !this.allows(origin)) return 'not-authorized';
     if (isOwn) return session;
     if (session !== undefined && !isTakenBy(claim, session) && origin.via === undefined) return session;
     return this.#open(origin, session, where, topic) ?? 'overloaded';
   }
 
-  /** A device without a connection has only changed its address, so it can still answer its commands. */
+  /**
+   * Opens a session. A connectionless device has only changed its address and can still reply, so its pending commands
+   * are carried over.
+   */
   #open(
     origin: DeviceOrigin,
     previous: DeviceSession | undefined,
@@ -524,7 +569,10 @@ export class DeviceInbox {
   }
 }
 
-/** Bytes in the item may be a part of the payload, which is valid only during the call that brought it. */
+/**
+ * Deep-copies an item. Its bytes may be views into the payload, which is valid only during the callback that delivered
+ * it.
+ */
 function toKept<Item extends DecodedItem>(item: Item): Item {
   return findDataFault(item) === undefined ? Object.assign({}, item, cloneData(item)) : item;
 }
@@ -543,10 +591,10 @@ function isSameDevice(one: DeviceRef, other: DeviceRef): boolean {
   return one.id === other.id && one.product === other.product;
 }
 
-/** What happens to a message, now or later. */
+/** The outcome of a message, available now or later. */
 type Outcome = MessageOutcome | Promise<MessageOutcome>;
 
-/** Whether an item of a frame is left out, after this outcome of the items before it. */
+/** Checks whether an item of a frame is skipped, given the outcome of the items before it. */
 function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean {
   return kind === 'send' ? outcome !== 'taken' : kind === 'more' && outcome === 'not-authorized';
 }
@@ -556,13 +604,13 @@ function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
   return before !== 'taken' || next === 'no-subscribers' ? before : next;
 }
 
-/** The outcome of a frame with one more item. */
+/** Combines the outcome of a frame so far with that of its next item. */
 function combineLater(before: Outcome, next: Outcome): Outcome {
   if (typeof before === 'string' && typeof next === 'string') return combine(before, next);
   return Promise.all([before, next]).then((both) => combine(...both));
 }
 
-/** Adds an answer of the protocol to the response of a request. */
+/** Appends a message of the protocol to the response of a request. */
 function addToResponse(response: NonNullable<TransportMessage['response']>, answer: TransportMessage): void {
   const { body } = response;
   response.body = body === undefined ? answer.payload : Uint8Array.from([...body, ...answer.payload]);
