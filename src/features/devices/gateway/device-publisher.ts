@@ -32,10 +32,9 @@ import { toOwnName } from '../../../base/tenant-names.js';
 import { LocalTimes } from './local-times.js';
 import type { Offsets } from '../../../base/time/zone-offsets.js';
 
-/** A device, and a client that sends for it. */
+/** A device and the client that sends its messages. */
 type Sender = Pick<DeviceSession, 'device' | 'client'>;
 
-/** What publishing needs. */
 export interface PublisherDeps extends ArrivalDeps {
   readonly clock: Clock;
   readonly bus: BusApi;
@@ -44,28 +43,31 @@ export interface PublisherDeps extends ArrivalDeps {
   readonly counters: GatewayCounters;
   readonly products?: Products | undefined;
   readonly acknowledgements?: Latency | undefined;
-  /** Counts and reports a message that the bus did not accept; returns `outcome`. */
+  /** Counts and reports a message that the bus did not accept. Returns `outcome`. */
   readonly refuse: (session: Sender, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }
 
-/** What the acknowledgement of a device's message means. */
+/** How far a device's message must get before it is acknowledged, and how long to wait for that. */
 export interface AcknowledgeOptions {
   readonly level: 'accepted' | ConfirmLevel;
   readonly timeoutMs: number;
 }
 
-/** A message that is published: a report or an event. */
+/** A device message that is published on the bus: a report or an event. */
 export type PublishedMessage = DeviceMessage & { readonly kind: 'report' | 'event' };
 
 interface TimedMessage {
   readonly decoded: PublishedMessage;
   readonly timeMs: number;
   readonly order: ReportOrder | undefined;
-  /** What becomes latest values. */
+  /**
+   * The properties to store as the device's latest values. Undefined for an event, or if the gateway has no state for
+   * the device.
+   */
   readonly report: KeptReport | undefined;
 }
 
-/** A message as the bus gets it. */
+/** A device message in the form in which it is published on the bus. */
 interface DeviceEvent {
   readonly topic: string;
   readonly value: unknown;
@@ -75,20 +77,36 @@ interface DeviceEvent {
 
 type Published = MessageOutcome | Promise<MessageOutcome | KeepOutcome>;
 
-/** What an acknowledgement waits for. */
+/** The pending work that must finish before a message is acknowledged. */
 interface Awaiting {
   readonly topic: string;
   readonly published: Published;
-  /** Of the latest values, and of the progress of a rollout. */
+  /**
+   * Replication of the latest values and of the progress of a rollout. Each resolves with true once a backup has stored
+   * them.
+   */
   readonly backups: readonly (Promise<boolean> | undefined)[];
 }
 
-/** A wrong time zone puts a time ahead by less than this. */
+/** Max distance by which a wrong time zone can put a timestamp into the future. */
 const aheadMsMax = 86_400_000;
 const aheadText =
   'the time in its message, for the latest values, because it is ahead; the history keeps that time, so correct the clock or the time zone';
 
-/** Publishes the reports and events of devices on the bus, and decides how each message is acknowledged. */
+/**
+ * Publishes the reports and events of devices on the bus, and decides how each message is acknowledged. The inbox of a
+ * client calls `check` and then `publish` for each decoded message.
+ *
+ * A message takes one of three paths:
+ * - At QoS 0 it is published without waiting, unless it has to queue behind a lingering message of the same client.
+ * - At a higher QoS, if a sink (stream, rule or bridge) selects the topic, it goes through the durable publisher, which
+ *   resolves once the sinks have stored it.
+ * - Otherwise it is published on the bus, and confirmed at the configured level.
+ *
+ * With replication, the acknowledgement also waits until a backup has the latest values. The values of a report at QoS
+ * 1 or higher are provisional until the outcome is known, because the report may still be refused. The outcome `retry`
+ * means that the device must send the message again.
+ */
 export class DevicePublisher {
   readonly #deps: PublisherDeps;
   readonly #acknowledge: AcknowledgeOptions;
@@ -104,15 +122,18 @@ export class DevicePublisher {
     this.#keepOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, takeoverMs) };
   }
 
-  /** The items of one message, in the order in which they are published. */
+  /** Returns the items of one message in the order in which they must be published. */
   order(items: readonly DecodedItem[]): readonly DecodedItem[] {
     return toOldestFirst(items, this.#deps.products, this.#deps.clock.wallMs());
   }
 
-  /** The message with the values that its product has converted, or why it is refused. */
+  /**
+   * Validates a message against the model of its product. Returns the message with converted values, or the reason for
+   * refusing it.
+   */
   check(message: PublishedMessage): PublishedMessage | string {
     const values = message.kind === 'event' ? message.data : message.properties;
-    // A subscriber on this node would take it, but no stream and no other node.
+    // A local subscriber would accept such a key, but streams and other nodes would reject it.
     if (hasProtoKey(values, 0)) return 'a key is __proto__';
     const product = this.#deps.products?.find(message.device.product);
     if (product === undefined) return message;
@@ -128,7 +149,10 @@ export class DevicePublisher {
       this.#localTimes.take(orderKeyOf(device), clockMs, offsetAt, this.#deps.clock.wallMs());
   }
 
-  /** `known` has the texts that are the same for all messages of the device. */
+  /**
+   * Publishes a message that has passed `check`. `known` caches the topic and key of the device, and is undefined if
+   * the gateway has no state for it.
+   */
   publish(
     session: Sender,
     known: ReportingDevice | undefined,
@@ -139,7 +163,7 @@ export class DevicePublisher {
     if (message.qos > 0) return this.#publishAcknowledged(session, known, timed, message);
     const event = toEvent(session, known, timed, message);
     const outcome = this.#followLingering(session, event, decoded, message) ?? this.#publishPlain(session, event);
-    // Nobody sends it again, so a slow subscriber must not hold back the latest values.
+    // A message at QoS 0 is never resent, so store the latest values even if a subscriber is overloaded.
     if (timed.report && (outcome === 'overloaded' || isAccepted(outcome))) known?.attached.keep(timed.report);
     return outcome;
   }
@@ -183,12 +207,15 @@ export class DevicePublisher {
   #mayLinger({ client }: Sender, { kind }: PublishedMessage): boolean {
     const pace = this.#deps.durablePublisher?.pace;
     if (kind === 'report') return pace?.mayLinger(client.clientId) === true;
-    // An event, such as the press of a button, often makes a rule send a command.
+    // An event, such as a button press, often triggers a rule that sends a command, so it must not linger.
     pace?.hurry(client.clientId);
     return false;
   }
 
-  /** Queues a message at QoS 0 behind a lingering one of its client. Returns `undefined` if there is none that it could overtake. */
+  /**
+   * Queues a message at QoS 0 behind a lingering message of the same client, to preserve their order. Returns
+   * `undefined` if there is no message that it could overtake.
+   */
   #followLingering(
     session: Sender,
     event: DeviceEvent,
@@ -202,7 +229,10 @@ export class DevicePublisher {
     return 'taken';
   }
 
-  /** `end` runs before the transport acknowledges, also after a rejection. */
+  /**
+   * Waits for the publish and the backups, and resolves with the outcome. `end` is always called before the transport
+   * acknowledges, also after a rejection.
+   */
   async #awaitAll(
     session: Sender,
     ownTopic: string,
@@ -223,7 +253,7 @@ export class DevicePublisher {
     }
   }
 
-  /** Returns `undefined` if no sink waits for the event. */
+  /** Publishes through the durable publisher. Returns `undefined` if no sink waits for the event. */
   #keep(
     { topic, value, key, headers }: DeviceEvent,
     { memo, lingers }: Pick<KeepOptions, 'memo' | 'lingers'>,
@@ -233,7 +263,8 @@ export class DevicePublisher {
     const { durablePublisher } = this.#deps;
     if (durablePublisher?.isNeeded(topic, memo) !== true) return undefined;
     const id = findReportId(message, decoded);
-    // The bus must check the headers of a device. The key is a part of the topic, and our own headers are short.
+    // `memo` bypasses the validation of the bus, so omit it if the device sent headers. The key is part of the topic,
+    // and our own headers are short.
     const options = { id, key, headers, memo: hasHeaders(message) ? undefined : memo, lingers, ...this.#keepOptions };
     return durablePublisher.keep(topic, withOwnBytes(value, decoded), options);
   }
@@ -257,7 +288,7 @@ export class DevicePublisher {
     const timeMs = findReportTimeMs(count, nowMs);
     if (timeMs !== undefined && timeMs <= nowMs + skewMsMax) return timeMs;
     const hasTimeField = this.#deps.products?.find(device.product)?.findTime !== undefined;
-    // Programs rely on a `timeMs` staying as it is, also in the future.
+    // For compatibility, an explicit `timeMs` is published unchanged, even if it is in the future.
     if (timeMs !== undefined && (timeMs <= nowMs + aheadMsMax || !hasTimeField)) {
       this.#deps.reportDrop(device, aheadText);
       return timeMs;
@@ -279,7 +310,8 @@ export class DevicePublisher {
     const { counters, refuse } = this.#deps;
     if (outcome.kind !== 'kept') {
       const { code, message } = outcome.error;
-      // The failure of a program's handler may pass, and `handled` asks for its success.
+      // The failure of an application's handler may be transient, and the level `handled` requires the handler to
+      // succeed.
       const mayPass = outcome.kind === 'retry' || (code === 'handler-failed' && this.#acknowledge.level === 'handled');
       return refuse(session, topic, mayPass ? 'retry' : 'payload-invalid', message);
     }
@@ -316,7 +348,8 @@ function toKept(
   order: ReportOrder | undefined,
   nowMs: number,
 ): KeptReport {
-  // Where only times order values, a clock that is ahead must not hide later ones, and a time in whole seconds can mean the end of its second.
+  // Where values are ordered by time alone, a device clock that runs ahead must not hide later values, so the time is
+  // capped at now. A time in whole seconds counts as the end of that second.
   const endMs = decoded.timeMs === timeMs / 1000 && timeMs % 1000 === 0 ? timeMs + 999 : timeMs;
   return {
     properties: goodValues(decoded.properties, decoded.quality),
@@ -355,9 +388,12 @@ function isAccepted(outcome: unknown): boolean {
   return outcome === 'taken' || outcome === 'no-subscribers';
 }
 
-/** The headers of a device can fill their capacity, in which a bridge needs one more. Its report then goes without the order, and is not refused. */
+/**
+ * Adds the order header, unless that would leave no room for the one header that a bridge adds. A report whose own
+ * headers are near the limit is published without its order instead of being refused.
+ */
 function withHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
-  // Several times faster than a spread with a new field.
+  // This is several times faster than a spread with an extra field.
   const all: Record<string, string> = { [orderHeader]: order };
   let [count, bytes] = [2, 256];
   for (const name in headers) {
@@ -368,10 +404,13 @@ function withHeader(headers: TransportMessage['headers'], order: string): Transp
   return count <= headersMax && bytes <= headersBytesMax ? all : headers;
 }
 
-/** Milliseconds since 1970 from a device's count in any unit. `undefined` if it is no time. */
+/**
+ * Converts a device's epoch timestamp, in any unit, to milliseconds since 1970. Returns `undefined` if it is not a
+ * plausible time.
+ */
 export function findReportTimeMs(count: number | undefined, nowMs: number): number | undefined {
   const timeMs = count === undefined ? undefined : findEpochMs(count);
-  // Milliseconds since the start of a device look like seconds of a year far ahead.
+  // Reject a device's uptime in milliseconds, which would be read as epoch seconds far in the future.
   return timeMs === undefined || (timeMs !== count && timeMs > nowMs + aheadMsMax) ? undefined : timeMs;
 }
 
@@ -380,13 +419,16 @@ function toEventHeaders({ headers, publisher }: TransportMessage): TransportMess
   return publisher === undefined ? allowed : { ...allowed, 'mqtt-publisher': publisher };
 }
 
-/** Most reports have no marks, and their events have no fields for them. */
+/** Adds `partial` and `quality` only if they are set. Most reports have neither. */
 function withMarks(value: object, { partial, quality }: PublishedMessage & { readonly kind: 'report' }): object {
   if (partial !== true && quality === undefined) return value;
   return { ...value, ...(partial === true && { partial }), ...(quality && { quality }) };
 }
 
-/** The field with the time is no property, unless the model lists it. */
+/**
+ * Applies the time that was found in the product's time field, and removes that field from the properties unless the
+ * model lists it.
+ */
 function withOwnTime({ model }: Product, message: PublishedMessage, found: number | undefined): PublishedMessage {
   if (found === undefined) return message;
   const timeMs = Number.isNaN(found) ? (message.timeMs ?? found) : found;
@@ -413,7 +455,7 @@ function hasProtoKey(value: unknown, depth: number): boolean {
   return Object.hasOwn(value, '__proto__') || Object.values(value).some((inner) => hasProtoKey(inner, depth + 1));
 }
 
-/** Bytes in a value may be a part of the payload, which is valid only during the call. */
+/** Clones a value that contains bytes. They may be a view of the payload, which is valid only during the call. */
 function withOwnBytes(value: unknown, decoded: PublishedMessage): unknown {
   const given = decoded.kind === 'report' ? decoded.properties : decoded.data;
   return hasBytes(given, dataDepthMax) && findDataFault(value) === undefined ? cloneData(value) : value;
@@ -428,11 +470,14 @@ function hasBytes(value: unknown, depth: number): boolean {
   return false;
 }
 
-/** A sink whose node has died has a new one within this time. */
+/** Time within which a sink fails over after its node has died. */
 const takeoverMs = 20_000;
 const unconfirmedText = 'a subscriber has not confirmed it, so it must be sent again';
 
-/** A message that the bus can never accept must not be sent again. */
+/**
+ * Maps an error code of the bus to an outcome. Permanent errors do not map to `retry`, so that the device does not
+ * resend the message.
+ */
 function outcomeOf(code: string): MessageOutcome {
   if (code === 'invalid-topic') return 'topic-invalid';
   return code === 'invalid-value' || code === 'too-large' ? 'payload-invalid' : 'retry';

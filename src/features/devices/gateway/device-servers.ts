@@ -6,15 +6,16 @@ import { orderKeyOf } from './online-devices.js';
 
 type Server = Pick<DeviceInbox, 'allows' | 'claims'>;
 
-/** A session that is in no table, and the number of its open commands. */
+/** A temporary session that is not in the session table. `users` counts its pending commands. */
 interface Borrowed {
   readonly session: DeviceSession;
   users: number;
 }
 
 /**
- * The clients that take the commands of many devices, as the network server of LoRaWAN does. A device that is online for a time outlives the
- * connection of its server, and may send nothing for hours. Meanwhile its commands go to one of these clients.
+ * Tracks the clients that accept commands for many devices, such as a LoRaWAN network server. A device with
+ * `onlineForMs` outlives the connection of its server, and may send nothing for hours. Until it does, its commands are
+ * routed to one of these clients.
  */
 export class DeviceServers {
   readonly #protocol: Pick<DeviceProtocol, 'encode'>;
@@ -33,12 +34,15 @@ export class DeviceServers {
     this.#servers.delete(client);
   }
 
-  /** The session whose commands a reply of the device may answer. */
+  /** Returns the temporary session of a device, so that a reply can be matched with its pending command. */
   findBorrowed(device: DeviceRef): DeviceSession | undefined {
     return this.#borrowed.get(orderKeyOf(device))?.session;
   }
 
-  /** Gives `run` a session with a server of the device. Returns `undefined` if there is none. */
+  /**
+   * Calls `run` with a temporary session on a client that serves the device. Returns `undefined` if there is no such
+   * client.
+   */
   borrow(
     device: DeviceRef,
     route: LastRoute,
@@ -58,7 +62,11 @@ export class DeviceServers {
     });
   }
 
-  /** Other programs listen to commands too. A server shows itself by its earlier id, by a message for the product, or by a shared subscription to the commands alone. */
+  /**
+   * Finds the client that serves the device. A subscription to its commands is not enough, because other programs
+   * subscribe to them too. The server must also have the device's last client id, have sent a message for the same
+   * product, or have a shared subscription to the commands but none to the device's own topic.
+   */
   #findServer(
     device: DeviceRef,
     { clientId, topic }: LastRoute,
@@ -73,7 +81,8 @@ export class DeviceServers {
       if (subscription === 'none' || !server.allows({ device, via })) continue;
       if (client.clientId === clientId) return client;
       const isWorker = subscription === 'shared' && client.findSubscription?.(topic) === 'none';
-      // A client of another broker has no subscriptions, and the device may be at a third one.
+      // The client of an external broker has no subscriptions. It does not qualify by product, because the device may
+      // be at a different broker.
       if (isWorker || (subscription !== undefined && server.claims.product === device.product)) found = client;
     }
     return found;

@@ -16,12 +16,11 @@ import { orderKeyOf, type OnlineDevices } from './online-devices.js';
 import type { ServiceAnswers } from './service-answers.js';
 import type { ServiceQuestion } from '../api/service-questions.js';
 
-/** Answers a protocol from the directory. Rejects if records are out of reach. */
+/** Looks up what a protocol needs from the device directory. Rejects if the records are unavailable. */
 export type AskDirectory = (question: DirectoryQuestion) => Promise<DirectoryAnswer>;
 
-/** What the questions of a gateway need. */
 export interface QuestionDeps {
-  /** The topics of the protocol may also be ordinary topics of a broker. */
+  /** The protocol's topics may also be used as ordinary topics of a broker. */
   readonly hasPlainTopics: boolean;
   readonly host: GatewayHost;
   readonly sessions: Sessions;
@@ -31,23 +30,29 @@ export interface QuestionDeps {
   readonly services?: ServiceAnswers | undefined;
 }
 
-/** The client that asks, and its message. */
+/** The client that sent a request, and the message that contained it. */
 export interface Asker {
   readonly client: DeviceClient;
   readonly message: TransportMessage;
   readonly allows: (device: DeviceRef) => boolean;
 }
 
-/** A question that got no answer, and what the client is told. Without `why` it is no question, but an ordinary message of a broker. */
+/**
+ * A request that was refused or has failed, with the outcome for the client. If `why` is undefined, the message was not
+ * a request but an ordinary message of a broker.
+ */
 export interface Unanswered {
   readonly outcome: MessageOutcome;
   readonly why?: string;
 }
 
-/** The address of a sender of datagrams can be forged. */
+/** Max bytes of a file in a response to a datagram. It is small because the source address can be spoofed. */
 const datagramBytesMax = 1024;
 
-/** Asks for a client. It learns only about a device that it may speak for, or that it carries as a child. */
+/**
+ * Handles a directory request of a client. The client gets data only about a device that it is authorized for, or that
+ * it carries as a child.
+ */
 export async function askFor(
   deps: QuestionDeps,
   asker: Asker,
@@ -59,7 +64,7 @@ export async function askFor(
   if (!speaksFor(deps, asker, device)) return { outcome: 'not-authorized', why: name };
   try {
     const facts = (await deps.ask?.(question)) ?? {};
-    // The directory gives no settings to a gateway that is not the parent of the device.
+    // The directory returns no settings to a gateway that is not the parent of the device.
     if (asks === undefined || facts.settings === undefined) return facts;
     return { ...facts, ...(await deps.services?.answer(device, asks, asker.client, 0)) };
   } catch (error) {
@@ -78,13 +83,13 @@ async function admitAndAsk(
   question: ServiceQuestion,
 ): Promise<DirectoryAnswer | Unanswered> {
   const { client } = asker;
-  // The secret of a product is the only right that these need, and the answer checks it.
+  // Provisioning needs no permission besides the secret of the product, which the provisioning service verifies.
   const isEnrolling =
     question.kind === 'provision' && client.pass?.enrol !== undefined && findName(client.user) === refToName(device);
   if (isEnrolling || question.kind === 'provision-by-key') return askService(deps, asker, device, question);
   const name = orderKeyOf(device);
   const isAllowed = speaksFor(deps, asker, device);
-  // The topics of ThingsBoard are never those of other clients.
+  // `firmware-part` comes from a ThingsBoard topic, which ordinary clients never use.
   const mayBePlain = deps.hasPlainTopics && question.kind !== 'firmware-part';
   if (mayBePlain && !(isAllowed && (await isDevice(deps, client, device)))) return { outcome: 'topic-invalid' };
   if (!isAllowed) return { outcome: 'not-authorized', why: name };
@@ -117,13 +122,16 @@ async function askService(
     deps.counters.questionsAnswered += 1;
     return answer;
   } catch (error) {
-    // ThingsBoard has the failure of this question in the body.
+    // ThingsBoard expects the failure of this request in the response body, not as a status.
     const told = question.kind === 'provision-by-key' ? { client, message: {} } : asker;
     return toFailure(deps, told, device, error);
   }
 }
 
-/** A request gets a status, because its body could be taken for the bytes of a file. */
+/**
+ * Converts an error to the response for the device. A transport with responses (HTTP, CoAP) gets an error status,
+ * because an error in the body could be mistaken for the bytes of a file.
+ */
 function toFailure(
   { counters, host }: QuestionDeps,
   {
@@ -134,7 +142,7 @@ function toFailure(
   error: unknown,
 ): DirectoryAnswer | Unanswered {
   counters.questionsFailed += 1;
-  // The text of another error may show what a device must not know.
+  // The message of any other error may reveal internals that a device must not see.
   const { code, message: text } =
     error instanceof ClusterError ? error : { code: 'internal', message: 'the node failed' };
   const why = withoutCode(tenant === undefined ? text : toOwnText(tenant, text));

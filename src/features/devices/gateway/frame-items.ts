@@ -4,13 +4,16 @@ import { textToBytes } from '../../../base/text.js';
 import type { FrameMessage } from '../api/device-definition.js';
 import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../api/device.js';
 
-/** The device that a connection is. */
+/** The device that a connection has logged in as. A pooled client never has one. */
 export interface Speaker {
   device: DeviceRef | undefined;
   readonly isPooled: boolean;
 }
 
-/** Adds what one result of a definition's `decode` says. Throws for a wrong one, because JavaScript has no types. */
+/**
+ * Converts one result of a user-defined `decode` and appends it to `items`. Throws a `TypeError` for a malformed
+ * result, since plain JavaScript is not type-checked.
+ */
 export function addItems(items: DecodedItem[], message: FrameMessage, product: string, speaker: Speaker): void {
   const count = countFields(message);
   const { login, send } = message;
@@ -31,13 +34,13 @@ export function addItems(items: DecodedItem[], message: FrameMessage, product: s
   items.push({ kind: 'send', message: frameToMessage(send, topic) });
 }
 
-/** Reads `product/id`. */
+/** Parses `product/id`. */
 export function findDeviceByName(name: string | undefined): DeviceRef | undefined {
   const [, product, id] = /^([^/]{1,64})\/(.{1,64})$/.exec(name ?? '') ?? [];
   return product === undefined || id === undefined ? undefined : { product, id };
 }
 
-/** Throws if the frame is neither bytes nor a text. */
+/** Throws if the frame is neither bytes nor a string. */
 export function frameToMessage(frame: unknown, topic: string): TransportMessage {
   const payload = typeof frame === 'string' ? textToBytes(frame) : frame;
   if (!isBytes(payload)) throw new TypeError('a frame for a device must be a Uint8Array or a string');
@@ -62,7 +65,7 @@ const fields: ReadonlySet<string> = new Set([
 
 function countFields(message: unknown): number {
   if (message instanceof Promise) {
-    // The error below is the report. A rejection without a handler would end the process.
+    // The error below reports the mistake. Handle the promise, because an unhandled rejection would end the process.
     void Promise.allSettled([message]);
     throw new TypeError('decode must not be async');
   }
@@ -100,7 +103,7 @@ function toName(field: string, value: unknown): string {
 function toLogin(device: DeviceRef, login: Extract<FrameMessage['login'], object>): DecodedItem {
   checkLogin(login);
   const { secret, verify, refusal } = login;
-  // A device that leaves out its secret must not get further than one with a wrong secret.
+  // A device that omits its secret must be refused like one with a wrong secret.
   const needsProof = 'secret' in login || 'verify' in login;
   return {
     kind: 'login',
@@ -113,7 +116,10 @@ function toLogin(device: DeviceRef, login: Extract<FrameMessage['login'], object
 
 const loginFields: ReadonlySet<string> = new Set(['secret', 'verify', 'refusal']);
 
-/** `false`, a promise or a misspelled field must not count as a login without a secret. */
+/**
+ * Validates the shape of `login`, so that `false`, a promise or a misspelled field does not count as a login without a
+ * secret.
+ */
 function checkLogin(login: unknown): void {
   const isObject = typeof login === 'object' && login !== null && isPlainObject(login);
   if (isObject && Object.keys(login).every((name) => loginFields.has(name))) return;

@@ -1,6 +1,6 @@
 import type { MessageOutcome } from '../api/device.js';
 
-/** Counters of a gateway. All of them only grow, except for the first two. */
+/** Counters of a gateway. All of them only grow, except for `devices` and `commandsPending`. */
 export interface GatewayCounters {
   /** Devices that are connected to this gateway now. */
   devices: number;
@@ -27,9 +27,9 @@ export interface GatewayCounters {
   repliesLate: number;
   /** Replies without a command of this gateway. */
   repliesUnknown: number;
-  /** Answers of the protocol, such as acknowledgements, that could not be sent. */
+  /** Responses of the protocol, such as acknowledgements, that could not be sent. */
   answersFailed: number;
-  /** Questions of devices, such as for a part of a file. */
+  /** Requests of devices that were served, such as for a chunk of a file. */
   questionsAnswered: number;
   questionsFailed: number;
 }
@@ -54,7 +54,6 @@ export interface GatewayStats {
   readonly lastRefused: RefusedMessage | undefined;
 }
 
-/** All counters at 0. */
 export function createGatewayCounters(): GatewayCounters {
   return {
     devices: 0,

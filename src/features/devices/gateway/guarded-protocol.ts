@@ -16,8 +16,8 @@ import { TenantProtocol } from './tenant-protocol.js';
 import { findTenant } from '../../../base/tenant-names.js';
 
 /**
- * Protects the gateway from a program's protocol, whose input comes from devices. An exception, or a result that `DeviceProtocol` does not allow,
- * becomes a fault of this one message.
+ * Protects the gateway from a user-supplied protocol, whose input comes from devices. An exception, or a result that
+ * `DeviceProtocol` does not allow, becomes an error of that one message.
  */
 export class GuardedProtocol implements DeviceProtocol {
   readonly name: string;
@@ -40,7 +40,10 @@ export class GuardedProtocol implements DeviceProtocol {
     }
   }
 
-  /** Runs the function of an item `more`. A login must be in the first part, where the listener checks it. */
+  /**
+   * Calls the `read` function of a `more` item. Its result must not contain a login, because the listener checks logins
+   * only in the first part.
+   */
   readMore(read: () => Decoded, client: DeviceClient): Decoded {
     try {
       const decoded = this.#check(read(), client);

@@ -7,14 +7,17 @@ import type { DevicePublisher } from './device-publisher.js';
 import type { QuestionDeps } from './directory-questions.js';
 import type { GuardedProtocol } from './guarded-protocol.js';
 
-/** Checks a client's claim to be a device, within a limited time. Resolves with the reason of a refusal, or `undefined`. */
+/**
+ * Verifies that a client is the device that it claims to be, with a timeout. Resolves with the reason for a refusal, or
+ * `undefined`.
+ */
 export type CheckLogin = (login: DeviceLogin, client: DeviceClient) => Promise<string | undefined>;
 
-/** What the inboxes of a gateway share. */
+/** Dependencies that all inboxes of a gateway share. */
 export interface InboxDeps extends QuestionDeps {
   readonly protocol: GuardedProtocol;
   readonly clock: Clock;
-  /** Resolves in a callback of its own, after the node has read its sockets. */
+  /** Yields to the event loop. Resolves in a separate callback, after the node has read its sockets. */
   readonly pause: () => Promise<void>;
   readonly needsLogin: boolean;
   readonly isShared: boolean;
@@ -24,6 +27,6 @@ export interface InboxDeps extends QuestionDeps {
   readonly login: CheckLogin | undefined;
   readonly revocations: Revocations;
   readonly onAnswerFailed: (client: DeviceClient, error: unknown) => void;
-  /** Counts and reports a message that was not accepted; returns `outcome`. */
+  /** Counts and reports a message that was not accepted. Returns `outcome`. */
   readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }

@@ -19,16 +19,19 @@ import { isJsonTooDense, tooDenseText } from '../../../base/json-size.js';
 import { decodeQuestion, questionNames } from './json-questions.js';
 
 /**
- * The protocol of devices that send JSON on topics, for example on those of MQTT. The topic names the device, so the client id has no meaning:
+ * The protocol of devices that send JSON on topics, such as MQTT topics. The topic names the device, so the client id
+ * has no meaning:
  *
- *     {product}/{device}/report            { "temperature": 21.5 }                       properties, or a list of such objects
- *     {product}/{device}/event/{event}     any JSON, or nothing                          something happened
- *     {product}/{device}/command/{name}    { "id": "k3-1", "input": … }                  a command to the device
- *     {product}/{device}/reply             { "id": "k3-1", "output": … }                 the command succeeded
- *     {product}/{device}/reply             { "id": "k3-1", "output": …, "more": true }   a part of the reply
- *     {product}/{device}/reply             { "id": "k3-1", "error": "no such fan" }      the command failed
- *     {product}/{device}/ask/{name}        { "id": "1", … }                              a question of the device
- *     {product}/{device}/answer/{name}     { "id": "1", "output": … }                    its answer, or `error`
+ * ```text
+ * {product}/{device}/report          { "temperature": 21.5 }                      properties, or a list of such objects
+ * {product}/{device}/event/{event}   any JSON, or nothing                         something happened
+ * {product}/{device}/command/{name}  { "id": "k3-1", "input": … }                 a command to the device
+ * {product}/{device}/reply           { "id": "k3-1", "output": … }                the command succeeded
+ * {product}/{device}/reply           { "id": "k3-1", "output": …, "more": true }  a part of the reply
+ * {product}/{device}/reply           { "id": "k3-1", "error": "no such fan" }     the command failed
+ * {product}/{device}/ask/{name}      { "id": "1", … }                             a request of the device
+ * {product}/{device}/answer/{name}   { "id": "1", "output": … }                   the response, or `error`
+ * ```
  */
 export class JsonProtocol implements DeviceProtocol {
   readonly name = 'json';
@@ -64,7 +67,10 @@ export class JsonProtocol implements DeviceProtocol {
     return named || all ? findDevice(levels[0], levels[1]) : undefined;
   }
 
-  /** A request gets its answer as the response. */
+  /**
+   * Allows subscriptions to the response topics. A pooled client (HTTP, CoAP) needs none, because its transport carries
+   * the response.
+   */
   grantsFilter(filter: string, client: DeviceClient): boolean {
     return client.isPooled !== true && isAnswerFilter(filter);
   }
@@ -74,7 +80,8 @@ export class JsonProtocol implements DeviceProtocol {
       return { fault: 'topic-invalid', why: `the command name ${JSON.stringify(command.name)} is not a topic level` };
     }
     const { id, input } = command;
-    // JSON would make {} of a Map and null of NaN, and the device would get a command that nobody sent.
+    // JSON would turn a Map into {} and NaN into null, so the device would get a different command than the one that
+    // was sent.
     const fault = input === undefined ? undefined : findJsonFault(input, isDate);
     if (fault !== undefined) return payloadFault(`input${fault.path === '' ? '' : `.${fault.path}`}: ${fault.why}`);
     const topic = `${device.product}/${device.id}/${deviceTopics.command}${command.name}`;
@@ -82,13 +89,16 @@ export class JsonProtocol implements DeviceProtocol {
   }
 }
 
-/** Longest product, device, event or command name. Bus topics are limited in length, and an escaped character takes three. */
+/**
+ * Max length of a product, device, event or command name. Bus topics are limited in length, and an escaped character
+ * takes three.
+ */
 const nameLengthMax = 64;
 
-/** Deepest nesting of a payload. Reports need far less, and code that reads them later may be recursive. */
+/** Max nesting depth of a payload. Reports need far less, and code that reads them later may be recursive. */
 const depthMax = 32;
 
-/** Readings in one message, as in a profile. A longer list is refused. */
+/** Max readings in one message, the same as in a profile. A longer list is refused. */
 const readingsMax = 1000;
 
 const { event: eventPrefix, ask: askPrefix } = deviceTopics;
@@ -105,7 +115,10 @@ function isName(level: string | undefined): level is string {
   return level !== undefined && level !== '' && level.length <= nameLengthMax && !/[/+#]/.test(level);
 }
 
-/** Another broker would give the answer to all its subscribers, and a retained question has been answered before. */
+/**
+ * Decodes a request of a device. Refuses one that came through an external broker, which would deliver the response to
+ * all its subscribers, and a retained one, which has been served before.
+ */
 function decodeAsk(
   device: DeviceRef,
   name: string,
@@ -133,7 +146,7 @@ function decodeReport(device: DeviceRef, { payload, isPreview }: TransportMessag
 }
 
 function decodeEvent(device: DeviceRef, event: string, payload: Uint8Array): DeviceMessage | DeviceFault {
-  // Some events need no data: their name says it all.
+  // The payload of an event is optional.
   const read = payload.length === 0 ? { value: undefined } : readJson(payload);
   return 'fault' in read ? read : { kind: 'event', device, event, data: read.value };
 }
@@ -156,7 +169,7 @@ function decodeReply(device: DeviceRef, payload: Uint8Array): DeviceMessage | De
   };
 }
 
-/** Many devices write the field although nothing went wrong. */
+/** Values of a reply's `error` field that mean success. Many devices always send the field. */
 const noErrors: ReadonlySet<unknown> = new Set([undefined, null, false, '', 0]);
 
 function readJson(payload: Uint8Array): { readonly value: unknown } | DeviceFault {

@@ -4,14 +4,14 @@ import { textToBytes } from '../../../base/text.js';
 import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.js';
 import type { ServiceQuestion } from '../api/service-questions.js';
 
-/** What can stand behind `{product}/{device}/ask/`. */
+/** The request names that can follow `{product}/{device}/ask/`. */
 export const questionNames: ReadonlySet<string> = new Set(['wanted', 'file', 'firmware', 'provision']);
 
-/** An answer repeats the id. */
+/** Max length of a request id, which is echoed in the response. */
 const idLengthMax = 128;
 const ticketLengthMax = 4096;
 
-/** Reads a question of the JSON protocol. */
+/** Decodes a device request of the JSON protocol. */
 export function decodeQuestion(device: DeviceRef, name: string, input: unknown): DecodedItem | DeviceFault {
   if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a question is a JSON object, such as {"id":"1"}' };
   const { id } = input;

@@ -1,7 +1,7 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { findTimesInZone, type Offsets, toTimeInZone } from '../../../base/time/zone-offsets.js';
 
-/** The last reading of a device, and its distance from the one before. */
+/** The last reading of a device. `stepMs` is its distance from the previous reading. */
 interface LastReading {
   readonly timeMs: number;
   readonly stepMs: number;
@@ -9,22 +9,25 @@ interface LastReading {
 }
 
 const hourMs = 3_600_000;
-/** Readings are remembered only this close to a change of the clocks. */
+/** Readings are tracked only within this distance of the moment at which the clocks go back. */
 const nearMs = 4 * hourMs;
-/** A reading this close to its arrival was measured just now. */
+/** A reading whose time is this close to its arrival counts as live. */
 const liveMs = 300_000;
-/** Readings that arrive faster than this are a backlog. */
+/** Readings that arrive less than this far apart count as a backlog that the device is uploading. */
 const burstMs = 5000;
-/** For a device that was forgotten, only the arrival decides. */
+/** Max tracked devices. For an evicted device, only the time of arrival resolves the ambiguity. */
 const devicesMax = 100_000;
 
-/** Converts the local times of devices. In the hour that occurs twice, the arrival or the earlier readings of the device tell which one is meant. */
+/**
+ * Converts the local times of devices to UTC. When daylight saving time ends, one hour occurs twice. The time of
+ * arrival and the earlier readings of the device then decide which occurrence is meant.
+ */
 export class LocalTimes {
   readonly #last = new BoundedMap<string, LastReading>(devicesMax);
-  /** For the last hour that was seen in each zone, because finding an offset is slow. */
+  /** Caches the result of `#isNearChange` for the last hour seen in each zone, because looking up an offset is slow. */
   readonly #hours = new WeakMap<Offsets, { readonly hour: number; readonly isNear: boolean }>();
 
-  /** `clockMs` is what the clock of the device shows, read as UTC. */
+  /** Returns the UTC time of a reading. `clockMs` is the time on the device's local clock, parsed as if it were UTC. */
   take(device: string, clockMs: number, offsetAt: Offsets, nowMs: number): number {
     const firstMs = toTimeInZone(clockMs, offsetAt);
     if (!this.#isNearChange(firstMs, offsetAt)) return firstMs;
@@ -47,6 +50,7 @@ export class LocalTimes {
   }
 }
 
+/** Whether an ambiguous local time means its second occurrence. */
 function isSecond(firstMs: number, secondMs: number, last: LastReading | undefined, nowMs: number): boolean {
   const middleMs = (firstMs + secondMs) / 2;
   if (nowMs < middleMs) return false;

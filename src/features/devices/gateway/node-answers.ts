@@ -8,7 +8,10 @@ import type { NodeDevices } from '../directory/node-devices.js';
 import type { GatewayDeps } from './device-gateway.js';
 import { ServiceAnswers } from './service-answers.js';
 
-/** How a gateway answers its protocol. All gateways of a node share the limits for questions. */
+/**
+ * Returns the handlers with which a gateway serves the requests of devices. All gateways of a node share the request
+ * limits.
+ */
 export function answersOf(
   node: HostNode,
   devices: NodeDevices,

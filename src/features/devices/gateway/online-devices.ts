@@ -19,7 +19,6 @@ import type { GatewayHost, Relay } from '../directory/gateway-host.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import type { ClientCharges } from './client-charges.js';
 
-/** What the online devices of a gateway need. */
 export interface OnlineDevicesDeps {
   readonly host: GatewayHost;
   readonly charges: ClientCharges;
@@ -29,40 +28,55 @@ export interface OnlineDevicesDeps {
   readonly answer: (session: DeviceSession, reply: PortReply) => void;
   readonly products: Products | undefined;
   readonly pace: SenderPace | undefined;
-  /** The clients are those of a broker, whose topics may only look like those of devices. */
+  /** The clients belong to a broker, so a topic may match the device format without coming from a device. */
   readonly isShared: boolean;
-  /** Gets the first report of each session, so that later ones cost nothing. */
+  /** Called only with the first report of each session, so that later reports have no overhead. */
   readonly onFirstReport: (report: DeviceMessage & { readonly kind: 'report' }) => void;
-  /** A device has gone: its commands cannot be answered any more. */
+  /** Called when a session has ended. Its pending commands will get no reply. */
   readonly onGone: (session: DeviceSession) => void;
 }
 
-/** What is the same for all reports of a device. The memo is that of `reportTopic`. */
+/** Per-device state that is needed to publish its reports. The `TopicMemo` belongs to `reportTopic`. */
 export interface ReportingDevice extends TopicMemo {
   readonly reportTopic: string;
   readonly orderKey: string;
   readonly attached: Pick<AttachedDevice, 'nextOrder' | 'keep' | 'offer' | 'backUp'>;
 }
 
-/** What a gateway keeps for each device that is online. */
+/** The state that a gateway holds for each online device. */
 export interface OnlineDevice extends ReportingDevice {
   readonly via: DeviceRef | undefined;
   readonly attached: AttachedDevice;
-  /** Gives a reply to the gateway that has sent the commands. */
+  /** Passes a reply to the gateway that sent the command. */
   readonly answer: (reply: PortReply) => void;
   hasReported: boolean;
 }
 
-/** Shared by all gateways, because an MQTT client may report for a device that another gateway of the node carries. Many small maps grow without a pause. */
+/**
+ * The states of the online devices of all gateways. An MQTT client may report for a device that another gateway of the
+ * node carries. The map is sharded, because resizing one large map would block the event loop.
+ */
 const allStates = Array.from({ length: 64 }, () => new WeakMap<DeviceSession, OnlineDevice>());
 
-/** The devices that a gateway's clients carry. It keeps the session table and the node's device host in step. */
+/**
+ * Tracks the devices that the clients of one gateway carry. The gateway and its inboxes call it when clients connect,
+ * send and disconnect. It keeps two structures consistent: the session table (`Sessions`), which maps a device to its
+ * client and may be shared with other gateways, and the node's device host, which announces the device to the cluster.
+ *
+ * A device is online from `open` until its session ends. That happens when its client disconnects (`remove`), when the
+ * device reports that it is offline (`leave`), when the host drops it (for example because it was kicked or has moved
+ * to another node), or when another client on this node takes it over.
+ *
+ * A client that loses its last device through a takeover or a kick is disconnected. A client that has logged in as a
+ * kicked device is always disconnected.
+ */
 export class OnlineDevices {
   readonly #deps: OnlineDevicesDeps;
   readonly #clients = new SplitMap<DeviceClient, true>(({ clientId }) => hashText(clientId));
   readonly #states = new SplitMap<DeviceSession, OnlineDevice>(({ epoch }) => epoch);
-  /** `product/id` of the device that a client has logged in as by its protocol. */
+  /** The device (`product/id`) that each client has logged in as through its protocol. */
   readonly #logins = new WeakMap<DeviceClient, string>();
+  /** Cleanup functions for the registrations that `start` has made. */
   readonly #releases: (() => void)[] = [];
 
   constructor(deps: OnlineDevicesDeps) {
@@ -81,25 +95,31 @@ export class OnlineDevices {
     );
   }
 
-  /** Ends the sessions of clients that a component has left connected, because other gateways of the node may use the same table. */
+  /**
+   * Ends the sessions of clients that the network component has left connected, because other gateways of the node may
+   * share the session table.
+   */
   stop(): void {
     for (const client of this.#clients.keys()) this.remove(client, 'stopping');
     for (const release of this.#releases.splice(0)) release();
   }
 
-  /** A client has connected. */
+  /** Registers a client that has connected. */
   add(client: DeviceClient): void {
     this.#clients.set(client, true);
-    // A broker says this itself, and adds its client here only with the first message.
+    // A broker calls `hurry` itself on connect, and adds its client here only with the first message.
     if (!this.#deps.isShared) this.#deps.pace?.hurry(client.clientId);
   }
 
-  /** A client has logged in as a device. It is disconnected when that device is kicked, whatever else it carries. */
+  /**
+   * Records that a client has logged in as a device. Kicking that device disconnects the client, even if it carries
+   * other devices.
+   */
   onLogin(client: DeviceClient, device: DeviceRef): void {
     this.#logins.set(client, orderKeyOf(device));
   }
 
-  /** A client has gone, and its devices with it. */
+  /** Removes a client that has disconnected, and ends the sessions of its devices. */
   remove(client: DeviceClient, end: ClientEnd | 'kicked'): void {
     this.#deps.pace?.hurry(client.clientId);
     for (const session of this.#deps.sessions.of(client)) this.#close(session, end);
@@ -107,16 +127,19 @@ export class OnlineDevices {
     this.#deps.charges.leave(client);
   }
 
-  /** The login of a client has ended. */
+  /** Kicks the devices of a client whose login was revoked, and disconnects it. */
   revoke(client: DeviceClient): void {
     for (const session of this.#deps.sessions.of(client)) this.#close(session, 'kicked');
     client.close('not-authorized');
   }
 
-  /** Gives a device to a client. Returns `undefined` if there is no capacity, or the client has gone. For `givesWay` and `topic` see `DevicePort`. */
+  /**
+   * Opens the session of a device on a client. Returns `undefined` if there is no capacity, or the client has
+   * disconnected. For `givesWay` and `topic`, see `DevicePort`.
+   */
   open(origin: DeviceOrigin, client: DeviceClient, givesWay = false, topic?: string): DeviceSession | undefined {
     const { sessions, charges } = this.#deps;
-    // A device that comes back before its old connection has ended needs no more capacity.
+    // A device that reconnects before its old connection has ended needs no extra capacity.
     const hasCapacity = sessions.find(origin.device) !== undefined || charges.hasCapacityForDevice(client);
     const session = hasCapacity && this.#clients.has(client) ? sessions.open(origin.device, client) : undefined;
     if (session === undefined || this.#states.has(session)) return session;
@@ -126,7 +149,7 @@ export class OnlineDevices {
     return session;
   }
 
-  /** A device has sent something. */
+  /** Records that a message of the device has arrived. Attaches the device again if its parent has changed. */
   heard(session: DeviceSession, origin: DeviceOrigin | DeviceMessage): void {
     const state = this.find(session);
     const { via } = origin;
@@ -139,23 +162,26 @@ export class OnlineDevices {
     else this.#attach(session, origin);
   }
 
-  /** A device is offline by a message, while its client stays. */
+  /** Ends the session of a device that was reported offline. Its client stays connected. */
   leave(session: DeviceSession): void {
     this.#close(session, 'reported');
   }
 
-  /** What is kept for a device, whichever gateway of this node carries it. */
+  /** Returns the state of a device, whichever gateway of this node carries it. */
   find(session: DeviceSession): OnlineDevice | undefined {
     return this.#states.get(session) ?? allStates[session.epoch % allStates.length]?.get(session);
   }
 
-  /** What is needed to publish for a device that a client at another node has. Its record gets the values from here too. */
+  /**
+   * Returns the state needed to publish for a device whose session is at another node. Values reported here also go to
+   * the device's record.
+   */
   describeGuest(device: DeviceRef): ReportingDevice {
     const name = refToName(device);
     const { held } = this.#deps.host;
     const { outbox } = held;
     const attached: ReportingDevice['attached'] = {
-      // Both clients report side by side, so neither connection is the later one.
+      // Both clients report concurrently, so neither connection counts as the newer one.
       nextOrder: (ownMs) => held.nextOrder(undefined, ownMs),
       keep: (report) => outbox.keep(name, report),
       offer: (report) => outbox.offer(name, report),
@@ -170,7 +196,7 @@ export class OnlineDevices {
     };
   }
 
-  /** Whether the name has a product, or has reported in its present session. */
+  /** Whether the name is known to be a device: its product is defined, or it has reported in its current session. */
   isDevice(device: DeviceRef): boolean {
     const { products, sessions } = this.#deps;
     const session = sessions.find(device);
@@ -207,7 +233,7 @@ export class OnlineDevices {
         else if (reason === 'moved') this.#displace(session, hasReported);
       },
     });
-    // A subscriber of `online` may have ended the session already.
+    // A subscriber of the `online` event may have ended the session already.
     if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
     const state = {
       attached,
@@ -234,7 +260,10 @@ export class OnlineDevices {
     state?.attached.close(reason);
   }
 
-  /** Another client has the device now. A client of a broker may be a plain subscriber, so it stays unless the name is known to be a device. */
+  /**
+   * Disconnects a client whose device was taken over by another client. A client of a broker may be a plain subscriber,
+   * so it stays connected unless the name is known to be a device.
+   */
   #displace({ client, device }: DeviceSession, hasReported: boolean): void {
     const { isShared, host } = this.#deps;
     if (!isShared) return void this.#disconnect(client, 'taken-over');
@@ -248,9 +277,12 @@ export class OnlineDevices {
     else void host.isKnown(device).then(disconnect);
   }
 
-  /** Disconnects a client that has lost its last device. Returns false for a client with more devices, which stays. */
+  /**
+   * Disconnects a client that has lost its last device. Returns false, and does nothing, if the client has other
+   * devices or is gone.
+   */
   #disconnect(client: DeviceClient, reason: 'taken-over' | 'not-authorized', why?: string): boolean {
-    // A pool stays open in any case. It only checks its credentials again.
+    // A pooled client always stays open. Closing it only forces a new check of its credentials.
     if (client.isPooled !== true) {
       if (!this.#clients.has(client) || this.#deps.sessions.of(client).length > 0) return false;
       if (reason === 'taken-over') this.#deps.counters.takenOver += 1;
@@ -260,7 +292,10 @@ export class OnlineDevices {
   }
 }
 
-/** A device without a connection fetches its commands itself. */
+/**
+ * Whether the client may accept commands for many devices (see `DeviceServers`). A device without a connection fetches
+ * its commands itself, so its client does not qualify.
+ */
 function mayBeServer({ onlineForMs, hasOtherTopics }: DeviceClient): boolean {
   return onlineForMs === undefined || hasOtherTopics === true;
 }

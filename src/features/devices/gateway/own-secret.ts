@@ -3,15 +3,21 @@ import { dataDepthMax } from '../../../base/data.js';
 
 type Shows = (text: string) => boolean;
 
-/** A shorter secret can be a part of a text by chance, so only an equal text shows it. */
+/**
+ * Min length of a secret that is searched as a substring. A shorter one could occur by chance, so it must match the
+ * whole string.
+ */
 const distinctLength = 12;
 
-/** See `LoginPass.showsSecret`. */
+/** Returns a check for whether a string reveals the secret. See `LoginPass.showsSecret`. */
 export function createSecretCheck(secret: string): Shows {
   return secret.length < distinctLength ? (text) => text === secret && text !== '' : (text) => text.includes(secret);
 }
 
-/** Whether a value has a text that shows the secret. It runs for each message of a device that has logged in. */
+/**
+ * Whether any string in a value reveals the secret. This is a hot path: it runs for each message of a device that has
+ * logged in.
+ */
 export function hasSecret(value: unknown, shows: Shows, depth = 0): boolean {
   if (typeof value === 'string') return shows(value);
   if (typeof value !== 'object' || value === null || depth > dataDepthMax || ArrayBuffer.isView(value)) return false;
@@ -19,13 +25,13 @@ export function hasSecret(value: unknown, shows: Shows, depth = 0): boolean {
   return false;
 }
 
-/** A copy without the fields that show the secret. */
+/** Returns a copy without the fields that reveal the secret. */
 export function withoutSecretFields(fields: object, shows: Shows): Readonly<Record<string, unknown>> {
   const kept = Object.entries(fields).filter(([, value]) => typeof value !== 'string' || !shows(value));
   return Object.fromEntries(kept.map(([name, value]) => [name, withoutSecret(value, shows)]));
 }
 
-/** The same for any value. In a list, `null` takes the place of the text. */
+/** Removes the secret from any value. In a list, the string is replaced by `null`. */
 export function withoutSecret(value: unknown, shows: Shows): unknown {
   if (!hasSecret(value, shows)) return value;
   if (Array.isArray(value)) return value.map((item) => withoutSecret(item, shows));

@@ -2,14 +2,17 @@ import { after, type Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { within } from '../../../base/time/waiting.js';
 
-/** What the questions of all devices of a node may use together. */
+/** Limits on the requests of all devices of a node together. */
 export const questionLimits = {
   runningMax: 256,
   bytesMax: 32 * 1024 * 1024,
   waitingMax: 20_000,
-  /** Running and waiting. Only requests can be more than one, because a connection asks one question after the other. */
+  /**
+   * Max running and queued requests of one device. Only HTTP and CoAP can have more than one, because a connection
+   * handles its requests sequentially.
+   */
   perDeviceMax: 8,
-  /** For the wait, and again for the answer. */
+  /** Timeout for the wait in the queue, and separately for the work itself. */
   timeoutMs: 10_000,
 } as const;
 
@@ -18,7 +21,7 @@ interface Waiting {
   readonly begin: () => void;
 }
 
-/** Lets a limited number of questions run, in the order of their arrival. */
+/** Limits the number and the total bytes of concurrent device requests. Further requests wait in FIFO order. */
 export class QuestionCapacity {
   readonly #clock: Clock;
   readonly #waiting = new Set<Waiting>();
@@ -30,7 +33,10 @@ export class QuestionCapacity {
     this.#clock = clock;
   }
 
-  /** `bytes` is the most that the answer can have. Rejects with `overloaded` or `deadline-exceeded`, and like `work`. */
+  /**
+   * Runs `work` when there is capacity. `bytes` is the max size of the response. Rejects with `overloaded`,
+   * `deadline-exceeded` or the error of `work`.
+   */
   async run<T>(asker: string, bytes: number, work: () => Promise<T>): Promise<T> {
     const open = this.#byAsker.get(asker) ?? 0;
     if (open >= questionLimits.perDeviceMax || this.#waiting.size >= questionLimits.waitingMax) throw tooMany();
@@ -61,7 +67,7 @@ export class QuestionCapacity {
       });
       const begin = (): void => {
         cancel();
-        // An answer from memory would start the next question in the same callback, and so on for all that wait.
+        // Yield to the event loop. Otherwise responses from memory would run the whole queue in one callback.
         clock.afterTurn(resolve);
       };
       const waiting = { bytes, begin };

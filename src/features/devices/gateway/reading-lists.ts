@@ -8,8 +8,9 @@ type Report = DecodedItem & { readonly kind: 'report' };
 const readingsPerTurn = 100;
 
 /**
- * Reverses the readings of one device if they are listed newest first, because rules drop a reading that follows a newer one. Sorting would mix up
- * the local times of the hour that occurs twice, which only their order tells apart.
+ * Reverses the readings of one device if they are listed newest first, because rules drop a reading that is older than
+ * the previous one. Sorting would be wrong for local times in the repeated hour at the end of daylight saving time,
+ * which only their order disambiguates.
  */
 export function toOldestFirst(
   items: readonly DecodedItem[],
@@ -19,7 +20,7 @@ export function toOldestFirst(
   return items.length > 1 && isReadingList(items) && isNewestFirst(items, products, nowMs) ? items.toReversed() : items;
 }
 
-/** Cuts a long list of readings into parts, between which the node does other work. */
+/** Splits a long list of readings into parts, so that the node can do other work between them. */
 export function withPauses(items: readonly DecodedItem[]): readonly DecodedItem[] {
   if (items.length <= readingsPerTurn || !isReadingList(items)) return items;
   const readFrom = (start: number): readonly DecodedItem[] => {
@@ -37,10 +38,10 @@ function isReadingList(items: readonly DecodedItem[]): items is readonly Report[
   return items.every((item) => item.kind === 'report' && item.device.id === id && item.device.product === product);
 }
 
-/** False if a reading has no usable time, since it then counts at its arrival. */
+/** Returns false if any reading has no usable time, because such a reading gets its time of arrival. */
 function isNewestFirst(reports: readonly Report[], products: Products | undefined, nowMs: number): boolean {
   let localCount = 0;
-  // The order needs no offsets, which are slow to find.
+  // Local times can be compared without their zone offsets, which are slow to look up.
   const fromLocal = (clockMs: number): number => {
     localCount += 1;
     return clockMs;
@@ -53,6 +54,6 @@ function isNewestFirst(reports: readonly Report[], products: Products | undefine
     stepsBack += Math.sign((lastMs ?? timeMs) - timeMs);
     lastMs = timeMs;
   }
-  // Local times go back once in autumn.
+  // Allow one step back for local times, which go back when daylight saving time ends.
   return stepsBack > (localCount > 0 ? 1 : 0);
 }

@@ -1,12 +1,12 @@
 import { isData } from '../../../base/data.js';
 import type { DeviceMessage, TransportMessage } from '../api/device.js';
 
-/** How often each text has come in a message. */
+/** For each message, how often each serialized report has occurred in it. This gives identical reports distinct ids. */
 const counts = new WeakMap<TransportMessage, Map<string, number>>();
 
 /**
- * The id by which sinks know the repetition of a report, if its message has an id. It follows from the content and not from the place in the
- * message, because the first try may have left other reports out.
+ * Returns the id by which sinks deduplicate a resent report, if its message has an id. The id is derived from the
+ * content and not from the position in the message, because the first attempt may have skipped other reports.
  */
 export function findReportId(message: TransportMessage, decoded: DeviceMessage): string | undefined {
   if (message.id === undefined || !isData(decoded, 0)) return undefined;

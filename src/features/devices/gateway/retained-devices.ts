@@ -6,7 +6,6 @@ import { type DevicePublisher, findReportTimeMs } from './device-publisher.js';
 import type { OnlineDevices } from './online-devices.js';
 import { RetainedStates } from './retained-states.js';
 
-/** What the retained messages of a client change. */
 export interface RetainedDeps {
   readonly host: GatewayHost;
   readonly sessions: Sessions;
@@ -14,16 +13,23 @@ export interface RetainedDeps {
   readonly publisher: DevicePublisher;
 }
 
-/** Applies the retained messages of one client: they give latest values and states, and publish no report and no event. */
+/**
+ * Applies the retained messages of one client. They set latest values and online states, but are not published as
+ * reports or events.
+ */
 export class RetainedDevices {
   readonly #deps: RetainedDeps;
   readonly #client: DeviceClient;
   readonly #states: RetainedStates;
-  /** Sessions that retained messages have opened, until their first live message. */
+  /** Sessions that were opened by a retained message and have had no live message yet. */
   readonly #assumed = new WeakSet<DeviceSession>();
+  /** Sessions that have had a live message. */
   readonly #heard = new WeakSet<DeviceSession>();
 
-  /** The values get the time `sinceMs`, the start of the connection. So each live value of the connection is newer. */
+  /**
+   * `sinceMs` is the start of the connection. Retained values get an earlier time, so every live value of the
+   * connection is newer.
+   */
   constructor(deps: RetainedDeps, client: DeviceClient, sinceMs: number) {
     this.#deps = deps;
     this.#client = client;
@@ -41,7 +47,7 @@ export class RetainedDevices {
     );
   }
 
-  /** Returns why the model refuses the item. */
+  /** Applies an item of a retained message. Returns the reason if the product's model refuses it. */
   take(item: DecodedItem, source: string): string | undefined {
     // The device may have moved to another parent.
     if (item.kind === 'offline' && item.isRemoved === true && this.#isOfOtherClient(item.device)) return undefined;
@@ -53,13 +59,13 @@ export class RetainedDevices {
     return undefined;
   }
 
-  /** A live message has come for a device, and for its parent. */
+  /** Records that a live message has arrived for a device, which also counts for its parent. */
   onHeard({ device, via }: DeviceOrigin): void {
     this.#markHeard(device);
     if (via !== undefined) this.#markHeard(via);
   }
 
-  /** A live message has said that a device is offline. */
+  /** Records that a live message has reported a device offline. */
   onLeft(device: DeviceRef): void {
     this.#states.onLeft(device);
   }
@@ -92,7 +98,7 @@ export class RetainedDevices {
     const { sessions, devices, host } = this.#deps;
     const [session, name] = [sessions.find(device), refToName(device)];
     if (session !== undefined) devices.leave(session);
-    // Unlike `leave`, this claim does not end the device at another node, where it may live by now.
+    // Unlike `leave`, this claim does not end the device's session at another node, to which it may have moved.
     else if (host.held.find(name) === undefined) host.held.release(name, { state: 'offline', reason });
   }
 }

@@ -2,41 +2,47 @@ import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { DecodedItem, DeviceOrigin, DeviceRef } from '../api/device.js';
 import { orderKeyOf } from './online-devices.js';
 
-/** What a retained message can say. Its events and replies are over. */
+/** The items of a retained message that still apply. Its events and replies are stale. */
 export type RetainedItem = Extract<DecodedItem, { kind: 'report' | 'online' | 'offline' }>;
 type Report = Extract<RetainedItem, { kind: 'report' }>;
 
-/** What the states decide. */
+/** The callbacks through which `RetainedStates` applies its decisions. */
 export interface RetainedEffects {
-  /** `assumed`: a retained message has brought it online. `live`: its own message has, or another client has it. */
+  /**
+   * `assumed`: a retained message has brought the device online. `live`: a live message has, or another client carries
+   * it.
+   */
   presenceOf(device: DeviceRef): 'live' | 'assumed' | 'absent';
   open(origin: DeviceOrigin): void;
   close(device: DeviceRef, reason: 'reported' | 'parent-offline'): void;
-  /** Keeps the values as the latest ones, without an event. */
+  /** Stores the values as the latest values, without publishing an event. */
   keep(report: Report): void;
 }
 
+/** What the retained messages have said about one device. */
 interface Known {
-  /** By source: whether it says that the device is online. */
+  /** Whether each source topic says that the device is online. */
   readonly says: Map<string, boolean>;
   readonly reports: Map<string, Report>;
-  /** How it comes online. */
+  /** The origin with which to open the device's session. Undefined until a retained message says that it is online. */
   origin: DeviceOrigin | undefined;
-  /** A live message has said that it is offline. */
+  /** A live message has reported the device offline. */
   hasLeft: boolean;
 }
 
 /**
- * What the retained messages of one connection say about devices. The result is the same for each order of the messages:
+ * Derives the states of devices from the retained messages of one connection. The result does not depend on the order
+ * of the messages:
  *
- * - A device is online if one of them says so, none denies it, and its parent is online. A value says nothing about that.
- * - Of two values for one property, that of the first topic in the alphabet stays.
- * - A live message comes before all of them.
+ * - A device is online if one message says so, none says that it is offline, and its parent is online. Reported values
+ *   do not affect this.
+ * - If two topics have a value for the same property, the topic that sorts first wins.
+ * - A live message takes precedence over all retained ones.
  */
 export class RetainedStates {
   readonly #effects: RetainedEffects;
   readonly #devices: BoundedMap<string, Known>;
-  /** By parent. Its children are a part of `#devices`, or were. */
+  /** The keys of the children of each parent. A child may have been evicted from `#devices`. */
   readonly #children: BoundedMap<string, BoundedMap<string, true>>;
   readonly #devicesMax: number;
   #reportsLeft = reportsMax;
@@ -48,11 +54,11 @@ export class RetainedStates {
     this.#children = new BoundedMap(this.#devicesMax);
   }
 
-  /** `source` is its topic. A later item of the same source replaces the earlier one. */
+  /** Applies a retained item. `source` is its topic. A later item from the same source replaces the earlier one. */
   take(item: RetainedItem, source: string): void {
     const known = this.#knownOf(item.device);
     if (item.kind === 'report') return this.#takeReport(known, item, source);
-    // A device that is online for a time after each message has sent this one at an unknown time.
+    // With `onlineForMs`, being online depends on when the message was sent, which is unknown for a retained message.
     if (item.kind === 'online' && item.onlineForMs !== undefined) return;
     const isLive = this.#effects.presenceOf(item.device) === 'live';
     if (item.kind === 'offline' && isLive) {
@@ -64,7 +70,7 @@ export class RetainedStates {
     if (!isLive) this.#settle(known, item.device);
   }
 
-  /** A live message has brought a device online. */
+  /** Records that a live message has brought a device online. */
   onLive(device: DeviceRef): void {
     const known = this.#devices.get(orderKeyOf(device));
     if (known !== undefined) {
@@ -74,7 +80,7 @@ export class RetainedStates {
     this.#settleChildren(device);
   }
 
-  /** A live message has said that a device is offline. */
+  /** Records that a live message has reported a device offline. */
   onLeft(device: DeviceRef): void {
     this.#knownOf(device).hasLeft = true;
   }
@@ -94,6 +100,9 @@ export class RetainedStates {
     this.#children.set(orderKeyOf(via), children);
   }
 
+  /**
+   * Opens or closes the session of a device to match its retained messages, and then does the same for its children.
+   */
   #settle(known: Known, device: DeviceRef): void {
     const effects = this.#effects;
     const presence = effects.presenceOf(device);
@@ -104,7 +113,7 @@ export class RetainedStates {
       if (isDenied(this.#devices.get(orderKeyOf(via)))) effects.close(device, 'parent-offline');
       return;
     } else if (presence === 'absent' && known.origin !== undefined) effects.open(known.origin);
-    // A child passes on only a change, so that two devices that name each other cannot make a loop.
+    // A child propagates only changes, so that two devices that name each other as parent cannot cause a loop.
     if (via === undefined || effects.presenceOf(device) !== presence) this.#settleChildren(device);
   }
 
@@ -130,7 +139,10 @@ export class RetainedStates {
   }
 }
 
-/** Above these limits a value is kept all the same, and the order decides between two topics with the same property. */
+/**
+ * Max tracked topics per device. Beyond this limit or `reportsMax`, values are still stored, but the order of arrival
+ * decides between topics with the same property.
+ */
 const sourcesMax = 64;
 const reportsMax = 100_000;
 

@@ -9,17 +9,19 @@ import type { Provisioner } from '../provisioning/provisioner.js';
 import { orderKeyOf } from './online-devices.js';
 import { QuestionCapacity } from './question-capacity.js';
 
-/** The most bytes of a file that one question gets. */
+/** Max bytes of a file in one response. */
 const partBytesMax = 256 * 1024;
-/** Clients of ThingsBoard ask for the whole firmware in one message, unless their program names a size. */
+/**
+ * Max bytes of firmware in one response. ThingsBoard clients request the whole firmware in one message, unless they are
+ * given a chunk size.
+ */
 const wholeBytesMax = 8 * 1024 * 1024;
-/** What an answer counts that has no part of a file. */
+/** The size that a request reserves in the limiter if its response has no file chunk, or a smaller one. */
 const usualBytes = 32 * 1024;
 
-/** What the answers of a node need. */
 export interface ServiceAnswersDeps {
   readonly clock: Clock;
-  /** It is called at the first question, so that other nodes load none of the services. */
+  /** Loads the services. Called on the first request, so that a node without requests never loads them. */
   readonly load: () => Promise<readonly Partial<DeviceServices>[]>;
   readonly loadProvisioner: () => Promise<Provisioner>;
   readonly reportDrop: (device: DeviceRef, why: string) => void;
@@ -27,7 +29,7 @@ export interface ServiceAnswersDeps {
 
 type Question<Kind> = Extract<ServiceQuestion, { readonly kind: Kind }>;
 
-/** Answers the questions of devices from `DeviceServices`, for all gateways of a node. */
+/** Serves the requests of devices from `DeviceServices`. All gateways of a node share one instance. */
 export class ServiceAnswers {
   readonly #deps: ServiceAnswersDeps;
   readonly #capacity: QuestionCapacity;
@@ -38,7 +40,10 @@ export class ServiceAnswers {
     this.#capacity = new QuestionCapacity(deps.clock);
   }
 
-  /** `bytesMax` is the largest part that the transport carries. Rejects with a `ClusterError`, or like a faulty service. */
+  /**
+   * `bytesMax` is the largest chunk that the transport can carry. Rejects with a `ClusterError`, or with whatever a
+   * service throws.
+   */
   async answer(
     device: DeviceRef,
     question: ServiceQuestion,
@@ -47,7 +52,7 @@ export class ServiceAnswers {
   ): Promise<DirectoryAnswer> {
     if (question.kind === 'provision') return this.#provision(device, question, client);
     if (question.kind === 'provision-by-key') {
-      // The secret comes first, so that strangers take no capacity.
+      // Verify the secret first, so that unauthenticated clients use no capacity.
       const admitted = (await this.#deps.loadProvisioner()).admitByKey(question, client.remote);
       return {
         issued: { accessToken: await this.#capacity.run(orderKeyOf(admitted.device), usualBytes, admitted.enrol) },
@@ -73,7 +78,10 @@ export class ServiceAnswers {
     return { issued: { [secretName]: secret } };
   }
 
-  /** Settings and latest values must not depend on a service. What is missing here reaches the device as a command. */
+  /**
+   * Reads desired values and the pending update, and tolerates failures, so that settings and latest values do not
+   * depend on a service. Anything missing here reaches the device as a command.
+   */
   async #readAttributes(device: DeviceRef): Promise<DirectoryAnswer> {
     const skip = (error: unknown): undefined => {
       this.#deps.reportDrop(device, `its attributes lack desired values or an update: ${errorText(error)}`);

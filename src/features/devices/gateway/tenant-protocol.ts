@@ -16,13 +16,17 @@ import { CombinedProtocol } from '../protocols/combined-protocol.js';
 import { JsonProtocol } from './json-protocol.js';
 
 /**
- * The protocol of the clients of tenants: JSON, and `forTenants` of the broker's protocol. These see only the tenant's own names. Each device in
- * their results gets its name in the cluster here, so no payload can name a device outside the tenant.
+ * The protocol for the clients of tenants: JSON, plus the `forTenants` protocols of the broker's protocol. The inner
+ * protocols see only tenant-local names. This class converts each device in their results to its cluster-wide name, so
+ * no payload can name a device outside the tenant.
  */
 export class TenantProtocol implements DeviceProtocol {
   readonly name: string;
   readonly #inner: DeviceProtocol;
-  /** Protocols keep their state by the client, so each has one view. JSON alone needs none. */
+  /**
+   * The tenant-local view of each client. Views are cached because protocols key their state by client. Undefined if
+   * there is only JSON, which needs no view.
+   */
   readonly #views: WeakMap<DeviceClient, DeviceClient> | undefined;
 
   constructor({ forTenants = [] }: Pick<DeviceProtocol, 'forTenants'>) {
@@ -58,7 +62,10 @@ export class TenantProtocol implements DeviceProtocol {
   }
 }
 
-/** JSON is asked first, so that no profile of the operator changes what a tenant's JSON devices say. Only a filter such as `cmnd/plug/#` is left to the others. */
+/**
+ * Creates the JSON protocol that is tried first, so that no profile of the operator can change the meaning of a
+ * tenant's JSON messages. Only a filter such as `cmnd/plug/#` is left to the other protocols.
+ */
 function createFirstJson(others: readonly DeviceProtocol[]): DeviceProtocol {
   const json = new JsonProtocol();
   const isOfOthers = (filter: string, client: DeviceClient): boolean =>

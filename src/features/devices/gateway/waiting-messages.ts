@@ -1,6 +1,6 @@
-/** The work that the later messages of one client must wait for. */
+/** Tracks the asynchronous work of one client, behind which its later messages must queue. */
 export class WaitingMessages {
-  /** The end of the last piece of work; `undefined` if nothing waits. */
+  /** Settles when the last queued work has finished. `undefined` if nothing is pending. */
   tail: Promise<unknown> | undefined;
   #count = 0;
   #bytes = 0;
@@ -14,7 +14,10 @@ export class WaitingMessages {
     return this.isCrowded && this.#bytes >= waitingBytesMax;
   }
 
-  /** Without pauses, all messages that have waited would be read in one callback. */
+  /**
+   * Counts the bytes of a message, and returns true when it is time to yield. Otherwise all queued messages would be
+   * decoded in one callback.
+   */
   needsPause(payloadBytes: number): boolean {
     this.#bytesSincePause += payloadBytes;
     const pauses = this.#bytesSincePause > bytesPerCallbackMax;
@@ -22,7 +25,10 @@ export class WaitingMessages {
     return pauses;
   }
 
-  /** `messageBytes` is the size of a message that is kept meanwhile. */
+  /**
+   * Tracks `work` until it settles, and makes it the new `tail`. `messageBytes` is the size of the message that is held
+   * in memory meanwhile.
+   */
   hold<T>(work: Promise<T>, messageBytes?: number): Promise<T> {
     const bytes = messageBytes === undefined ? 0 : messageBytes + waitingCostBytes;
     this.#count += 1;
@@ -37,9 +43,12 @@ export class WaitingMessages {
   }
 }
 
-/** More than a broker reads from one client before it waits. Further messages may wait while they are small. */
+/**
+ * Number of queued messages beyond which more are accepted only up to `waitingBytesMax`. It is more than a broker reads
+ * from one client before it waits.
+ */
 const waitingMax = 128;
 const waitingBytesMax = 1_048_576;
-/** About the memory of a waiting message without its topic and payload. */
+/** Approximate memory of a queued message, excluding its topic and payload. */
 const waitingCostBytes = 1024;
 const bytesPerCallbackMax = 16_384;
