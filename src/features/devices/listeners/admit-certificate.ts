@@ -1,10 +1,10 @@
 import type { Admission, ConnectAttempt } from '../api/device.js';
 import { findDeviceByName } from '../gateway/frame-items.js';
 
-/** Admits a client as the device that its certificate names: the first of its names that reads `product/id`. */
+/** Admits a client as the device in its certificate: the first name of the form `product/id`. */
 export function admitCertificate({ certificate }: ConnectAttempt): Admission {
   const names = certificate?.authorized === true ? certificate.names : [];
-  // An alternative name such as spiffe://plant/b1 has a slash too.
+  // Skip URIs among the alternative names, such as spiffe://plant/b1, which contain a slash too.
   const user = names.find((name) => !name.includes('://') && findDeviceByName(name) !== undefined);
   if (user === undefined) return { kind: 'refused', reason: 'not-authorized' };
   return { kind: 'admitted', user, allows: ({ product, id }) => `${product}/${id}` === user && !product.includes('/') };

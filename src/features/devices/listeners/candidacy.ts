@@ -7,8 +7,9 @@ import type { Registry } from '../../../state/registry/api.js';
 import { registry as registryFeature } from '../../../state/registry/feature.js';
 
 /**
- * This node's part in choosing one node. The chosen node goes on until it learns of another one, also without a majority of the registry: to
- * read a device twice is better than not to read it.
+ * This node's participation in the election of the one node that runs a listener. The elected node continues until it
+ * learns of another leader, even while the registry has no majority: reading a device twice is better than not reading
+ * it.
  */
 export class Candidacy {
   readonly #node: HostNode;
@@ -44,6 +45,7 @@ export class Candidacy {
     void this.#lock?.release();
   }
 
+  /** Campaigns for the leadership, and campaigns again a second after an error or after losing it. */
   async #stand(): Promise<void> {
     const { parts, name } = this.#node;
     const registry = this.#registry;

@@ -20,7 +20,6 @@ import type { HostNode } from '../../../host/host-node.js';
 import type { ListenerPlan } from './listener-plan.js';
 import { serialFields } from './options.js';
 
-/** What a component is made from. */
 export interface ComponentDeps {
   readonly node: HostNode;
   readonly plan: ListenerPlan;
@@ -29,7 +28,10 @@ export interface ComponentDeps {
   readonly protocol: DeviceProtocol;
 }
 
-/** Makes the component of a transport. Only nodes that use a transport load its library. */
+/**
+ * Creates the network component of a transport. Libraries are imported lazily, so that only nodes that use a transport
+ * load them.
+ */
 export async function createComponent(deps: ComponentDeps): Promise<NetworkComponent> {
   const { node, plan, context, connections } = deps;
   const { transport, address, scheme, options } = plan;
@@ -100,7 +102,7 @@ function converseInFrames({ context, plan }: ComponentDeps, framing: Framing): C
       user: device,
       onEnd: (end) => onEnd(`the connection has ended: ${end}`),
     });
-    // A greeting that has its delimiter already goes out as it is.
+    // A greeting that already contains the delimiter is sent unchanged.
     if (first.length > 0) connection.write(new Framer(framing).wrap(first) ?? first);
     client.open(accept);
     if (device !== undefined) client.subscribe(`${device}/command/#`);

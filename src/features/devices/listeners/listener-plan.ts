@@ -19,7 +19,7 @@ import {
 } from './options.js';
 import { planModbus } from './plan-modbus.js';
 
-/** A transport, with what only it needs. */
+/** A transport and its specific settings. */
 export type TransportPlan =
   | { readonly kind: 'tcp'; readonly framing: Framing }
   | { readonly kind: 'tcp-client'; readonly framing: Framing }
@@ -29,7 +29,7 @@ export type TransportPlan =
   | { readonly kind: 'mqtt-client'; readonly filters: readonly string[] }
   | { readonly kind: 'udp' | 'http' | 'ws' | 'coap' };
 
-/** A listener whose options are checked. */
+/** The validated configuration of a listener. */
 export interface ListenerPlan {
   readonly options: ListenerSettings;
   readonly scheme: string;
@@ -41,13 +41,12 @@ export interface ListenerPlan {
 
 type Kind = TransportPlan['kind'];
 
-/** The limits of a listener that gives none. */
 export const defaultLimits = read(listenerLimits, {});
 
-/** That `cert` and `key` are there is checked with the address. */
+/** `cert` and `key` are optional here. `checkExposure` checks that they are given. */
 const serverTls = fields({ ...serverTlsFields.shape, ...certificateFields.shape });
 
-/** Checks the options. Throws `invalid-options` or `insecure-address`. */
+/** Validates the options of a listener. Throws `invalid-options` or `insecure-address`. */
 export function planListener(given: DeviceListenerOptions): ListenerPlan {
   checkObject('the options of a listener', "give an object, such as { listen: 'tcp://127.0.0.1:7000' }", given);
   const { kind, ...place } = readUrl(given);
@@ -195,14 +194,17 @@ function demandsCertificates({ tls }: ListenerSettings): boolean {
   return tls?.ca !== undefined && tls.mutual !== false;
 }
 
-/** Whether each certificate of the authority may speak for every device. */
+/** Whether any certificate of the CA may send for any device, without `insecure` having allowed that. */
 export function trustsAllCertificates({ options, transport }: ListenerPlan): boolean {
   const { listen, authenticate, insecure } = options;
   const isUnchecked = listen !== undefined && authenticate === undefined && insecure !== true;
   return isUnchecked && transport.kind !== 'modems' && demandsCertificates(options);
 }
 
-/** Whether only the logins of the protocol keep strangers out. */
+/**
+ * Whether protocol logins must have a secret, because the listener is exposed and nothing else authenticates its
+ * clients.
+ */
 export function needsSecrets({ options, address }: ListenerPlan): boolean {
   const { listen, authenticate, insecure } = options;
   const checksClients = authenticate !== undefined || demandsCertificates(options);

@@ -15,17 +15,20 @@ import type { Resolved, Variables } from '../../../config/field.js';
 import { readDocument } from '../../../config/read.js';
 import { readSpelt } from '../../../config/similar-names.js';
 
-/** Rejects if the document is wrong. */
+/** Validates the document of a listener. Rejects if it is invalid. */
 export async function checkListener(
   node: HostNode,
   resources: ListenerResources,
   document: ResourceDocument,
 ): Promise<void> {
-  // The node that checks a document may not be selected, and need not have its variable.
+  // Variables are not expanded: the validating node may not be selected to run the listener, and need not have them.
   planListener(await documentToOptions(node, resources, document));
 }
 
-/** The same without a node. If a module has the protocol, only the single fields are checked. */
+/**
+ * Validates the document of a listener without a node. If the protocol comes from a module, only the individual fields
+ * are checked.
+ */
 export async function checkListenerAlone(document: ResourceDocument): Promise<void> {
   const given = readFields(document);
   const own = await readWithoutCode(document);
@@ -50,12 +53,18 @@ export function runListener(
     : runInOneProcess(node.parts, first, { folder, needsOne: lacksConnections, start });
 }
 
-/** On a shared port, such a device would move to another process with each request, away from its commands. */
+/**
+ * Whether the transport has no lasting connections. If processes shared such a port, each request of a device could
+ * reach a different process than the one that holds its commands.
+ */
 function lacksConnections(document: ResourceDocument): boolean {
   return /^(?:udp|coap|https?):/.test(readFields(document).listen ?? '');
 }
 
-/** Of the nodes that would connect to the same peer, all but one stay paused. */
+/**
+ * Runs a listener on this node. If several nodes would connect to the same peer, they elect one, and the others stay
+ * paused.
+ */
 async function runOnNode(
   node: HostNode,
   resources: ListenerResources,
@@ -109,7 +118,7 @@ async function documentToOptions(
       throw new ClusterError('invalid-options', 'authenticate: the module must export it');
     }
   }
-  // White space at the end of a file is no part of the password.
+  // Trailing whitespace in a file is not part of the password.
   if (files.has(String(readSpelt(texts, 'password')))) options['password'] = given.password?.trimEnd();
   return Object.fromEntries(Object.entries(withoutUndefined(options)));
 }

@@ -25,7 +25,10 @@ export class ListenerSockets implements Connections {
     this.#parts = parts;
   }
 
-  /** Rejects with `invalid-options`, and keeps the earlier certificates then. */
+  /**
+   * Applies the proxy and TLS options of a plan. If it rejects with `invalid-options`, the previous certificates stay
+   * in use.
+   */
   async use({ isSecure, options }: ListenerPlan): Promise<void> {
     const proxies = options.proxyProtocol && proxiesToRanges(options.proxyProtocol);
     this.#proxy =

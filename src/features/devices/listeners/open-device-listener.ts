@@ -22,17 +22,19 @@ import { thrownToFields } from '../../../base/handler-bugs.js';
 export interface OpenDeviceListener {
   readonly gateway: NodeGateway;
   readonly plan: ListenerPlan;
-  /** Takes new options while the devices stay connected. Returns false, and changes nothing, if that is not possible. */
+  /** Applies new options without disconnecting devices. Returns false, and changes nothing, if that is not possible. */
   change(plan: ListenerPlan): Promise<boolean>;
   stop(): Promise<void>;
 }
 
-/** Rejects with `address-in-use`, `unavailable` or `invalid-options`; nothing stays open then. */
+/**
+ * Opens a listener. Rejects with `address-in-use`, `unavailable` or `invalid-options`, and then leaves nothing open.
+ */
 export async function openDeviceListener(node: HostNode, first: ListenerPlan): Promise<OpenDeviceListener> {
   let plan = first;
   const context = new ComponentContext(node.parts, toSettings(node, plan));
   const connections = new ListenerSockets(node.parts);
-  // Only these transports name the format of a body.
+  // Only CoAP and HTTP declare the content format of a body.
   const hasFormats = plan.transport.kind === 'coap' || plan.transport.kind === 'http';
   const formats = hasFormats ? await import('../formats/decode-formats.js') : undefined;
   const protocol = followProtocol(
@@ -86,7 +88,9 @@ const changeable: ReadonlySet<string> = new Set([
   'frame',
 ]);
 
-/** What a connection depends on: how it is read, and who was admitted. */
+/**
+ * The settings that cannot change under an open connection, because they determine how it is read and who was admitted.
+ */
 function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
   const { ca, crl, mutual, servername, verify } = options.tls ?? {};
   const rest = Object.fromEntries(Object.entries(options).filter(([name]) => !changeable.has(name)));
@@ -107,7 +111,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
   const { authenticate, paused = false } = options;
   return {
     ...defaultLimits,
-    // The device list of a Zigbee bridge is large, and a lamp that has said `online` may be quiet for days.
+    // The device list of a Zigbee bridge is large, and a lamp that has reported `online` may be silent for days.
     ...(transport.kind === 'mqtt-client' ? { messageBytesMax: 4_194_304, onlineForMs: Infinity } : {}),
     ...options,
     paused,
@@ -128,7 +132,7 @@ function openLogin(node: HostNode, given: Authenticate | 'directory' | 'tokens' 
   return (attempt) => login(attempt.user === undefined ? { ...attempt, isToken: true } : attempt);
 }
 
-/** A path comes from anybody, and the function may come from a program. */
+/** Wraps `findRoute` to catch and log exceptions. The path is untrusted input, and the function may be user code. */
 function guardRoutes({ parts }: HostNode, protocol: DeviceProtocol): DeviceProtocol['findRoute'] {
   const log = new LimitedLog(parts.logger, parts.clock);
   return (request) => {
@@ -141,7 +145,10 @@ function guardRoutes({ parts }: HostNode, protocol: DeviceProtocol): DeviceProto
   };
 }
 
-/** Only a message shows whether the logins of a protocol have a secret, so the check of the options cannot. */
+/**
+ * Refuses a login without a secret where the listener requires one. Validating the options cannot catch this, because
+ * only a decoded message shows whether a login has a secret.
+ */
 function checkSecrets(decoded: Decoded, plan: ListenerPlan): Decoded {
   if ('fault' in decoded) return decoded;
   const isUnproven = 'kind' in decoded ? lacksSecret(decoded) : decoded.some(lacksSecret);
@@ -154,6 +161,10 @@ function lacksSecret(item: DecodedItem): boolean {
   return item.kind === 'login' && item.secret === undefined && item.verify === undefined;
 }
 
+/**
+ * Returns a protocol that delegates to that of the current plan, so that the protocol can change while the listener
+ * runs.
+ */
 function followProtocol(plan: () => ListenerPlan, decode: DeviceProtocol['decode']): DeviceProtocol {
   const current = (): DeviceProtocol => plan().protocol;
   return {

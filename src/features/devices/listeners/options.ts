@@ -49,7 +49,7 @@ export const listenerLimits = fields({
   pollMs: duration({ usual: '30s' }),
 });
 
-/** What every listener takes. */
+/** The options of every listener. */
 export const commonFields = fields({
   ...gatewayFields.shape,
   ...listenerLimits.shape,
@@ -94,7 +94,7 @@ const framed = {
   frame: framingField,
 };
 
-/** What a listener for Modbus takes. */
+/** The options of a Modbus listener. */
 export const modbusFields = fields({
   /** Modbus: `product/id` by unit id. */
   units: map(text({ expected: 'product/id' })),
@@ -116,7 +116,7 @@ const modbusOverTcp = {
   rtu: boolean({ usual: false }),
 };
 
-/** How a serial line sends its characters of eight bits. */
+/** The settings of a serial line. It always has eight data bits. */
 export const serialFields = fields({
   /** Serial line: the baud rate. */
   baud: count({ usual: 9600, least: 50, most: 4_000_000 }),
@@ -126,7 +126,7 @@ export const serialFields = fields({
   stopBits: choice([1, 2], { usual: 1 }),
 });
 
-/** What only some transports take. */
+/** The options that are specific to each transport. */
 export const transportShapes = {
   tcp: { ...connected, ...framed },
   udp: server,
@@ -193,7 +193,7 @@ export const listenerFields = fields({
 /** How a node exchanges messages with devices. It has either `listen` or `connect`. */
 export interface DeviceListenerOptions extends Given<typeof listenerFields> {}
 
-/** The options of a listener, with numbers for times and sizes. It has only those that were given. */
+/** The options of a listener, with durations and sizes as numbers. Defaults are not filled in. */
 export type ListenerSettings = Partial<Resolved<typeof listenerFields>>;
 
 /** The fields of the kind `listener`. */

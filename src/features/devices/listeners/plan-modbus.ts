@@ -11,7 +11,7 @@ import { createModbusProtocol } from '../network/modbus/modbus-protocol.js';
 import { registersToBlocks, resolveRegisters } from '../network/modbus/register-table.js';
 import { type ListenerSettings, modbusFields, serialFields } from './options.js';
 
-/** Checks the options of a listener for Modbus. Throws `invalid-options`. */
+/** Validates the options of a Modbus listener. Throws `invalid-options`. */
 export function planModbus(
   options: ListenerSettings,
   isSerial: boolean,
@@ -24,7 +24,7 @@ export function planModbus(
   const isRtu = isSerial || options.rtu === true;
   const modems = readModems(options, isRtu);
   const registers = resolveRegisters(rows, blockMax);
-  // The standard asks for 3.5 characters of 11 bits, and for 1.75 ms at high speeds.
+  // The standard requires a gap of 3.5 characters of 11 bits, and 1.75 ms at high baud rates.
   const { baud } = read(serialFields, options, { allowsUnknown: true });
   const gapMs = options.gapMs ?? (isSerial ? Math.max(2, Math.ceil(38_500 / baud)) : 0);
   const polls = { modems, blocks: registersToBlocks(registers, blockMax), everyMs, answerMs, gapMs, isRtu };
@@ -53,7 +53,7 @@ function readModems({ units, modems }: ListenerSettings, isRtu: boolean): readon
 
 function readUnits(option: string, names: Readonly<Record<string, string>>, isRtu: boolean): Modem['units'] {
   return Object.entries(names).map(([unit, name]) => {
-    // On a serial line 0 is a broadcast, which nobody answers.
+    // On a serial line, id 0 is the broadcast address, to which no unit responds.
     checkInteger(`an id in ${option}`, Number(unit), isRtu ? 1 : 0, 255);
     const device = findDeviceByName(name);
     if (device === undefined) throw optionError(`${option}.${unit}`, 'give product/id', name);
@@ -67,7 +67,7 @@ function readGreeting(name: string): Uint8Array {
   throw optionError('option modems', `give greetings of 1 to ${greetingBytesMax} bytes, as text or as hex:0a1b`, name);
 }
 
-/** A greeting has no end mark, so none may be the start of another. */
+/** A greeting has no terminator, so none may be a prefix of another. */
 function checkGreetings(modems: readonly Modem[]): void {
   const sorted = modems
     .map(({ name, greeting }) => ({ name, text: String.fromCharCode(...greeting) }))

@@ -8,13 +8,13 @@ import { type ListenerPlan, planListener } from './listener-plan.js';
 import { ListenerSockets } from './listener-sockets.js';
 import { type OpenDeviceListener, openDeviceListener } from './open-device-listener.js';
 
-/** The devices of one address on one node. */
+/** A running listener, which connects the devices of one address to one node. */
 export interface DeviceListener {
-  /** `host:port` that it listens on, or connects to. */
+  /** The `host:port` that the listener listens on, or connects to. */
   readonly address: string;
   /**
-   * Replaces all options. Devices stay connected if only `protocol`, `paused`, limits or the own certificate differ. If it rejects, the earlier
-   * options continue.
+   * Replaces all options. Devices stay connected if only `protocol`, `paused`, limits or the listener's own certificate
+   * differ. If it rejects, the previous options stay in effect.
    */
   update(options: DeviceListenerOptions): Promise<void>;
   /** Counters of the gateway and of its transport, and the last message that was refused. */
@@ -23,12 +23,15 @@ export interface DeviceListener {
   stop(): Promise<void>;
 }
 
-/** A listener through all versions of its options. */
+/** A listener that survives changes of its options, by reopening its socket when necessary. */
 export class RunningListener implements DeviceListener {
   readonly #node: HostNode;
   readonly #forget: Unlisten;
   #open: OpenDeviceListener;
-  /** `down`: neither the new nor the earlier options could be opened. */
+  /**
+   * `down` means that the socket is closed: a replacement is in progress, or both the new and the previous options
+   * failed to open.
+   */
   #state: 'open' | 'down' | 'stopped' = 'open';
   readonly #inTurn = createSerializer();
 
@@ -85,7 +88,7 @@ export class RunningListener implements DeviceListener {
     }
   }
 
-  /** Finds a wrong host or certificate before the devices are disconnected. */
+  /** Tries the plan on a temporary port, to detect a wrong host or certificate before the devices are disconnected. */
   async #rehearse(plan: ListenerPlan): Promise<void> {
     const sockets = new ListenerSockets(this.#node.parts);
     await sockets.use(plan);

@@ -1,40 +1,49 @@
 import type { DeviceState } from '../api/device.js';
 
-/** What one node says about a device. */
+/** One node's statement about the online state of a device. */
 export interface Claim {
   readonly state: DeviceState;
   readonly node: string;
   readonly epoch: number;
-  /** Orders the claims about a device. Nodes give even numbers. An odd one is a conclusion of the record's owner. */
+  /**
+   * Orders the claims about a device. The nodes that carry devices issue even versions. An odd version marks a claim
+   * that the record's owner has derived.
+   */
   readonly version: number;
-  /** Present while the node has the device: the version with which it connected. */
+  /** The version at which the device connected. Set only while the node carries the device. */
   readonly session?: number | undefined;
   readonly sinceMs: number;
   readonly reason?: string | undefined;
   readonly clientId?: string | undefined;
   readonly via?: string | undefined;
   readonly edge?: string | undefined;
-  /** Only for a device that is online for a time after each message: that time is not over before this one. */
+  /**
+   * The device stays online at least until this time. Set only for a device that is online for a period after each
+   * message.
+   */
   readonly untilMs?: number | undefined;
-  /** With `untilMs`: when that time began. Outages of the cluster since then extend it. Earlier releases leave it out. */
+  /**
+   * Start of the period that ends at `untilMs`. Outages of the cluster since then extend the period. Earlier releases
+   * omit this field.
+   */
   readonly heardMs?: number | undefined;
-  /** With `untilMs`: the topic of one of its messages. */
+  /** The topic of one of the device's messages. Set only together with `untilMs`. */
   readonly topic?: string | undefined;
-  /** The node has a release without the directory; another node speaks for it. */
+  /** The node runs a release without the directory, so another node makes the claim on its behalf. */
   readonly isOld?: boolean | undefined;
 }
 
 /** `stale`: the claim is out of date. `superseded`: the device has a newer connection at another node. */
 export type Ruling = 'accepted' | 'stale' | 'superseded';
 
-/** Decides whether a claim replaces the present one. `isLive` says whether the node of a claim is a member. */
+/** Decides whether a claim replaces the current one. `isLive` returns whether the node of a claim is still a member. */
 export function ruleOn(present: Claim | undefined, claim: Claim, isLive: (claim: Claim) => boolean): Ruling {
   if (present === undefined) return 'accepted';
   if (present.node === claim.node) {
     const isNewer = claim.epoch === present.epoch ? claim.version > present.version : claim.epoch > present.epoch;
     return isNewer ? 'accepted' : 'stale';
   }
-  // An edge that one node has lost may have come back at another one.
+  // An edge that one node has lost may have reconnected to another node.
   if (claim.state === 'unknown') return 'stale';
   const isTaken = present.session !== undefined && isLive(present);
   if (claim.session === undefined) return !isTaken && claim.version > present.version ? 'accepted' : 'stale';
@@ -43,17 +52,23 @@ export function ruleOn(present: Claim | undefined, claim: Claim, isLive: (claim:
 
 type Connection = Pick<Claim, 'node' | 'session'>;
 
-/** Which of two connections of a device stays. Every node comes to the same answer. */
+/** Whether `one` wins over `other` as the connection of a device. The node name breaks ties, so all nodes agree. */
 export function isNewerSession(one: Connection, other: Connection): boolean {
   return one.session === other.session ? one.node > other.node : (one.session ?? 0) > (other.session ?? 0);
 }
 
-/** An accepted claim as it is stored. A device that only reconnected or moved keeps the time of its state. */
+/**
+ * Returns an accepted claim as it is stored. If the state is unchanged, as after a reconnect or a move, `sinceMs` is
+ * preserved.
+ */
 export function applyClaim(present: Claim | undefined, claim: Claim): Claim {
   return present?.state === claim.state ? { ...claim, sinceMs: present.sinceMs } : claim;
 }
 
-/** The state of a device whose node is gone. Each owner gives it the same version, so a repetition can be recognised. */
+/**
+ * Returns the claim for a device whose node is gone. The version is deterministic, so a repetition by another owner can
+ * be recognised.
+ */
 export function loseNode(present: Claim, wallMs: number): Claim {
   const state = present.edge === undefined ? 'offline' : 'unknown';
   return {
@@ -66,10 +81,13 @@ export function loseNode(present: Claim, wallMs: number): Claim {
   };
 }
 
-/** Joins what two halves of a cluster knew. If they disagreed, the odd version makes the device's node announce it again. */
+/**
+ * Merges the claims from two sides of a partition. If their states differ, the odd version makes the device's node
+ * announce it again.
+ */
 export function mergeClaims(one: Claim | undefined, other: Claim | undefined): Claim | undefined {
   if (one === undefined || other === undefined) return one ?? other;
-  // The half that had the node knows better than the half that missed it.
+  // The side that could reach the node wins over the side that declared it lost.
   const rank = ({ version, reason }: Claim): number => (reason === 'node-lost' ? version - 1.5 : version);
   const newest = rank(other) > rank(one) ? other : one;
   return one.state === other.state ? newest : { ...newest, version: toOdd(newest.version) };
@@ -79,11 +97,14 @@ function toOdd(version: number): number {
   return version % 2 === 0 ? version + 1 : version;
 }
 
-/** Gives versions: the wall time in microseconds, but above every version seen. So a slow clock does not make a new connection look old. */
+/**
+ * Issues claim versions: the wall time in microseconds, but higher than every version seen. A slow clock therefore
+ * cannot make a new connection look old.
+ */
 export class Versions {
   #last = 0;
 
-  /** The highest version that was given or seen. */
+  /** The highest version that was issued or seen. */
   get last(): number {
     return this.#last;
   }
@@ -93,12 +114,15 @@ export class Versions {
     return this.#last;
   }
 
-  /** What `next` would give. */
+  /** Returns the value of `next` without consuming it. */
   peek(wallMs: number): number {
     return Math.max(toOdd(this.#last) + 1, Math.floor(wallMs) * 1000);
   }
 
-  /** A program can publish any version. One that leaves no numbers to count on is ignored. */
+  /**
+   * Records a version from elsewhere. An application can publish any version, so one that leaves no room for counting
+   * on is ignored.
+   */
   see(version: number): void {
     if (Number.isInteger(version) && version < 2 ** 52) this.#last = Math.max(this.#last, version);
   }

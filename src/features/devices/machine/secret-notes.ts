@@ -1,13 +1,16 @@
-/** The secrets of a device as plain text, by name, with their notes. */
+/** The plaintext secrets of a device by name, including their notes (`SecretNote`). */
 export type SecretTexts = Readonly<Record<string, string>>;
 
-/** When an old secret ends. Logins with a secret from `sinceMs` on are not affected. */
+/**
+ * The period after a rotation in which the old secret is still valid. Its end does not affect logins with a secret
+ * issued at `sinceMs` or later.
+ */
 export interface Overlap {
   readonly sinceMs: number;
   readonly untilMs: number;
 }
 
-/** A secret that was rotated, and counts until its overlap ends. */
+/** A secret that was replaced by a rotation, and stays valid until its overlap ends. */
 export interface OldSecret {
   readonly secret: string;
   readonly sinceMs: number;
@@ -15,19 +18,24 @@ export interface OldSecret {
 }
 
 /**
- * What is known about a secret that was issued or rotated. It is stored as a further secret, so it is encrypted, merged and kept like one,
- * also by older nodes.
+ * Metadata of a secret that was issued or rotated. It is stored as an additional secret, so all nodes, including older
+ * releases, encrypt, merge and persist it like one.
  */
 interface SecretNote {
-  /** The note is void beside another secret, which an older node may have written. */
+  /**
+   * The secret that the note describes. The note is ignored if the stored secret differs, as when an older node has
+   * replaced it.
+   */
   readonly secret: string;
   readonly sinceMs: number;
   readonly old?: readonly OldSecret[];
-  /** Nobody has logged in with it. This is the state of the device when it was issued. */
+  /**
+   * Set until the first login with the secret. Holds the state of the device at the time when the secret was issued.
+   */
   readonly unused?: { readonly version: number; readonly wasOnline: boolean };
 }
 
-/** What the rules need of the record of a device. */
+/** The parts of a device's record that the functions in this file need. */
 export interface SecretRecord {
   readonly entry?:
     | { readonly secrets?: SecretTexts; readonly parent?: string; readonly disabled?: boolean }
@@ -35,19 +43,19 @@ export interface SecretRecord {
   readonly claim?: { readonly version: number; readonly session?: number | undefined } | undefined;
 }
 
-/** A change of one secret. Each can be repeated. */
+/** A change of one secret. Every change is idempotent. */
 export type SecretChange = { readonly name: string; readonly secret: string } & (
   | { readonly kind: 'issue'; readonly nowMs: number }
   | { readonly kind: 'use' }
   | { readonly kind: 'rotate'; readonly overlap: Overlap; readonly nowMs: number }
 );
 
-/** Old secrets of one name that can count at the same time. */
+/** Max old secrets of one name that can be valid at the same time. */
 const oldMax = 4;
-/** No name that a user gives has this character. */
+/** Suffix that turns the name of a secret into the name of its note. User-given names never contain a NUL. */
 const noteEnd = '\0note';
 
-/** All secrets after a change, or why it is refused. */
+/** Returns all secrets after a change, or the reason for refusing the change. */
 export function changeSecrets(record: SecretRecord, change: SecretChange): SecretTexts | string {
   const { entry, claim } = record;
   if (entry === undefined) return 'it is not in the directory';
@@ -63,35 +71,38 @@ export function changeSecrets(record: SecretRecord, change: SecretChange): Secre
   if (change.kind === 'rotate') return rotateAll(secrets, change);
   if (note?.secret === secret) return secrets;
   const unused = { version: claim?.version ?? 0, wasOnline: claim?.session !== undefined };
-  // An unused secret goes, so that nobody can collect secrets and use them later.
+  // Earlier unused secrets are dropped, so that nobody can collect secrets and use them later.
   return findEnrolRefusal(record) ?? withNote({}, name, { secret, sinceMs: change.nowMs, unused });
 }
 
-/** Says why the secret of its product gives a device no secret of its own. */
+/** Returns the reason why a device cannot be provisioned with the secret of its product, or `undefined` if it can. */
 export function findEnrolRefusal({ entry = {}, claim }: SecretRecord): string | undefined {
   if (entry.disabled === true) return 'it is disabled';
   if (entry.parent !== undefined) return 'it sits behind a parent';
   const { secrets = {} } = entry;
   const isUnused = (name: string): boolean => {
     const unused = findNote(secrets, name)?.unused;
-    // An older node admits a login and leaves the note as it is, but the device comes online.
+    // An older node admits a login without updating the note, so a newer claim also counts as a use.
     const seen = unused?.wasOnline === true ? claim?.session : claim?.version;
     return unused !== undefined && (seen ?? 0) <= unused.version;
   };
   return Object.keys(withoutNotes(secrets)).every(isUnused) ? undefined : 'it has a secret of its own';
 }
 
-/** What a login has proved. */
+/** The result of a successful check of a login's secret. */
 export interface Proof {
-  /** The age of the secret with the name that was asked for, if that is known. */
+  /** When the secret was issued. Undefined if that is unknown, or if no secret name was given. */
   readonly sinceMs: number | undefined;
-  /** The login has used an old secret. */
+  /** Set if the login used an old secret. */
   readonly overlap?: Overlap;
-  /** The login counts only after this change. */
+  /** The change that marks the secret as used. The login is valid only after it has been applied. */
   readonly use?: SecretChange | undefined;
 }
 
-/** Tries the present secrets, and then each old one in their place. `name` is the secret that `verify` reads, if it reads only one. */
+/**
+ * Tries the current secrets, and then each old secret in place of its successor. `name` is the secret that `verify`
+ * reads, if it reads only one.
+ */
 export function findProof(
   secrets: SecretTexts,
   verify: (secrets: SecretTexts) => boolean,
@@ -116,18 +127,21 @@ export function findProof(
   return undefined;
 }
 
-/** The old secrets of a name that still count. */
+/** Returns the old secrets of a name that are still valid. */
 export function listOld(secrets: SecretTexts, name: string, nowMs: number): readonly OldSecret[] {
   return (findNote(secrets, name)?.old ?? []).filter(({ overlap }) => nowMs < overlap.untilMs);
 }
 
-/** A change of secrets by a user, which also removes the note of each secret that it replaces. */
+/** Extends a user's change of secrets, so that it also removes the note of each secret that it replaces. */
 export function withRemovedNotes(present: SecretTexts = {}, change: SecretTexts = {}): SecretTexts {
   const replaced = Object.keys(change).filter((name) => change[name] !== present[name] && name + noteEnd in present);
   return { ...change, ...Object.fromEntries(replaced.map((name) => [name + noteEnd, ''])) };
 }
 
-/** An import gives one text as the password and as the token. Under its other name, the old secret would never end. */
+/**
+ * Rotates a secret under every name that has the same value. An import uses one string as both password and token, and
+ * the old secret would otherwise stay valid under its other name.
+ */
 function rotateAll(secrets: SecretTexts, change: SecretChange & { readonly kind: 'rotate' }): SecretTexts | string {
   const others = Object.keys(withoutNotes(secrets)).filter((name) => name !== change.name);
   let changed = rotate(secrets, change);
@@ -144,7 +158,7 @@ function rotate(secrets: SecretTexts, change: SecretChange & { readonly kind: 'r
   if (present === secret) return secrets;
   const sinceMs = findNote(secrets, name)?.sinceMs ?? 0;
   if (overlap.sinceMs <= sinceMs) return 'its secret has just been changed: try again';
-  // The end of this overlap also ends the connections of older secrets.
+  // The end of this overlap also disconnects logins with older secrets, so cap their overlaps at it.
   const earlier = listOld(secrets, name, nowMs)
     .filter((old) => old.secret !== secret && nowMs < overlap.untilMs)
     .map((old) =>
@@ -164,14 +178,14 @@ function withoutNotes(secrets: SecretTexts): SecretTexts {
   return Object.fromEntries(Object.entries(secrets).filter(([name]) => !isNoteName(name)));
 }
 
-/** Whether a name among the secrets is that of a note. */
+/** Whether an entry among the secrets is a note. */
 export function isNoteName(name: string): boolean {
   return name.endsWith(noteEnd) && name !== noteEnd;
 }
 
 function findNote(secrets: SecretTexts, name: string): SecretNote | undefined {
   const text = secrets[name + noteEnd];
-  // Only nodes write notes.
+  // Only nodes write notes, so the JSON needs no validation.
   const note: SecretNote | undefined = text === undefined ? undefined : JSON.parse(text);
   return note?.secret === secrets[name] ? note : undefined;
 }

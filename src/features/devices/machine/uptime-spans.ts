@@ -1,20 +1,29 @@
-/** A time in which devices could reach the cluster. */
+/** An interval in which devices could reach the cluster. */
 export type Span = readonly [fromMs: number, toMs: number];
 
 /** After an outage, every device gets at least this long to reconnect. */
 export const returnMs = 30_000;
-/** After a crash the last span ends at its last save, so an outage can seem to begin this much before a message that did arrive. */
+/**
+ * Tolerance for the start of an outage. After a crash, the last span ends at its last save, so an outage can seem to
+ * begin this long before a message that did arrive.
+ */
 const blurMs = 15_000;
-/** The most that the times to reconnect add to a wait, and the most that queues of logins add. Both can recur for ever. */
+/**
+ * Cap on the time that reconnect periods add to a timeout, and separately on the time that login queues add. Both can
+ * recur indefinitely.
+ */
 const graceMsMax = 300_000;
-/** Older outages are forgotten, and count against a device again. */
+/** Max stored spans. Older outages are forgotten, and no longer extend timeouts. */
 const spansMax = 100;
 
-/** Knows when the cluster has listened to devices, and extends a wait by the outages between. All times are on one monotonic clock. */
+/**
+ * Records when the cluster was listening to devices, and extends timeouts by the outages in between. All times are on
+ * one monotonic clock.
+ */
 export class UptimeSpans {
-  /** Sorted, and without overlaps. */
+  /** The known uptime, sorted and without overlaps. */
   spans: readonly Span[] = [];
-  /** The times in which logins have queued at each listening node. */
+  /** The intervals in which logins were queued at every listening node. */
   #queues: readonly Span[] = [];
   readonly #startMs: number;
 
@@ -23,19 +32,23 @@ export class UptimeSpans {
     this.#startMs = startMs;
   }
 
-  /** The result is the union, so the order in which nodes tell their spans does not matter. */
+  /**
+   * Merges spans into the known ones. The result is their union, so the order in which nodes report their spans does
+   * not matter.
+   */
   add(spans: readonly Span[]): void {
     this.spans = merge([...this.spans, ...spans]);
   }
 
-  /** Devices without a connection could not get one in this time. */
+  /** Records an interval in which logins were queued, so that disconnected devices could not connect. */
   addQueue(span: Span): void {
     this.#queues = merge([...this.#queues, span]);
   }
 
   /**
-   * When a wait ends that would last from `sinceMs` to `dueMs` without outages. During an outage the result grows with `nowMs`. Queues count
-   * only for a device that `needsLogin`, or whose connection an outage has ended.
+   * Returns the end of a timeout that would run from `sinceMs` to `dueMs` without outages. During an outage the result
+   * grows with `nowMs`. Login queues count only for a device that `needsLogin`, or whose connection an outage has
+   * ended.
    */
   findEndMs(sinceMs: number, dueMs: number, nowMs: number, needsLogin = false): number {
     const endMs = this.#addOutages(sinceMs, dueMs, nowMs);
@@ -59,7 +72,7 @@ export class UptimeSpans {
       if (downMs >= endMs) break;
       const upMs = spans[index + 1]?.[0] ?? nowMs;
       const lostMs = upMs - Math.max(downMs, sinceMs);
-      // A device that was heard during an outage has another way in, such as an edge.
+      // A device that was seen during an outage has another route to the cluster, such as an edge.
       if (lostMs <= 0 || sinceMs > downMs + blurMs) continue;
       latestMs += lostMs;
       endMs = Math.min(latestMs, Math.max(endMs + lostMs, upMs + returnMs));

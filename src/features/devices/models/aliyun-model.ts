@@ -30,7 +30,10 @@ function* readService(field: DocumentField): Sliced<CommandModel> {
   });
 }
 
-/** Aliyun generates `post`, `get` and `set` from the properties. They are our report, `read` and `write`. */
+/**
+ * Filters out the named items. Aliyun generates `post`, `get` and `set` from the properties, and they correspond to the
+ * built-in report, `read` and `write`.
+ */
 function* without(list: DocumentField, names: readonly unknown[]): Sliced<readonly DocumentField[]> {
   const kept = yield* readEach(list.items(), (item) => (names.includes(item.at('identifier').name()) ? [] : [item]));
   return kept.flat();
@@ -50,7 +53,7 @@ function* readType(field: DocumentField): Sliced<ValueModel> {
     .word(['int', 'long', 'float', 'double', 'text', 'date', 'bool', 'enum', 'struct', 'array']);
   const specs = field.at('specs');
   if (type === 'date') return { type: 'time' };
-  // These devices send and expect 0 and 1.
+  // Aliyun devices send and expect booleans as 0 and 1.
   if (type === 'bool') return { type: 'integer', oneOf: [0, 1] };
   if (type === 'enum') return readEnum(specs);
   if (type === 'struct') return specs.given === undefined ? { type: 'object' } : yield* readObject(specs);

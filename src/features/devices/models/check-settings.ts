@@ -8,13 +8,16 @@ import { listNames, ValueCheck } from './value-check.js';
 
 type Settings = Readonly<Record<string, unknown>>;
 
-/** Gives the settings of a change the types that their product declares. Throws `invalid-value` for the first one that does not fit. */
+/**
+ * Converts changed settings to the types that their product declares. Throws `invalid-value` for the first one that
+ * does not fit.
+ */
 export function checkSettings(product: ProductModel | undefined, given: Settings): Settings {
   const models = product?.settings;
   if (models === undefined) return given;
   const check = new ValueCheck(true);
   const typed = Object.entries(given).map(([name, value]) => {
-    // An empty text removes a setting, also one from before the product had its list.
+    // An empty string removes a setting, even one that was set before the product declared its settings.
     if (value === '' || value === undefined) return [name, value] as const;
     const model = findOwn(models, name);
     if (model === undefined) {
@@ -29,7 +32,7 @@ export function checkSettings(product: ProductModel | undefined, given: Settings
   return Object.fromEntries(typed);
 }
 
-/** A flag and a cell can hold only text. */
+/** Parses a value that was given as a string, since command-line flags and spreadsheet cells can hold nothing else. */
 function fromText(name: string, value: unknown, { type }: ValueModel): unknown {
   if (typeof value !== 'string') return value;
   // A spreadsheet saves true as TRUE.

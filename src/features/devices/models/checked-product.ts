@@ -9,7 +9,7 @@ import { createTimeFinder } from './own-time.js';
 import { listNames, ValueCheck } from './value-check.js';
 import { deviceMetrics } from '../device-metrics.js';
 
-/** Where a product reports wrong values. */
+/** The metrics and the logger to which a product reports invalid values. */
 export interface ProductDeps {
   readonly metrics: Metrics;
   readonly logger: Pick<Logger, 'warn'>;
@@ -29,7 +29,7 @@ export class CheckedProduct implements Product {
   readonly findTime: Product['findTime'];
   readonly #deps: ProductDeps;
   readonly #properties: ValueModel;
-  /** A product without mistakes has no series. */
+  /** Counters are created on first use, so a product without errors has no time series. */
   readonly #counters: Partial<Record<Finding, Counter>> = {};
 
   constructor(model: ProductModel, deps: ProductDeps) {
@@ -76,7 +76,7 @@ export class CheckedProduct implements Product {
     return input;
   }
 
-  /** One name counts as a list, and no input as all properties. */
+  /** Checks the input of `read`. A single name counts as a list of one, and a missing input as all properties. */
   #checkRead(input: unknown, check: ValueCheck): unknown {
     const { properties = {} } = this.model;
     const names: unknown[] = [input ?? Object.keys(properties)].flat();

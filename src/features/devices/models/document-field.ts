@@ -18,14 +18,15 @@ import { describeGiven } from '../../../base/option-checks.js';
 const kinds = { text: text(), number: number(), flag: boolean() };
 
 /**
- * A place in a parsed file, for what no declaration can describe: expressions, and the models of other platforms. A wrong value throws
- * `invalid-options`. The `details` of the error have the path of each mistake, from which a caller finds the line.
+ * A cursor into a parsed file, for content that field declarations cannot describe: expressions, and the models of
+ * other platforms. An invalid value throws `invalid-options`. The `details` of the error have the path of each problem,
+ * from which a caller finds the line.
  */
 export class DocumentField {
-  /** An empty value is `undefined`. */
+  /** The parsed value. `null` is normalized to `undefined`. */
   readonly value: unknown;
   readonly #path: FieldPath;
-  /** The same value with each scalar as it was typed, if that is known: `007`, not 7. */
+  /** The value with each scalar as it was written in the file, if that is known: `007`, not 7. */
   readonly #typed: unknown;
 
   constructor(value: unknown, path: FieldPath = [], typed?: unknown) {
@@ -47,12 +48,15 @@ export class DocumentField {
     return new DocumentField(value, [...this.#path, name], typed);
   }
 
-  /** A declared field, in any of its spellings. */
+  /** Returns a child field under any accepted spelling of its name. */
   part(name: string): DocumentField {
     return this.at((isRecord(this.value) ? findSpelling(name, Object.keys(this.value)) : undefined) ?? name);
   }
 
-  /** Reads a map by its declaration. The caller reads the fields `others` itself. An empty value counts as not given. */
+  /**
+   * Reads a map according to its declaration, except for the fields in `others`, which the caller reads itself. An
+   * empty value counts as not given.
+   */
   fields<S extends Shape, Other extends string = never>(
     group: Group<S>,
     others?: readonly Other[],
@@ -63,7 +67,7 @@ export class DocumentField {
     return this.#read(group, Object.fromEntries(given.map(([name, field]) => [name, field.given?.value ?? null])));
   }
 
-  /** Reads a map whose secrets may name variables. */
+  /** Reads a map whose secrets may refer to variables. */
   secrets<S extends Shape>(
     group: Group<S>,
     options: Pick<ReadOptions, 'variables' | 'variablePrefix'>,
@@ -72,7 +76,7 @@ export class DocumentField {
     return this.#read(group, this.value, { ...options, hidesTexts: true });
   }
 
-  /** The fields of a map; none if it is missing. */
+  /** Returns the fields of a map, or none if the map is missing. */
   entries(): readonly (readonly [string, DocumentField])[] {
     if (this.value === undefined) return [];
     if (!isRecord(this.value)) throw this.expected('names with values');
@@ -90,14 +94,17 @@ export class DocumentField {
     return this.#read(kinds.text);
   }
 
-  /** The name of a product or of a part of its model. Spaces around it come from forms and tables, and no device sends them. */
+  /**
+   * Reads the name of a product or of a member of its model. Surrounding spaces are trimmed: they come from forms and
+   * spreadsheets, and no device sends them.
+   */
   name(): string {
     const name = this.text().trim();
     if (name === '') throw this.expected('a name');
     return name;
   }
 
-  /** Whether it is this word, in any letter case and with spaces around it. */
+  /** Whether the value is this word, ignoring case and surrounding spaces. */
   is(word: string): boolean {
     return typeof this.value === 'string' && this.value.trim().toLowerCase() === word.toLowerCase();
   }
@@ -139,7 +146,7 @@ function toError(details: readonly FieldFault[]): ClusterError {
 
 const depthMax = 64;
 
-/** Looks up a name from outside, which may be `constructor`. */
+/** Looks up an own property. The name is untrusted, and may be `constructor`. */
 export function findOwn<T>(table: Readonly<Record<string, T>> | undefined, name: string): T | undefined {
   return table !== undefined && Object.hasOwn(table, name) ? table[name] : undefined;
 }

@@ -5,7 +5,10 @@ import type { CommandModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
 import { readEach, readListed } from './own-model.js';
 
-/** Reads DTDL 2. The first interface is the device; the others are those that it names. Nothing is fetched. */
+/**
+ * Reads a DTDL 2 model. `first` is the interface of the device, and `others` are the interfaces that it refers to.
+ * Nothing is fetched.
+ */
 export function* readDtdlModel(first: DocumentField, others: readonly DocumentField[]): Sliced<ThingModel> {
   const reader = new DtdlReader();
   for (const field of [first, ...others]) yield* reader.index(field);
@@ -14,10 +17,10 @@ export function* readDtdlModel(first: DocumentField, others: readonly DocumentFi
 
 class DtdlReader {
   readonly #byId = new Map<unknown, DocumentField>();
-  /** References can multiply a small file. */
+  /** Remaining work budget. References can expand a small file into a huge model. */
   #stepsLeft = 100_000;
 
-  /** Notes all parts that have an id. */
+  /** Indexes all elements that have an `@id`. */
   *index(field: DocumentField): Sliced<void> {
     if (!isRecord(field.value)) return;
     if (field.at('@id').given !== undefined) this.#byId.set(field.at('@id').value, field);
@@ -131,7 +134,7 @@ function hasType(field: DocumentField, type: string): boolean {
     .some((item) => item.is(type));
 }
 
-/** A display name is a text, or texts by language. */
+/** A display name is a string, or a map of strings by language. */
 function findTitle(field: DocumentField): string | undefined {
   const name = field.at('displayName');
   return (isRecord(name.value) ? (name.at('en').given ?? name.entries()[0]?.[1]) : name)?.given?.text();

@@ -63,7 +63,7 @@ const readers = new Map<unknown, (field: DocumentField) => ValueModel>([
   ['date', () => ({ type: 'time' })],
 ]);
 
-/** Files, positions and the types of plug-ins have several forms, and are not checked. */
+/** Files, positions and plug-in types have several representations, so they become `any` and are not checked. */
 function* readType(field: DocumentField): Sliced<ValueModel> {
   const given = field.at('type').value ?? field.value;
   const type = typeof given === 'string' ? given.trim().toLowerCase() : given;
@@ -90,7 +90,10 @@ function readEnum(field: DocumentField): ValueModel {
   );
 }
 
-/** A device may have its own two values, such as `on` and `off`. Commands must keep them. */
+/**
+ * A device may use its own two values, such as `on` and `off`. These become a choice, so that commands send them
+ * unchanged.
+ */
 function readBoolean(field: DocumentField): ValueModel {
   const values = ['trueValue', 'falseValue']
     .flatMap((name) => field.at(name).given ?? [])
@@ -98,7 +101,7 @@ function readBoolean(field: DocumentField): ValueModel {
   return values.length < 2 || values[0]?.trim() === 'true' ? { type: 'boolean' } : toChoice(values);
 }
 
-/** JetLinks writes every choice as text, also for devices that send numbers. */
+/** JetLinks writes every choice as a string, even for devices that send numbers. */
 function toChoice(values: readonly string[]): ValueModel {
   if (values.length === 0) return { type: 'any' };
   const areNumbers = values.every((value) => /^(?:0|-?[1-9]\d{0,14})$/.test(value));

@@ -6,7 +6,10 @@ import type { CommandModel, EventModel, ProductModel, ThingModel, ValueModel } f
 import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.js';
 import type { DocumentField } from './document-field.js';
 
-/** Reads `properties`, `events`, `commands` and `settings` in the YAML of scalebus. Like all readers of models, it yields after each member. */
+/**
+ * Reads `properties`, `events`, `commands` and `settings` in the native YAML format of scalebus. Like all model
+ * readers, it yields after each member.
+ */
 export function* readOwnModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
   return withoutUndefined({
     properties: yield* readMembers(root.part('properties'), readValue),
@@ -23,7 +26,7 @@ function* readMembers<T>(
   const entries = field.given?.entries();
   if (entries === undefined) return undefined;
   const names = new Set(entries.map(([name]) => name));
-  // Spaces around a name are dropped, unless only they make two names differ.
+  // Names are trimmed, unless that would make a name empty or equal to another one.
   const toName = (name: string): string => (name.trim() === '' || names.has(name.trim()) ? name : name.trim());
   const members: [string, T][] = [];
   for (const [name, item] of entries) {
@@ -64,10 +67,10 @@ function* findValue(field: DocumentField): Sliced<ValueModel | undefined> {
   return field.given && (yield* readValue(field));
 }
 
-/** A type alone, a map with `type`, or the fields of an object. */
+/** Reads a value model in one of three forms: a type name, a map with `type`, or the fields of an object. */
 function* readValue(field: DocumentField): Sliced<ValueModel> {
   if (!isRecord(field.value)) return { type: field.word(valueTypes) };
-  // The names in an object are the user's, so only this spelling says that a type follows.
+  // The field names of an object are user-defined, so only the exact spelling `type` marks a type.
   if (typeof field.at('type').value !== 'string') return yield* readFields(field);
   const { type, title, unit, lengthMax, write, required } = field.fields(valueFields, [
     'min',
@@ -105,7 +108,6 @@ function* readFields(field: DocumentField): Sliced<ValueModel> {
   return { type: 'object', fields: (yield* readMembers(field, readValue)) ?? {} };
 }
 
-/** Reads `min` and `max`. */
 export function readRange(field: DocumentField): Pick<ValueModel, 'min' | 'max'> {
   const min = field.part('min').given?.number();
   const max = field.part('max').given?.number();
@@ -113,7 +115,7 @@ export function readRange(field: DocumentField): Pick<ValueModel, 'min' | 'max'>
   return withoutUndefined({ min, max });
 }
 
-/** Reads the choices of a value. */
+/** Maps the items of a list, and yields after each. */
 export function* readEach<T>(items: readonly DocumentField[], read: (item: DocumentField) => T): Sliced<T[]> {
   const values: T[] = [];
   for (const item of items) {
@@ -123,7 +125,7 @@ export function* readEach<T>(items: readonly DocumentField[], read: (item: Docum
   return values;
 }
 
-/** Reads a list of another platform, whose items have their name in the field `key`. */
+/** Reads a list in another platform's model into a map. Each item has its name in the field `key`. */
 export function* readListed<T>(
   items: readonly DocumentField[],
   key: string,

@@ -5,10 +5,13 @@ import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.js';
 import { type Offsets, toTimeInZone, zoneToOffsets } from '../../../base/time/zone-offsets.js';
 import type { Product, ProductPolicy } from '../api/product.js';
 
-/** What devices usually call the field with their time. */
+/** Common names of the timestamp field in a report. */
 const usualFields = ['ts', 'time', 'timestamp', 'timeMs', 'datetime'];
 
-/** See `Product.findTime`. */
+/**
+ * Creates `Product.findTime`, which reads the time from the product's `timeField`. Returns `undefined` if there is no
+ * such field.
+ */
 export function createTimeFinder({ timeField, timeZone = 'UTC' }: ProductPolicy): Product['findTime'] {
   if (timeField === undefined) return undefined;
   const offsetAt = zoneToOffsets(timeZone);
@@ -18,12 +21,15 @@ export function createTimeFinder({ timeField, timeZone = 'UTC' }: ProductPolicy)
   };
 }
 
-/** The name of a field that looks like the time of its report. */
+/** Returns the name of a field that appears to be the timestamp of the report. */
 export function findTimeField(properties: Readonly<Record<string, unknown>>): string | undefined {
   return usualFields.find((name) => findEpochMs(findTime(properties[name]) ?? 0) !== undefined);
 }
 
-/** A count since 1970, or ISO 8601 in the zone of `offsetAt`. The gateway finds the unit of a count, and reports one that is no time. */
+/**
+ * Parses an epoch timestamp, or an ISO 8601 time, which is in the zone of `offsetAt` unless it has an offset. An epoch
+ * timestamp stays in its unit: the gateway detects the unit, and reports an implausible value.
+ */
 export function findTime(value: unknown, offsetAt: Offsets = () => 0, fromLocal = toTimeInZone): number | undefined {
   if (typeof value === 'object' && value !== null) return isDate(value) ? fromMs(value.getTime()) : undefined;
   const count = typeof value === 'bigint' ? Number(value) : findNumber(value);
@@ -33,7 +39,7 @@ export function findTime(value: unknown, offsetAt: Offsets = () => 0, fromLocal 
   return fromMs(fromLocal(clockMs, offsetAt));
 }
 
-/** A day of 1970 must not pass for seconds. */
+/** Returns 0 (an unset clock) for a time in milliseconds that is so early that it would be mistaken for seconds. */
 function fromMs(timeMs: number): number {
   return timeMs < 1e12 ? 0 : timeMs;
 }

@@ -14,7 +14,10 @@ import { readOwnModel } from './own-model.js';
 
 const membersPerSlice = 100;
 
-/** Reads a product, or the model of another platform. `defaultName` is for one that does not name itself. Its secrets may name `variables`. Throws `invalid-options`. */
+/**
+ * Reads a product, or the model of another platform. `defaultName` is used if the document has no name. Secrets may
+ * refer to `variables`. Throws `invalid-options`.
+ */
 export function* readProductInSlices(
   document: unknown,
   defaultName: string,
@@ -84,7 +87,7 @@ function* findForeignModel([first, ...others]: readonly DocumentField[]): Sliced
     return yield* joinSteps(readDtdlModel(first, others), membersPerSlice);
   }
   if (others.length > 0) return undefined;
-  // The export of a whole JetLinks product has the model as text.
+  // The export of a whole JetLinks product contains the model as a JSON string.
   const root = first.at('metadata').given === undefined ? first : yield* parsed(first.at('metadata'));
   const members = ['properties', 'events', 'functions', 'services']
     .map((name) => root.at(name))
@@ -93,7 +96,7 @@ function* findForeignModel([first, ...others]: readonly DocumentField[]): Sliced
   if (members.some((member) => member.at('identifier').given !== undefined)) {
     return yield* joinSteps(readAliyunModel(root), membersPerSlice);
   }
-  // A new product of these platforms has only empty lists.
+  // A newly created JetLinks or Aliyun product has only empty lists.
   if (members.length === 0 && ['functions', 'services'].some((name) => Array.isArray(root.at(name).value))) return {};
   if (members.every((member) => member.at('id').given === undefined)) return undefined;
   return yield* joinSteps(readJetLinksModel(root), membersPerSlice);

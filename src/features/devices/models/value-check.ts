@@ -10,21 +10,24 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** Checks the values of one message. A value is copied only if something in it is converted. */
 export class ValueCheck {
-  /** The first mistake. */
+  /** The first validation error. */
   why: string | undefined;
-  /** Fields that the model does not have. */
+  /** The number of fields that are not in the model. */
   unknown = 0;
   readonly #isCommand: boolean;
   readonly #isPartial: boolean;
   readonly #path: (string | number)[] = [];
 
-  /** A device may send unknown fields, and `null` for a value that it does not have. A command may not. */
+  /**
+   * With `isCommand`, the check is strict. A device may send unknown fields, and `null` for a value that it does not
+   * have, but a command may not.
+   */
   constructor(isCommand: boolean, isPartial = false) {
     this.#isPartial = isPartial;
     this.#isCommand = isCommand;
   }
 
-  /** Returns the value to pass on. */
+  /** Checks one value, and returns it converted to the type of its model. */
   value(name: string | number, value: unknown, model: ValueModel): unknown {
     if ((value === null || value === undefined) && !this.#isCommand) return value;
     this.#path.push(name);
@@ -37,7 +40,7 @@ export class ValueCheck {
     return result;
   }
 
-  /** The same for the fields of an object. */
+  /** Checks and converts the fields of an object. */
   fields(given: Fields, { fields, items }: ValueModel): Fields {
     if (fields === undefined && items === undefined) return given;
     let copy: Record<string, unknown> | undefined;
@@ -70,11 +73,11 @@ export class ValueCheck {
     if (type === 'integer' && !Number.isInteger(number)) this.#fail(number, 'not an integer');
     if (number < min) this.#fail(number, `below the minimum ${min}`);
     if (number > max) this.#fail(number, `above the maximum ${max}`);
-    // A number would lose digits of a 64-bit counter.
+    // Return the original value, because a `number` would lose digits of a 64-bit counter.
     return type === 'integer' && Math.abs(number) > Number.MAX_SAFE_INTEGER ? value : number;
   }
 
-  /** A command goes to the device in the unit that its sender chose. */
+  /** Converts an epoch timestamp to milliseconds. In a command, it stays in the unit that the sender chose. */
   #count(value: unknown): unknown {
     const count = findNumber(value);
     if (count === undefined) return this.#fail(value, 'not a time');
@@ -114,7 +117,7 @@ export class ValueCheck {
   }
 }
 
-/** The end of a message about an unknown name. */
+/** Lists the known names, for the end of an error message about an unknown name. */
 export function listNames(known: Fields): string {
   const names = Object.keys(known);
   return names.length === 0
