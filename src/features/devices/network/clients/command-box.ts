@@ -2,7 +2,7 @@ import { ClusterError } from '../../../../base/errors.js';
 import type { Unlisten } from '../../../../base/listeners.js';
 import type { TransportMessage } from '../../api/device.js';
 
-/** A command on its way. The transport that takes it settles it. */
+/** A queued command. The transport that takes it must settle it. */
 export interface WaitingCommand {
   readonly message: TransportMessage;
   readonly resolve: () => void;
@@ -12,13 +12,16 @@ export interface WaitingCommand {
 /** A device that waits for commands. */
 export interface CommandWatcher {
   onCommand(): void;
-  /** A newer request waits for the same path, so this one is probably dead. */
+  /** Called when a newer request watches the same path, which means that this one is probably dead. */
   onReplaced(): void;
-  /** Its login may have ended. */
+  /** Called when the watcher's login may have been revoked. */
   onDismissed?(): void;
 }
 
-/** Commands that wait until their device asks for a path above their topic. The gateway limits their number and withdraws them in time. */
+/**
+ * Queues commands until their device polls their topic or a prefix of it. The gateway limits their number, and
+ * withdraws them when they time out.
+ */
 export class CommandBox {
   readonly #byPath = new Map<string, Map<TransportMessage, WaitingCommand>>();
   readonly #watchers = new Map<string, CommandWatcher>();
@@ -32,7 +35,7 @@ export class CommandBox {
     });
   }
 
-  /** Removes the oldest command below a path. */
+  /** Removes and returns the oldest command at or below a path. */
   take(path: string): WaitingCommand | undefined {
     const [command] = this.#byPath.get(path)?.values() ?? [];
     if (command !== undefined) this.#remove(command.message);
@@ -67,7 +70,7 @@ export class CommandBox {
   }
 }
 
-/** The topic itself first. */
+/** Returns the topic and all its prefixes, longest first. */
 function pathsAbove(topic: string): readonly string[] {
   const levels = topic.split('/');
   return levels.map((_, cut) => levels.slice(0, levels.length - cut).join('/'));

@@ -18,7 +18,7 @@ import type { listenerLimits } from '../../listeners/options.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import { type Stranger, StrangerLimit, type StrangerParts } from '../../../../io/transport/stranger-limit.js';
 
-/** What a component reads again each time it needs it. */
+/** The settings of a network component. They can change while it runs, so they are read on each use. */
 export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   readonly paused: boolean;
   /** The protocol needs topics. */
@@ -26,10 +26,13 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   /** The protocol reads and writes JSON. */
   readonly isJson?: boolean;
   readonly findRoute?: DeviceProtocol['findRoute'];
-  /** An acknowledgement must mean that the message is kept, also one that carries an error. @defaultValue false */
+  /**
+   * An acknowledgement must mean that the message is stored, so even one that would carry an error is withheld. @defaultValue
+   * false
+   */
   readonly withholdsAcks?: boolean;
   readonly authenticate: Authenticate | undefined;
-  /** They may name the client in `X-Forwarded-For`. */
+  /** Trusted proxies, which may give the client's address in `X-Forwarded-For`. */
   readonly proxies?: readonly IpRange[];
   /** The protocol has a login. */
   readonly needsLogin?: boolean;
@@ -38,21 +41,24 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
 /** Hands a client to the gateway. */
 export type Accept = (client: DeviceClient) => void;
 
-/** Why a client is turned away, as the name of a counter. */
+/** The reason for refusing a client, which is also the name of its counter. */
 export type Refusal = 'malformed' | 'timedOut' | 'notAuthorized' | 'overloaded' | 'dialsFailed' | 'requestsFailed';
 
 type Counter = Refusal | 'connections' | 'clients' | 'accepted' | 'received' | 'sent' | 'dropped' | 'repeated';
 
-/** The reason of a drop while `paused` is set. */
+/** The reason that is logged for a message dropped while `paused` is set. */
 export const pausedText = 'the listener is paused';
 
-/** More than on other ports, because the first request of an HTTP device has its report too. */
+/**
+ * Byte budget of unauthenticated connections. It is larger than on other ports, because the first request of an HTTP
+ * device also contains its report.
+ */
 const strangerBytesMax = 64 * 1024 * 1024;
 
-/** The admission of every client of a listener without a hook. */
+/** The admission of every client if the listener has no `authenticate` hook. */
 export const admitAll: Admission & { kind: 'admitted' } = { kind: 'admitted', allows: () => true };
 
-/** What a component and its clients share. */
+/** The settings, counters, log and admission checks that a network component and its clients share. */
 export class ComponentContext {
   readonly clock: Clock;
   readonly random: Random;
@@ -99,7 +105,7 @@ export class ComponentContext {
     this.changes.tell();
   }
 
-  /** Counts and logs a fault. */
+  /** Counts and logs a refusal or failure. */
   report(refusal: Refusal, remote: string, reason: string): void {
     this.counters[refusal] += 1;
     this.#log.warn(texts[refusal], { remote, reason });
@@ -112,14 +118,17 @@ export class ComponentContext {
     this.#log.warn('a listener dropped what a device sent', { remote, reason, count });
   }
 
-  /** Says whether one more fits beside `count` others, and reports if not. */
+  /** Whether there is room for another client besides `count` existing ones. Reports `overloaded` if not. */
   hasCapacity(count: number, remote: string): boolean {
     if (count < this.#settings.clientsMax) return true;
     this.report('overloaded', remote, `the listener has ${count} clients: raise clientsMax, or add nodes`);
     return false;
   }
 
-  /** Gives a new connection its place until it has logged in. Reports if there is none. */
+  /**
+   * Tracks a new connection as unauthenticated until it has logged in. Reports and returns `undefined` if there is no
+   * capacity.
+   */
   enter(connection: Connection): Stranger | undefined {
     const { remote } = connection;
     const { connections } = this.counters;
@@ -132,11 +141,12 @@ export class ComponentContext {
     };
     const stranger = this.#strangers.enter({ remote, drop });
     if (stranger === undefined || needsLogin || authenticate !== undefined) return stranger;
-    // Without logins every sender is a device, and its first messages may be as large as later ones.
+    // Without logins every sender is a device, and its first messages may be as large as later ones, so their bytes are
+    // not counted.
     return { hear: () => stranger.hear(1), leave: () => stranger.leave() };
   }
 
-  /** Asks the hook, within the time limit. Reports a refusal and never rejects. */
+  /** Calls the `authenticate` hook with a timeout. Reports a refusal, and never rejects. */
   async admit(attempt: ConnectAttempt): Promise<Admission> {
     const { authenticate = () => admitAll, connectTimeoutMs } = this.#settings;
     try {
@@ -154,7 +164,7 @@ export class ComponentContext {
   #guard(allows: DeviceClient['allows'], { remote }: ConnectAttempt): DeviceClient['allows'] {
     return (device) => {
       try {
-        // A promise, from a function that is async by mistake, allows nothing.
+        // A function that is async by mistake returns a promise, which must not count as true.
         const answer: unknown = allows(device);
         return answer === true;
       } catch (error) {
@@ -165,7 +175,7 @@ export class ComponentContext {
   }
 }
 
-/** Says whether the gateway has accepted a message. */
+/** Whether the gateway has accepted a message. */
 export function isAccepted(outcome: MessageOutcome): boolean {
   return outcome === 'taken' || outcome === 'no-subscribers';
 }

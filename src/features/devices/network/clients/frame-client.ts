@@ -15,23 +15,33 @@ import { type Accept, admitAll, type ComponentContext, isAccepted } from './comp
 import { IdleTimer } from './idle-timer.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
-/** What carries whole frames to and from one peer. */
+/** A transport that carries whole frames to and from one peer. */
 export interface FrameWire {
   readonly remote: string;
   readonly user?: string | undefined;
-  /** Leaves when the hook has admitted the client, or when its first message is accepted. */
+  /**
+   * The connection's slot among the unauthenticated clients. It is released when the hook admits the client, or when
+   * its first message is accepted.
+   */
   readonly stranger?: Stranger | undefined;
-  /** A frame cannot have all bytes, so the parts of files are sent in Base64. */
+  /** Frames end with a delimiter and cannot contain arbitrary bytes, so file chunks are sent in Base64. */
   readonly hasDelimiter?: boolean;
-  /** Throws as `DeviceClient.send` rejects. */
+  /** Sends a frame. Throws the errors that `DeviceClient.send` rejects with. */
   write(frame: Uint8Array): void;
-  /** Slows the sender down. A wire without a connection cannot. */
+  /** Pauses or resumes reading, for backpressure. Undefined if the transport has no connection. */
   readonly setReading?: (isReading: boolean) => void;
   /** Called once. */
   close(end: ClientEnd): void;
 }
 
-/** A client of TCP, WebSocket or UDP. It hands one frame at a time to the gateway; the others wait in order. */
+/**
+ * A device client on TCP, WebSocket or UDP. The transport passes it frames with `onFrame`, and it delivers them to the
+ * gateway one at a time and in order.
+ *
+ * Frames wait in a backlog until the client is admitted, while the listener is paused, and while the gateway is still
+ * handling the previous frame. A full backlog pauses reading, or drops frames if there is no connection. The client is
+ * closed if it sends no acceptable message within `firstMessageMs`, or later becomes idle.
+ */
 export class FrameClient implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
@@ -43,16 +53,19 @@ export class FrameClient implements DeviceClient {
   readonly #context: ComponentContext;
   readonly #wire: FrameWire;
   readonly #idle: IdleTimer;
-  /** Frames behind their lengths, so that many small ones cost no more than their bytes. */
+  /** Queued frames, each prefixed with its length. One shared buffer avoids an object for each small frame. */
   readonly #backlog = new ByteWindow();
   #backlogCount = 0;
   #handlers: DeviceClientHandlers | undefined;
+  /** True until `open`, and while the gateway handles a frame asynchronously. New frames are queued meanwhile. */
   #isBusy = true;
   #isReading = true;
+  /** The gateway has accepted a message or a subscription of this client. */
   #isKnown = false;
+  /** A message was accepted since the last `proceed`, so the idle timeout must be reset. */
   #isFresh = false;
   #isClosed = false;
-  /** The wire has ended, but frames still wait. */
+  /** Set when the transport has ended. The client closes once the backlog is delivered. */
   #end: ClientEnd | undefined;
 
   constructor(context: ComponentContext, wire: FrameWire) {
@@ -66,7 +79,7 @@ export class FrameClient implements DeviceClient {
     this.#idle.allow(context.settings.firstMessageMs);
   }
 
-  /** Asks the hook, if there is one, and opens the client. */
+  /** Calls the `authenticate` hook, if there is one, and opens the client. */
   async admit(accept: Accept, certificate?: PeerCertificate): Promise<void> {
     if (this.#context.settings.authenticate === undefined) return this.open(accept);
     const { clientId, remote, user } = this;
@@ -87,7 +100,10 @@ export class FrameClient implements DeviceClient {
     this.proceed();
   }
 
-  /** For a device that is known by its address: it takes commands before it has sent anything. */
+  /**
+   * Subscribes on behalf of a device that is identified by its address, so that it gets commands before it has sent
+   * anything.
+   */
   subscribe(filter: string): void {
     this.#isKnown ||= this.#handlers?.onSubscribe(filter) === 'granted';
     this.onAlive();
@@ -119,7 +135,10 @@ export class FrameClient implements DeviceClient {
     this.#handlers.onClosed(end);
   }
 
-  /** The frame is valid during the call. `proceed` follows the last frame that arrived together with it. */
+  /**
+   * Receives a frame, which is valid only during the call. The caller must call `proceed` after the last frame of a
+   * batch.
+   */
   readonly onFrame = (frame: Uint8Array): void => {
     const { counters, settings } = this.#context;
     counters.received += 1;
@@ -134,23 +153,26 @@ export class FrameClient implements DeviceClient {
     }
   };
 
-  /** A sign of life that is no message. It does not replace the first message. */
+  /** Resets the idle timeout for a keep-alive that is not a message. It does not count as the first message. */
   onAlive(): void {
     if (this.#isKnown) this.#idle.allow(this.#context.settings.idleMs);
   }
 
-  /** No more frames come. A device may send and close at once, so those that wait are still handled. */
+  /**
+   * Called when no more frames will arrive. A device may close immediately after sending, so queued frames are still
+   * delivered.
+   */
   onEnd(end: ClientEnd): void {
     this.#end ??= end;
     this.proceed();
   }
 
-  /** Handles the frames that wait, as far as that is possible now. */
+  /** Delivers as many queued frames as possible, and updates the idle timeout and the backpressure. */
   proceed(): void {
     const { paused, bufferedBytesMax, idleMs } = this.#context.settings;
     if (!paused) this.#deliverBacklog();
     if (this.#isClosed) return;
-    // The address outlives the device's online time, so that the device becomes silent first.
+    // A datagram client outlives its device's `onlineForMs`, so that the device goes offline as silent first.
     if (this.#isFresh) this.#idle.allow(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
     this.#isFresh = false;
     const isReading = this.#backlog.length <= bufferedBytesMax;

@@ -1,7 +1,7 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../../base/clock.js';
 import { whenOverdue } from '../../../../base/time/when-overdue.js';
 
-/** A deadline that each message moves, without a new timer for each of them. */
+/** An idle timeout that can be extended for each message without creating a new timer. */
 export class IdleTimer {
   readonly #clock: Clock;
   readonly #onIdle: () => void;
@@ -14,13 +14,13 @@ export class IdleTimer {
     this.#onIdle = onIdle;
   }
 
-  /** Sets the deadline, from now. */
+  /** Sets the deadline to `durationMs` from now. */
   allow(durationMs: number): void {
     this.#deadline = after(this.#clock.now(), durationMs);
     if (this.#deadline < this.#timerAt) this.#plan(this.#deadline);
   }
 
-  /** Final: later calls of `allow` do nothing. */
+  /** Stops the timer permanently. Later calls of `allow` do nothing. */
   stop(): void {
     this.#cancel?.();
     this.#timerAt = -Infinity;

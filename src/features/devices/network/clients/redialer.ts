@@ -6,15 +6,15 @@ import type { Connection, Connections } from '../../../../io/transport/connectio
 import type { ClientEnd, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
 
-/** Speaks on a new connection. It calls `onEnd` once, with the reason, when the connection is over. */
+/** Runs a protocol on a new connection. It must call `onEnd` once, with the reason, when the connection has ended. */
 export type Converse = (connection: Connection, accept: Accept, onEnd: (why: string) => void) => Conversation;
 
-/** What runs on one connection. */
+/** The protocol session on one connection. */
 export interface Conversation {
   close(end: ClientEnd): void;
 }
 
-/** Where a component connects to, and what it does there. */
+/** The address that a component connects to, and the protocol that it runs there. */
 export interface DialTarget {
   readonly kind: string;
   readonly address: Address;
@@ -22,7 +22,10 @@ export interface DialTarget {
   readonly converse: Converse;
 }
 
-/** A component that keeps one outgoing connection, with exponential backoff after failures. While it is paused it has none. */
+/**
+ * A network component that maintains one outgoing connection, with exponential backoff after failures. It has no
+ * connection while it is paused.
+ */
 export class Redialer implements NetworkComponent {
   readonly kind: string;
   readonly local: Address;
@@ -32,6 +35,7 @@ export class Redialer implements NetworkComponent {
   #conversation: Conversation | undefined;
   #cancelPause: CancelTimer | undefined;
   #isDialing = false;
+  /** Consecutive retries, which determine the backoff. Reset when a connection has lasted for `backoffMaxMs`. */
   #pauses = 0;
 
   constructor(context: ComponentContext, target: DialTarget) {
@@ -42,7 +46,7 @@ export class Redialer implements NetworkComponent {
     context.changes.add(() => this.#refresh());
   }
 
-  /** A device that is switched off is no fault of the node, so this does not wait for the connection. */
+  /** Does not wait for the connection, because a device that is switched off must not fail the start. */
   async start(accept: Accept): Promise<void> {
     this.#accept = accept;
     this.#refresh();

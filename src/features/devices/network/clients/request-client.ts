@@ -11,12 +11,15 @@ import { CommandBox } from './command-box.js';
 import { admitAll, type ComponentContext } from './component-context.js';
 import { IdleTimer } from './idle-timer.js';
 
-/** What a message counts in the budget of a turn, besides its payload. */
+/** Fixed cost of a message in the budget of an event loop turn, in addition to its payload. */
 const messageBytes = 512;
-/** Of all messages of a listener that wait for their turn. */
+/** Max total cost of the messages of one listener that wait for a later turn of the event loop. */
 const waitingBytesMax = 33_554_432;
 
-/** All HTTP or CoAP requests with the same credentials. Addresses and connections mean nothing, so a device may change them at any time. */
+/**
+ * A device client that stands for all HTTP or CoAP requests with the same credentials. It is not tied to an address or
+ * a connection, so a device may change them at any time.
+ */
 export class RequestClient implements DeviceClient {
   readonly clientId: string;
   readonly user: string | undefined;
@@ -24,7 +27,7 @@ export class RequestClient implements DeviceClient {
   readonly isPooled = true;
   readonly devicesMax: number = Infinity;
   readonly box: CommandBox = new CommandBox();
-  /** Of the latest request. */
+  /** The address of the latest request. */
   remote = '';
   allows: DeviceClient['allows'] = admitAll.allows;
   pass: DeviceClient['pass'];
@@ -65,10 +68,14 @@ export class RequestClient implements DeviceClient {
     return this.box.withdraw(message);
   }
 
-  /** There is no connection to close, and other devices may have the same credentials. */
+  /**
+   * Only forces a new check of the credentials. There is no connection to close, and other devices may share the
+   * credentials.
+   */
   close(end?: ClientEnd): void {
     this.admittedUntil = 0;
-    // A whole fleet may share another login, and must not poll again for each device that is kicked.
+    // End the polls only for a per-device login. A whole fleet may share any other login, and must not poll again
+    // whenever one device is kicked.
     if (end === 'not-authorized' && this.user?.includes('/') === true) this.box.dismissWatchers();
   }
 
@@ -91,7 +98,7 @@ export class RequestClient implements DeviceClient {
     return this.#handlers?.onMessage(message) ?? 'retry';
   }
 
-  /** A device asks for the commands whose topics begin with this path. */
+  /** Handles a device's poll for the commands whose topics begin with `path`. */
   onPoll(path: string): MessageOutcome {
     const outcome = /[+#]/.test(path) ? 'filter-invalid' : (this.#handlers?.onSubscribe(`${path}/#`) ?? 'retry');
     if (outcome === 'filter-invalid') return 'topic-invalid';

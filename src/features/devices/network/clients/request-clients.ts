@@ -6,7 +6,7 @@ import type { Admission, ConnectAttempt } from '../../api/device.js';
 import { type Accept, type ComponentContext, pausedText } from './component-context.js';
 import { RequestClient } from './request-client.js';
 
-/** What a request says about its sender. */
+/** The address and the credentials of the sender of a request. */
 export interface Credentials {
   readonly remote: string;
   readonly user: string | undefined;
@@ -18,7 +18,7 @@ export interface Credentials {
   readonly certificate: PeerCertificate | undefined;
 }
 
-/** The client of a request, or why it has none. */
+/** The client of a request, or the reason for refusing the request. */
 export type FoundClient = RequestClient | 'bad-credentials' | 'overloaded' | 'retry';
 
 /** The clients of an HTTP or CoAP listener, by their credentials. */
@@ -48,8 +48,8 @@ export class RequestClients {
       return 'bad-credentials';
     }
     if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
-    // A hook can decide by the address, so an admission holds only for the host that got it.
-    // A client that has proved nothing may have a whole range of addresses.
+    // A hook can decide by address, so an admission is valid only for the host that got it. An enrolling client has
+    // proved nothing yet and may control a whole address range, so it is keyed by that range.
     const host = credentials.isEnrolling === true ? [remoteToSource(remote)] : remote.slice(0, remote.lastIndexOf(':'));
     const key = JSON.stringify([user, password, isToken, certificate, host]);
     const known = this.#clients.get(key);
@@ -71,7 +71,7 @@ export class RequestClients {
       return refusalToOutcome(admission);
     }
     const { user = credentials.user } = admission;
-    // A token may have gone to another device.
+    // The token may have been reassigned to another device.
     if (this.#clients.get(key)?.user !== user) this.#clients.get(key)?.end('not-authorized');
     const client = this.#open(key, { ...credentials, user }, admission.pass);
     if (typeof client === 'string') return client;
@@ -100,12 +100,13 @@ export class RequestClients {
   }
 }
 
-/** Messages that are read in one turn of the event loop. So much JSON takes about 15 ms. */
+/** Message bytes that are decoded in one turn of the event loop. This much JSON takes about 15 ms. */
 const turnBytes = 100_000;
 const userLengthMax = 256;
+/** How long an admission is cached before the credentials are checked again. */
 const admissionMs = 60_000;
 
-/** Credentials as the hook gets them. */
+/** Converts credentials to the argument of the `authenticate` hook. */
 export function credentialsToAttempt({ password, ...rest }: Credentials): ConnectAttempt {
   return {
     ...rest,
@@ -114,7 +115,7 @@ export function credentialsToAttempt({ password, ...rest }: Credentials): Connec
   };
 }
 
-/** A device that could not be checked must try again. */
+/** Maps a refusal to an outcome. A device whose credentials could not be checked must retry. */
 export function refusalToOutcome({ reason }: Admission & { kind: 'refused' }): 'retry' | 'bad-credentials' {
   return reason === 'unavailable' ? 'retry' : 'bad-credentials';
 }

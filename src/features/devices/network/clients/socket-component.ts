@@ -9,27 +9,27 @@ import type { DeviceClient, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
-/** Speaks one transport on accepted connections, and counts them in `connections`. */
+/** Serves one transport on accepted connections, and counts them in the counter `connections`. */
 export interface ConnectionService {
   /** Clients that reconnect when they lose their connection. */
   readonly clients?: ReadonlySet<DeviceClient>;
-  /** `stranger` MUST leave when the client has logged in or has gone. */
+  /** The service MUST call `leave` on `stranger` when the client has logged in or disconnected. */
   onConnection(connection: Connection, stranger: Stranger): void;
   stop(): void;
 }
 
-/** Speaks one transport on a datagram socket. */
+/** Serves one transport on a datagram socket. */
 export interface DatagramService {
   onDatagram(from: string, bytes: Uint8Array): void;
   stop(): void;
 }
 
-/** What a component listens on, and what serves the clients. */
+/** The socket that a component listens on, and the factory of the service that handles its clients. */
 export type SocketPlan = { readonly kind: string; readonly address: Address } & (
   | {
       readonly connections: Pick<Connections, 'listen'>;
       readonly serve: (accept: Accept) => ConnectionService;
-      /** The node stops, and others remain. */
+      /** Whether this node is stopping while other members remain. */
       readonly isLeaving: () => boolean;
     }
   | { readonly datagrams: Datagrams; readonly receive: (accept: Accept, socket: DatagramSocket) => DatagramService }
@@ -93,7 +93,10 @@ export class SocketComponent implements NetworkComponent {
     service.stop();
   }
 
-  /** Disconnects in steps over five seconds at most, so that the clients do not all arrive at the other nodes at once. */
+  /**
+   * Disconnects the clients in batches over at most five seconds, so that they do not all reconnect to the other nodes
+   * at the same time.
+   */
   async #moveAway(clients: ReadonlySet<DeviceClient>): Promise<void> {
     const { clock } = this.#context;
     const stepSize = Math.max(50, Math.ceil(clients.size / 50));

@@ -7,13 +7,16 @@ import { RecentMap } from './recent-map.js';
 export interface Download {
   readonly code: string;
   readonly body: Uint8Array;
-  /** Its Content-Format. */
+  /** The Content-Format of the body. */
   readonly format: number;
-  /** The last block is on its way. */
+  /** Called when the last block is about to be sent. */
   readonly onFetched?: () => void;
 }
 
-/** Bodies that are larger than one message (RFC 7959). A key names the client and the resource. */
+/**
+ * Block-wise transfers (RFC 7959) of bodies that are larger than one message. A key identifies the client and the
+ * resource.
+ */
 export class BlockTransfers {
   readonly #context: ComponentContext;
   readonly #uploads: RecentMap<ByteWindow>;
@@ -26,7 +29,7 @@ export class BlockTransfers {
     this.#downloads = new RecentMap(context.clock, transfersMax, transferPauseMs);
   }
 
-  /** Returns the whole body with its last block, and else the answer to this block. */
+  /** Adds an uploaded block. Returns the whole body after the last block, and otherwise the response to this block. */
   upload(
     { key, from }: { readonly key: string; readonly from: string },
     block: Block,
@@ -51,7 +54,7 @@ export class BlockTransfers {
     return { code: '4.13', options: [numberOption('Size1', this.#context.settings.messageBytesMax)] };
   }
 
-  /** The first block of a body, or all of it if it fits. */
+  /** Starts a download. Returns the response with the first block, or with the whole body if it fits. */
   offer(key: string, download: Download, size: number): CoapAnswer {
     if (download.body.length <= size) {
       download.onFetched?.();
@@ -89,5 +92,5 @@ export class BlockTransfers {
 
 const transfersMax = 1024;
 
-/** Longest time between two blocks: MAX_TRANSMIT_WAIT of the standard. */
+/** Max time between two blocks: MAX_TRANSMIT_WAIT of RFC 7252. */
 export const transferPauseMs = 93_000;

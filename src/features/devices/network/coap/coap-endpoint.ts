@@ -6,10 +6,10 @@ import type { ComponentContext } from '../clients/component-context.js';
 import { type CoapAnswer, findBlock } from './coap-options.js';
 import { RecentMap } from './recent-map.js';
 
-/** Answers a request. It MUST NOT reject. */
+/** Handles a request. It MUST NOT reject. */
 export type ServeCoap = (from: string, request: ParsedPacket) => CoapAnswer | Promise<CoapAnswer>;
 
-/** What became of a confirmable message. */
+/** The outcome of sending a confirmable message. */
 export type Confirmation = 'acknowledged' | 'reset' | 'silent';
 
 /** The message layer of CoAP (RFC 7252, section 4): acknowledgements, retransmission and duplicates. */
@@ -17,9 +17,13 @@ export class CoapEndpoint {
   readonly #context: ComponentContext;
   readonly #socket: DatagramSocket;
   readonly #serve: ServeCoap;
-  /** A repeated request gets the first answer again. */
+  /**
+   * Responses to recent requests, so that a duplicate gets the same response. `open` means that the request is still
+   * being handled.
+   */
   readonly #answers: RecentMap<CoapAnswer | 'open'>;
   #isStopped = false;
+  /** Callbacks of sent confirmable messages that await an ACK or a reset, by address and message id. */
   readonly #unconfirmed = new Map<string, (confirmation: Confirmation) => void>();
   #lastId: number;
 
@@ -71,7 +75,7 @@ export class CoapEndpoint {
   }
 
   #onRequest(from: string, request: ParsedPacket): void {
-    // With the token, because a device that restarts may begin with the same message id.
+    // The key includes the token, because a device that restarts may reuse a message id.
     const key = `${from} ${request.messageId} ${request.token.toString('latin1')}`;
     const known = this.#answers.get(key);
     if (known !== undefined) {
@@ -88,7 +92,8 @@ export class CoapEndpoint {
     if (!(answer instanceof Promise)) return finish(answer);
     this.#answers.set(key, 'open');
     if (!request.confirmable || this.#mustKeepFirst(request)) return void answer.then(finish);
-    // An empty ACK stops the repetitions of the device, and the response then follows by itself (section 5.2.2).
+    // If the response is slow, an empty ACK stops the device's retransmissions, and the response follows separately
+    // (section 5.2.2).
     const { clock } = this.#context;
     let onAnswer = finish;
     const cancel = clock.setTimer(after(clock.now(), piggybackMs), () => {
@@ -104,7 +109,7 @@ export class CoapEndpoint {
 
   #respondSeparately(to: string, request: ParsedPacket, answer: CoapAnswer): void {
     if (this.#isStopped) return;
-    // The address of a stranger can be forged, so it gets no repetitions.
+    // The address of an unauthenticated client can be spoofed, so its response is not retransmitted.
     if (answer.code === '4.01' || this.#unconfirmed.size >= this.#context.settings.clientsMax) {
       return this.#respond(to, { ...request, confirmable: false }, answer);
     }
@@ -114,12 +119,18 @@ export class CoapEndpoint {
     });
   }
 
-  /** With copies, every ACK of a report must mean that the report is kept, also an empty one. */
+  /**
+   * Whether the request may be acknowledged only after it is stored. With replication, every ACK of a report, even an
+   * empty one, must mean that.
+   */
   #mustKeepFirst({ code }: ParsedPacket): boolean {
     return code !== '0.01' && this.#context.settings.withholdsAcks === true;
   }
 
-  /** Without an ACK the device repeats its message by itself. The last block of a transfer cannot be repeated alone. */
+  /**
+   * Whether to send no response, so that the device retransmits its report. This excludes block-wise uploads, whose
+   * last block cannot be repeated alone.
+   */
   #withholds(request: ParsedPacket, { code }: CoapAnswer): boolean {
     const isReport = request.confirmable && findBlock(request, 'Block1') === undefined;
     return code === '5.03' && isReport && this.#mustKeepFirst(request);
@@ -137,9 +148,12 @@ export class CoapEndpoint {
   }
 }
 
-/** EXCHANGE_LIFETIME of the standard. */
+/** EXCHANGE_LIFETIME of RFC 7252. */
 const exchangeLifeMs = 247_000;
-/** A device repeats its request after two seconds at the earliest. */
+/**
+ * How long to wait for a response that can be piggybacked on the ACK. A device retransmits after two seconds at the
+ * earliest.
+ */
 const piggybackMs = 1000;
 const headBytesMax = 1024;
 const emptyAck: CoapAnswer = { code: '0.00' };
@@ -157,7 +171,8 @@ function toPacket({ code, options = [], payload }: CoapAnswer, token: Buffer, me
 
 function readPacket(bytes: Uint8Array): ParsedPacket | string {
   try {
-    // Each byte can be an option of its own, so the parser gets only as many as options may have, and the first of the payload.
+    // Each byte can be a separate option, so limit the parser's work: it gets only the max size of the options, plus
+    // one byte of the payload.
     const head = bytes.subarray(0, headBytesMax + 1);
     const packet = parse(Buffer.from(head));
     const { length } = packet.token;

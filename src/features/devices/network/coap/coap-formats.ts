@@ -15,14 +15,14 @@ const converted: ReadonlyMap<number, TransportMessage['format']> = new Map([
   [112, 'senml+cbor'],
 ] as const);
 
-/** What the protocol of a listener writes. */
+/** Describes the bodies that the protocol of a listener writes. */
 export interface BodyKind {
   readonly isJson: boolean;
-  /** The body must say the topic too. */
+  /** The body must include the topic. */
   readonly hasTopic: boolean;
 }
 
-/** The format of a request, if it must become JSON. */
+/** Returns the format of a request body that must be converted to JSON, or `undefined` if it needs no conversion. */
 export function findFormat(contentFormat: number | undefined): TransportMessage['format'] {
   return contentFormat === undefined ? undefined : converted.get(contentFormat);
 }
@@ -34,7 +34,7 @@ export function isReadable(contentFormat: number = json): boolean {
 
 /** The Content-Format of a response; `undefined` if there is none that the client accepts. */
 export function chooseFormat(accept: number | undefined, { isJson, hasTopic }: BodyKind): number | undefined {
-  // Only the author of a protocol knows what its bytes are.
+  // Only the author of a non-JSON protocol knows its format, so use whatever the client accepts.
   if (!isJson) return accept ?? octets;
   if (accept === undefined) return hasTopic ? text : json;
   return [text, octets, json, cbor].includes(accept) ? accept : undefined;

@@ -6,7 +6,6 @@ import { IdleTimer } from '../clients/idle-timer.js';
 import { transferPauseMs } from './block-transfers.js';
 import type { Confirmation } from './coap-endpoint.js';
 
-/** What an observer needs. */
 export interface ObserverDeps {
   readonly box: CommandBox;
   readonly path: string;
@@ -15,7 +14,10 @@ export interface ObserverDeps {
   readonly onEnd: () => void;
 }
 
-/** A device that observes its commands (RFC 7641). It gets one at a time, because a client drops a notification that a newer one has passed. */
+/**
+ * A device that observes its commands (RFC 7641). Commands are sent one at a time, because a client drops a
+ * notification that a newer one has overtaken.
+ */
 export class CoapObserver implements CommandWatcher {
   readonly #context: ComponentContext;
   readonly #deps: ObserverDeps;
@@ -54,7 +56,7 @@ export class CoapObserver implements CommandWatcher {
     this.#isBusy = true;
     this.#idle.allow(transferPauseMs);
     let steps = 2;
-    // The acknowledgement and the request for the last block can come in any order.
+    // The acknowledgement and the request for the last block can arrive in either order.
     const step = (): void => {
       steps -= 1;
       if (steps > 0) return;
@@ -72,7 +74,7 @@ export class CoapObserver implements CommandWatcher {
     );
   }
 
-  /** The response that is being made goes out before the next notification. */
+  /** Defers the next notification, so that the response in progress is sent first. */
   #proceedLater(): void {
     this.#context.clock.afterTurn(() => {
       this.#isBusy = false;

@@ -17,12 +17,12 @@ export interface Block {
 /** The largest block. */
 export const blockBytesMax = 1024;
 
-/** The values of an option that can be repeated. */
+/** Returns all values of a repeatable option as strings. */
 export function readTexts({ options }: ParsedPacket, name: OptionName): string[] {
   return options.filter((option) => option.name === name).map(({ value }) => value.toString());
 }
 
-/** The value of an option that is a number. */
+/** Returns the value of a numeric option. */
 export function findNumber({ options }: ParsedPacket, name: OptionName): number | undefined {
   return options
     .find((option) => option.name === name)
@@ -30,26 +30,26 @@ export function findNumber({ options }: ParsedPacket, name: OptionName): number 
     .reduce((sum, byte) => sum * 256 + byte, 0);
 }
 
-/** An option with a number in as few bytes as possible. */
+/** Encodes a numeric option in as few bytes as possible. */
 export function numberOption(name: OptionName, number: number): NamedOption {
   const bytes: number[] = [];
   for (let rest = number; rest > 0; rest = Math.floor(rest / 256)) bytes.unshift(rest % 256);
   return { name, value: Buffer.from(bytes) };
 }
 
-/** The reserved size 2048 is read as the largest one. */
+/** Decodes a block option. The reserved size 2048 is read as `blockBytesMax`. */
 export function findBlock(packet: ParsedPacket, name: 'Block1' | 'Block2'): Block | undefined {
   const value = findNumber(packet, name);
   if (value === undefined) return undefined;
   return { index: value >>> 4, hasMore: (value & 8) !== 0, size: Math.min(16 << (value & 7), blockBytesMax) };
 }
 
-/** The option for a block. */
+/** Encodes a block option. */
 export function blockOption(name: 'Block1' | 'Block2', { index, hasMore, size }: Block): NamedOption {
   return numberOption(name, index * 16 + (hasMore ? 8 : 0) + Math.log2(size) - 4);
 }
 
-/** Says whether a request has an option that must not be ignored and that we do not know. Such options have odd numbers. */
+/** Whether a request has a critical option that is not supported. Critical options have odd numbers. */
 export function hasUnknownOption({ options }: ParsedPacket): boolean {
   return options.some(({ name }) => unsupported.has(name) || Number(name) % 2 === 1);
 }

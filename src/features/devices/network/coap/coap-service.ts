@@ -28,18 +28,21 @@ interface Request {
   readonly packet: ParsedPacket;
   readonly client: RequestClient;
   readonly route: RequestRoute;
-  /** Sender, credentials and resource. */
+  /** Identifies the sender, its credentials and the resource. */
   readonly key: string;
-  /** The size of the blocks that the client takes. */
+  /** The block size that the client accepts. */
   readonly size: number;
 }
 
 type Response = NonNullable<TransportMessage['response']>;
 
-/** A body stays in memory until its last block is fetched, for each of many clients. */
+/**
+ * Max bytes of a file chunk in one response. It is small because each client's body stays in memory until its last
+ * block is fetched.
+ */
 const partBytesMax = 16_384;
 
-/** How the bodies of responses are written. */
+/** The negotiated format and block size of a response body. */
 interface Offer extends Pick<Request, 'key' | 'size'> {
   readonly format: number;
   readonly kind: BodyKind;
@@ -106,7 +109,7 @@ export class CoapService implements DatagramService {
     const response: Response = { bytesMax: partBytesMax };
     const finish = (outcome: MessageOutcome): CoapAnswer => {
       if (!isAccepted(outcome)) {
-        // The address of a sender can be forged, so a refusal is never much larger than its request.
+        // The sender's address can be spoofed, so an error response is never much larger than its request.
         const answer = refuse(outcome, response.why?.slice(0, Math.min(200, 2 * (topic.length + bytes.length))));
         const isForeign =
           outcome === 'payload-invalid' && this.#context.settings.isJson === true && !isReadable(format);
@@ -130,7 +133,7 @@ export class CoapService implements DatagramService {
     const code = request.packet.code === get ? content : '2.04';
     if (payload === undefined || payload.length === 0) return { code };
     if (isBytes === true) {
-      // The copy does not keep a larger buffer in memory while the client fetches its blocks.
+      // Copy the bytes, so that a larger underlying buffer is not retained while the client fetches the blocks.
       return this.#blocks.offer(request.key, { code, body: new Uint8Array(payload), format: octets }, request.size);
     }
     const offer = this.#findOffer(request, false);
@@ -166,7 +169,7 @@ export class CoapService implements DatagramService {
   }
 
   #observe({ from, packet, client, route, key }: Request, offer: Offer): CoapAnswer {
-    // The packet is a part of a large buffer, which an observer must not keep.
+    // Copy the token. The packet is a slice of a large buffer, which an observer must not retain.
     const token = Buffer.from(Uint8Array.from(packet.token).buffer);
     const observer = new CoapObserver(this.#context, {
       box: client.box,
@@ -184,7 +187,10 @@ export class CoapService implements DatagramService {
     return this.#blocks.offer(key, { code: content, body: writeBody(message, format, kind), format, onFetched }, size);
   }
 
-  /** A client registers again when Max-Age has passed, which keeps its device online. */
+  /**
+   * Adds the options of a notification. A client registers again when Max-Age has passed, which keeps its device
+   * online.
+   */
   #toNotification(answer: CoapAnswer): CoapAnswer {
     this.#sequence = (this.#sequence + 1) & 0xff_ff_ff;
     const age = Math.ceil(this.#context.settings.onlineForMs / 2000);

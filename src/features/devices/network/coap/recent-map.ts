@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../base/clock.js';
 import { BoundedMap } from '../../../../base/collections/bounded-map.js';
 
-/** A map whose entries end after a time. When it is full, it forgets the oldest. */
+/** A map whose entries expire after a fixed time. When it is full, it evicts the oldest entry. */
 export class RecentMap<T> {
   readonly #clock: Clock;
   readonly #lifeMs: number;

@@ -1,6 +1,9 @@
 import { emptyBytes } from '../../../../base/bytes.js';
 
-/** Bytes that are added at the end and taken from the start, in one piece. It holds no memory while it is empty. */
+/**
+ * A contiguous byte queue: bytes are appended at the end and dropped from the start. It holds no memory while it is
+ * empty.
+ */
 export class ByteWindow {
   #buffer = emptyBytes;
   #start = 0;
@@ -10,7 +13,7 @@ export class ByteWindow {
     return this.#end - this.#start;
   }
 
-  /** The bytes. Later calls never change them. */
+  /** Returns the queued bytes without copying. Later calls never overwrite them. */
   view(): Uint8Array {
     return this.#buffer.subarray(this.#start, this.#end);
   }
@@ -36,7 +39,7 @@ export class ByteWindow {
   }
 }
 
-/** Two pieces as one new one. */
+/** Concatenates two arrays into a new one. */
 export function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
   const joined = new Uint8Array(first.length + second.length);
   joined.set(first);

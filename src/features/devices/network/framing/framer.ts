@@ -4,19 +4,19 @@ import { textToBytes } from '../../../../base/text.js';
 import type { Framing, LengthField } from '../../api/device.js';
 import { ByteWindow, joinBytes } from './byte-window.js';
 
-/** Cuts the bytes of one connection into frames. Between calls it keeps less than one frame. */
+/** Splits the byte stream of one connection into frames. Between calls it buffers less than one frame. */
 export class Framer {
-  /** Bytes that stood before the `start` of a frame. */
+  /** The number of bytes that were skipped before the `start` marker of a frame. */
   skippedBytes = 0;
   readonly #framing: Framing;
   readonly #max: number;
   readonly #delimiter: Uint8Array;
   readonly #start: Uint8Array;
   readonly #rest = new ByteWindow();
-  /** Bytes of the rest that were searched for the delimiter already. */
+  /** How many buffered bytes were already searched for the delimiter. */
   #searched = 0;
 
-  /** `framing` was read by `framingField`. */
+  /** `framing` must have been validated by `framingField`. */
   constructor(framing: Framing, max = 65_536) {
     const { delimiter = emptyBytes, start = emptyBytes } = framing;
     this.#framing = framing;
@@ -25,7 +25,7 @@ export class Framer {
     this.#start = typeof start === 'string' ? textToBytes(start) : Uint8Array.from(start);
   }
 
-  /** Bytes of a frame that is not complete. */
+  /** The number of buffered bytes of an incomplete frame. */
   get waitingBytes(): number {
     return this.#rest.length;
   }
@@ -52,13 +52,16 @@ export class Framer {
     return undefined;
   }
 
-  /** The bytes to send for a frame; `undefined` if the other side would read it as several. */
+  /**
+   * Returns the bytes to send for a frame, or `undefined` if it contains the delimiter and would be read as several
+   * frames.
+   */
   wrap(frame: Uint8Array): Uint8Array | undefined {
     const bytes = joinBytes(frame, this.#delimiter);
     return this.#delimiter.length === 0 || findEnd(bytes, this.#delimiter, 0) === bytes.length ? bytes : undefined;
   }
 
-  /** Finds the next start of a frame. At the end of the bytes, a part of it counts. */
+  /** Returns the offset of the next start marker. A partial marker at the end of the bytes counts too. */
   #skip(bytes: Uint8Array, from: number): number {
     const whole = findEnd(bytes, this.#start, from);
     let at = whole === undefined ? Math.max(from, bytes.length - this.#start.length + 1) : whole - this.#start.length;

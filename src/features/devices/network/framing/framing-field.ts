@@ -14,16 +14,16 @@ import {
 } from '../../../../config/kinds.js';
 import type { Framing } from '../../api/device.js';
 
-/** No frame of a device is larger. */
+/** Upper limit on the size of any frame of a device. */
 export const deviceFrameBytesMax = 16_777_216;
 
-/** A text, or bytes. */
+/** A string, or bytes. */
 export const textOrBytes = either([text(), list(count({ least: 0, most: 255 })), bytes()], {
   expected: String.raw`a string or bytes, such as "\r\n" or [0x7e]`,
 });
 
 const delimiter = converted(textOrBytes, (given, { value }) => {
-  // A file would read `0x7e` as a text of four characters.
+  // Reject a bare number: in a file, `0x7e` would be read as a string of four characters.
   const isTyped = typeof value === 'string' || Array.isArray(value) || isBytes(value);
   if (!isTyped || given.length === 0 || given.length > 16) {
     throw new Error(String.raw`give 1 to 16 characters or bytes, such as "\r\n" or [0x7e]`);

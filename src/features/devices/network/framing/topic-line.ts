@@ -8,10 +8,10 @@ export const noHeaders: Readonly<Record<string, string>> = Object.freeze({});
 const space = 0x20;
 const topicBytesMax = 1024;
 
-/** Reads `TOPIC PAYLOAD`: the way of a protocol with topics on a transport without them. */
+/** Parses `TOPIC PAYLOAD`, the format that carries a protocol with topics over a transport without them. */
 export function lineToMessage(line: Uint8Array): TransportMessage {
   let end = 0;
-  // The end of a line ends the topic too, since terminals and `echo` add one.
+  // A line break also ends the topic, since terminals and `echo` append one.
   while (end < line.length && end < topicBytesMax && (line[end] ?? 0) > space) end += 1;
   const start = line[end] === 0x0d && line[end + 1] === 0x0a ? end + 2 : end + 1;
   return { topic: sliceToText(line, 0, end), payload: line.subarray(start), qos: 1, headers: noHeaders };

@@ -4,15 +4,15 @@ import type { ComponentContext } from '../clients/component-context.js';
 import { IdleTimer } from '../clients/idle-timer.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
-/** A connection as a stream, so that `node:http` and `ws` also run on the simulated network. */
+/** Wraps a connection as a Node.js stream, so that `node:http` and `ws` also run on the simulated network. */
 export class ConnectionStream extends Duplex {
   readonly connection: Connection;
   readonly stranger: Stranger;
   /** Ends the connection of a client that is too slow. */
   readonly deadline: IdleTimer;
-  /** Requests without a response. */
+  /** The number of requests that have no response yet. */
   requests = 0;
-  /** The node has closed it, and serves nothing that it has sent. */
+  /** The node has closed the connection, and serves no further requests that were received on it. */
   isTurnedAway = false;
   #onDrain: (() => void) | undefined;
 
@@ -38,7 +38,7 @@ export class ConnectionStream extends Duplex {
         this.#drain();
       },
     });
-    // After an upgrade nobody else listens. A write to a peer that has gone is reported by `close`.
+    // After an upgrade there is no other error listener. A write to a disconnected peer is reported by `close`.
     this.on('error', () => this.destroy());
   }
 

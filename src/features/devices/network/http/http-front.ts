@@ -9,7 +9,7 @@ import type { Credentials } from '../clients/request-clients.js';
 import { ConnectionStream } from './connection-stream.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
-/** Requests of one connection that may wait for their answers. */
+/** Max pipelined requests of one connection that await their responses. */
 export const pipelinedMax = 64;
 
 /** Reads HTTP requests from connections. Its time limits use the node's clock. */
@@ -47,20 +47,23 @@ export class HttpFront {
   }
 }
 
-/** Answers with a status and closes the connection. */
+/** Responds with a status and closes the connection. */
 export function turnAway(stream: ConnectionStream, status: number): void {
   stream.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
   stream.isTurnedAway = true;
   stream.destroy();
 }
 
-/** The parameters behind the path. */
+/** Returns the query parameters of the URL. */
 export function findQuery({ url = '' }: IncomingMessage): URLSearchParams | undefined {
   const at = url.indexOf('?');
   return at < 0 ? undefined : new URLSearchParams(url.slice(at + 1));
 }
 
-/** From the header `Authorization`, or from the query, because browsers cannot give headers to a WebSocket. */
+/**
+ * Reads the credentials from the `Authorization` header, or else from the query, because browsers cannot set headers on
+ * a WebSocket.
+ */
 export function readCredentials(
   request: IncomingMessage,
   connection: Connection,
@@ -87,6 +90,6 @@ export function readCredentials(
 function findRemote({ headers }: IncomingMessage, remote: string, proxies: readonly IpRange[]): string {
   const peer = remoteToHost(remote);
   const host = findForwardedHost(peer, headers['x-forwarded-for'], proxies);
-  // The header has no port, but clients at one address must still be told apart.
+  // The header has no port, so use that of the connection to distinguish clients with the same address.
   return host === peer ? remote : addressToText({ host, port: Number(remote.slice(remote.lastIndexOf(':') + 1)) });
 }
