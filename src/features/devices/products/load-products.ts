@@ -3,8 +3,8 @@ import type { ResourceSource } from '../../../state/resources/api.js';
 import type { HostNode } from '../../../host/host-node.js';
 
 /**
- * Gives one node the products of files or folders, without a registry. Load the same ones on every node. Rejects with `invalid-options`, and names
- * file and line; then no product is added.
+ * Loads products from files or directories into one node, without a registry. Load the same ones on every node. Rejects
+ * with `invalid-options`, naming the file and line, and then adds no product.
  *
  * @example
  * await loadProducts(node, ['boiler.yaml', 'thermostat.dtdl.json']);

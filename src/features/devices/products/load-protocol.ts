@@ -5,9 +5,10 @@ import type { ResourceSource } from '../../../state/resources/api.js';
 export type ProtocolSource = string | ResourceSource | DeviceProtocol;
 
 /**
- * Makes one protocol for a listener. The included ones are `json`, `tasmota`, `zigbee2mqtt`, `shelly`, `homeassistant`, `things-stack`,
- * `chirpstack`, `thingsboard`, `jetlinks` and `sparkplug`. Rejects with `invalid-options`, and names file and line. `warn` gets a line for each text of a
- * profile that may not be what it looks like, such as a topic that ends with a space.
+ * Creates one protocol for a listener. The included ones are `json`, `tasmota`, `zigbee2mqtt`, `shelly`,
+ * `homeassistant`, `things-stack`, `chirpstack`, `thingsboard`, `jetlinks` and `sparkplug`. Rejects with
+ * `invalid-options`, naming the file and line. `warn` is called for each suspicious string in a profile, such as a
+ * topic that ends with a space.
  *
  * @example
  * createMqttBroker(node, { devices: { protocol: await loadDeviceProtocol(['tasmota', 'meter.yaml']) } });

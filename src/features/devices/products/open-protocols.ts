@@ -25,12 +25,12 @@ const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
   ['thingsboard', (clock) => new ThingsBoardProtocol(clock)],
   ['json', () => new JsonProtocol()],
 ]);
-/** The included protocols. */
+/** The names of the included protocols. */
 export const protocolNames: readonly string[] = [...readyProfiles.keys(), ...inCode.keys()];
-/** The id of the primary host follows. */
+/** Prefix of `sparkplug:ID`, where ID is the id of the primary host. */
 const sparkplugHost = 'sparkplug:';
 
-/** These have topics that may begin with anything, so they are asked last. */
+/** Protocols that are tried last, because their topics may begin with anything. */
 const lastNames: readonly Source[] = ['shelly', 'json', 'homeassistant'];
 
 function placeOf(source: Source): number {
@@ -39,7 +39,7 @@ function placeOf(source: Source): number {
   );
 }
 
-/** Reads `NAME:SETTING`. Throws `invalid-options` for a setting that cannot be a part of topics. */
+/** Parses `NAME:SETTING`. Throws `invalid-options` for a setting that cannot be part of a topic. */
 function findSetting(source: string): { readonly name: string; readonly setting: string } | undefined {
   const [, name = '', setting = ''] = /^([\w-]+):(.*)$/s.exec(source) ?? [];
   if (!profilesWithSetting.has(name) && name !== 'homeassistant') return undefined;
@@ -54,7 +54,7 @@ function findSetting(source: string): { readonly name: string; readonly setting:
   throw optionError('protocol', `give levels of letters, digits, _, . and -, as in ${name}:${example}`, source);
 }
 
-/** See `loadDeviceProtocol`. */
+/** Implements `loadDeviceProtocol`. */
 export async function openProtocols(
   sources: readonly Source[],
   clock: WallClock,
@@ -69,7 +69,10 @@ export async function openProtocols(
   return protocols.length === 1 ? first : new CombinedProtocol(protocols);
 }
 
-/** Reads the field `protocol` of a resource: names, profiles from `!file`, or profiles in place. It never reads a file of the node. */
+/**
+ * Reads the `protocol` field of a resource: names, profiles from `!file`, or inline profiles. It never reads from the
+ * node's file system.
+ */
 export function openProtocolField(
   { fields, texts, files, source, warn }: ResourceDocument,
   clock: WallClock,

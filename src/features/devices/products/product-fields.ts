@@ -21,7 +21,7 @@ import { provisioningFields } from '../provisioning/provisioning-fields.js';
 /** The types of values. */
 export const valueTypes = ['number', 'integer', 'boolean', 'text', 'time', 'object', 'list', 'any'] as const;
 
-/** A type alone, a map with `type`, or the fields of an object. */
+/** A type name, a map with `type`, or the fields of an object. */
 const value: Field<unknown, unknown, 'optional'> = having(
   lazy(() => valueForms),
   { expected: 'a type, a map with type, or the fields of an object' },
@@ -77,7 +77,7 @@ export const commandFields = fields({
 export const productFields = fields({
   /** The name of the product, as used in topics. @defaultValue the name of the file */
   name: text(),
-  /** An older name of `name`, which may stand beside it. */
+  /** An older spelling of `name`. Both may be given. */
   product: text({ isOld: true }),
   /** A display name. */
   title: text(),

@@ -28,7 +28,14 @@ interface Exchange {
   readonly response: ServerResponse;
 }
 
-/** Serves devices by HTTP. The path is the topic: POST and PUT send a message, and GET waits for a command. */
+/**
+ * Serves devices over HTTP. The path is the topic: POST and PUT send a message, and GET long-polls for a command. The
+ * protocol can map paths differently with `findRoute`, which also serves file downloads.
+ *
+ * HTTP has no sessions, so requests with the same credentials share one `RequestClient`, which is what the gateway
+ * sees. The outcome of a message becomes the status of its response. Requests from web pages are refused, and a
+ * connection that sends an oversized body or pipelines too many requests is closed.
+ */
 export class HttpService implements ConnectionService {
   readonly #context: ComponentContext;
   readonly #front: HttpFront;
@@ -69,7 +76,8 @@ export class HttpService implements ConnectionService {
       body.length + chunk.length > messageBytesMax ? refuseSize() : body.add(chunk),
     );
     request.on('end', () => {
-      // A device that has closed while its request waited for a turn has ended the stream by now.
+      // Do not check `destroyed`: a device may close the connection while its request is still queued, and that request
+      // must be served.
       if (!stream.isTurnedAway) void this.#serve(exchange, body.view());
     });
   }
@@ -85,7 +93,7 @@ export class HttpService implements ConnectionService {
     const { method = '', headers, url = '' } = request;
     stream.deadline.allow(this.#context.settings.pollMs + this.#context.settings.firstMessageMs);
     if (!methods.includes(method)) return void response.writeHead(405, { allow: methods.join(', ') }).end();
-    // Any page that a person opens can reach a listener on the same network.
+    // Refuse browsers, because any web page that a person opens could reach a listener on the same network.
     if (headers.origin !== undefined || headers['sec-fetch-site']?.endsWith('-site') === true) {
       this.#context.reportDrop(stream.connection.remote, 'the request comes from a web page');
       return refuse(response, 'not-authorized', 'web pages cannot use this listener');
@@ -123,7 +131,10 @@ export class HttpService implements ConnectionService {
     response.end(answer.body);
   }
 
-  /** Each part is a message of its own, so a slow reader holds one part, and a revoked one gets no more. */
+  /**
+   * Streams a file. Each chunk is requested with a separate message, so a slow reader holds only one chunk in memory,
+   * and a revoked login gets no further chunks.
+   */
   async #download(
     { stream, response }: Exchange,
     login: Credentials,
@@ -141,7 +152,7 @@ export class HttpService implements ConnectionService {
       const outcome = typeof client === 'string' ? client : await client.onMessage(message);
       const { body = emptyBytes, fileBytes = 0, why } = answer;
       if (outcome !== 'taken' || (size ?? fileBytes) !== fileBytes) {
-        // After the head, only a body that is too short can tell the client.
+        // Once the headers are sent, the only way to signal an error is to truncate the body.
         return size === undefined ? refuse(response, outcome, why) : void stream.destroy();
       }
       if (size === undefined) response.writeHead(200, { 'content-type': bytesType, 'content-length': fileBytes });
@@ -177,7 +188,7 @@ export class HttpService implements ConnectionService {
       if (command === undefined) return;
       release();
       const { topic, payload } = command.message;
-      // `Buffer` replaces halves of characters, which `encodeURI` refuses.
+      // The round trip through `Buffer` replaces lone surrogates, on which `encodeURI` throws.
       const location = encodeURI(Buffer.from(`/${topic}`).toString());
       this.#nameFormat(response);
       response.writeHead(200, {
@@ -192,14 +203,15 @@ export class HttpService implements ConnectionService {
       after(clock.now(), askedMs >= 0 ? Math.min(askedMs, settings.pollMs) : 0),
       giveUp,
     );
-    // A kicked device may still have a valid password, so only its next request can be refused.
+    // On dismissal, just end the poll. A kicked device may still have a valid password, so only its next request can be
+    // refused.
     const unwatch = client.box.watch(path, { onCommand, onReplaced: giveUp, onDismissed: giveUp });
     response.once('close', release);
     onCommand();
   }
 }
 
-/** Resolves when the connection has taken the bytes, or has ended. */
+/** Writes bytes, and resolves when the connection has accepted them or has closed. */
 function writeAll(stream: ConnectionStream, response: ServerResponse, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     if (stream.destroyed) return resolve();
@@ -244,13 +256,13 @@ function findTopic(url: string): string | undefined {
   try {
     return topic.includes('%') ? decodeURIComponent(topic) : topic;
   } catch {
-    // The caller answers that the escape is wrong.
+    // The caller responds with an error about the invalid escape.
     return undefined;
   }
 }
 
 const bytesType = 'application/octet-stream';
-/** A slow device must read this much before the deadline of its connection. */
+/** Size of a download chunk. A slow device must read this much before the deadline of its connection. */
 const downloadPartBytes = 65_536;
 const methods = ['GET', 'POST', 'PUT'];
 const formats = new Map<string | undefined, TransportMessage['format']>([

@@ -15,7 +15,10 @@ import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
 import { answerPings, limitFrames } from '../../../../io/transport/websocket-limits.js';
 
-/** Serves devices by WebSocket. One message is one frame; a device gets text if it sends text. */
+/**
+ * Serves devices over WebSocket. Each WebSocket message is one frame. A device gets text messages if its last message
+ * was text.
+ */
 export class WebSocketService implements ConnectionService {
   readonly #context: ComponentContext;
   readonly #accept: Accept;
@@ -79,7 +82,10 @@ export class WebSocketService implements ConnectionService {
     });
   }
 
-  /** Libraries of devices name `file://` or the server itself. A web page can give its own DNS name our address, so a name needs logins. */
+  /**
+   * Whether to accept an `Origin` header. Device libraries send `file://` or the server's own address. With DNS
+   * rebinding a web page can point its own name at this server, so a host name is accepted only if logins are required.
+   */
   #allowsOrigin(origin: string, host = ''): boolean {
     if (origin === 'file://' || this.#origins.includes(origin)) return true;
     const isAddress = /^(?:[\d.]+|\[.+\]|localhost)(?::\d+)?$/.test(host);

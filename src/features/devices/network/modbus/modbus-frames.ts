@@ -2,23 +2,26 @@ import { joinBytes } from '../framing/byte-window.js';
 
 /** One request to a unit. */
 export interface ModbusRequest {
-  /** Only Modbus TCP sends it. */
+  /** The transaction id, which only Modbus TCP sends. */
   readonly id: number;
   readonly unit: number;
-  /** It begins with the function code. */
+  /** The PDU, starting with the function code. */
   readonly body: Uint8Array;
 }
 
-/** How requests and answers look on a line. */
+/** The wire format of requests and responses. */
 export interface ModbusFrames {
-  /** Whether an answer names its request. */
+  /** Whether a response carries the id of its request. */
   readonly hasIds: boolean;
   write(request: ModbusRequest): Uint8Array;
-  /** The answer from its function code on, as a view of `bytes`. Other bytes may stand before it: late answers, an echo, or the heartbeat of a modem. */
+  /**
+   * Finds the response to `request`, and returns it from its function code on, as a view of `bytes`. Other bytes may
+   * precede it: late responses, an echo, or the heartbeat of a modem.
+   */
   findAnswer(request: ModbusRequest, bytes: Uint8Array): Uint8Array | undefined;
 }
 
-/** No frame is longer. */
+/** Max size of a Modbus frame. */
 export const modbusFrameBytesMax = 260;
 
 /** Modbus TCP: a header with an id and a length. */
@@ -33,22 +36,25 @@ export const tcpFrames: ModbusFrames = {
       if (age === 0 && ((bytes[at + 7] ?? 0) & 0x7f) === code) {
         return end <= bytes.length ? bytes.subarray(at + 7, end) : undefined;
       }
-      // The values of a late answer may look like a header.
+      // Skip a late read response entirely, because its values could be mistaken for a header.
       if (isRead(bytes.subarray(at + 5))) at = end - 1;
     }
     return undefined;
   },
 };
 
-/** How many requests ago a late answer may have been asked for. */
+/** Max distance of a late response's transaction id from the current one. */
 const lateAgeMax = 255;
 
-/** Whether the length in a header fits the count of bytes that the answer to a read has. */
+/** Whether the length in a header matches the byte count of a read response. */
 function isRead([length, , code = 0, count = 0]: Uint8Array): boolean {
   return code >= 1 && code <= 4 && length === count + 3;
 }
 
-/** Modbus RTU: the unit in front, and a checksum behind. Pauses do not survive TCP or USB, so the length follows from the function. */
+/**
+ * Modbus RTU: the unit id, the PDU and a checksum. The pauses that delimit frames do not survive TCP or USB, so the
+ * length is derived from the function code.
+ */
 export const rtuFrames: ModbusFrames = {
   hasIds: false,
   write: ({ unit, body }) => {
@@ -60,7 +66,7 @@ export const rtuFrames: ModbusFrames = {
     for (let at = bytes.indexOf(request.unit); at >= 0; at = bytes.indexOf(request.unit, at + 1)) {
       const size = findRtuSize(request, bytes.subarray(at));
       if (size === undefined) continue;
-      // Values that look like a short frame must not end an answer that is still arriving.
+      // Wait for the rest of this response. Its values could otherwise be mistaken for a short frame.
       if (at + size > bytes.length) return undefined;
       if (modbusChecksum(bytes.subarray(at, at + size)) === 0) return bytes.subarray(at + 1, at + size - 2);
     }
@@ -68,7 +74,10 @@ export const rtuFrames: ModbusFrames = {
   },
 };
 
-/** The size of the answer that the bytes begin with, if they can be one. */
+/**
+ * Returns the size of the response at the start of the bytes, or `undefined` if they cannot be a response to the
+ * request.
+ */
 function findRtuSize({ body }: ModbusRequest, [, code, count]: Uint8Array): number | undefined {
   const asked = body[0] ?? 0;
   if (code === asked + 0x80) return 5;

@@ -6,39 +6,52 @@ import type { Connection } from '../../../../io/transport/connections.js';
 import { joinBytes } from '../framing/byte-window.js';
 import { modbusFrameBytesMax, type ModbusFrames, type ModbusRequest, rtuFrames, tcpFrames } from './modbus-frames.js';
 
-/** A request that failed. `silent`: the unit did not answer. `address`: it may accept a part of the request. `refused`: any other no. */
+/**
+ * A request that failed. `silent`: the unit did not respond. `address`: it refused the range, but may accept a part of
+ * it. `refused`: any other error.
+ */
 export interface ModbusFailure {
   readonly why: string;
   readonly kind: 'silent' | 'address' | 'refused';
 }
 
-/** How a line is used. */
+/** The framing and timing of a line. `answerMs` is the response timeout. */
 export interface LinePlan {
   readonly isRtu: boolean;
   readonly answerMs: number;
-  /** The least time between an answer and the next request. */
+  /** Min time between a response and the next request. */
   readonly gapMs: number;
 }
 
 interface OpenRequest extends ModbusRequest {
   readonly finish: (result: Uint8Array | ModbusFailure) => void;
-  /** The last bytes that came after the request. */
+  /** The most recent bytes received since the request was sent, at most one frame. */
   bytes: Uint8Array;
   byteCount: number;
-  /** Takes an answer, which may be that of an earlier request. */
+  /** Handles a response, which may belong to an earlier request. */
   readonly take: (answer: Uint8Array | ModbusFailure) => void;
 }
 
-/** Requests and answers on one connection or serial line. The caller asks one at a time, because many devices take no more. */
+/**
+ * Sends requests and matches their responses on one connection or serial line. The caller must send one request at a
+ * time, because many devices cannot handle more.
+ */
 export class ModbusLine {
   readonly #clock: Clock;
   readonly #connection: Connection;
   readonly #plan: LinePlan;
   readonly #frames: ModbusFrames;
-  /** Without ids, a late answer would pass for that of the next request. So a unit that was silent is left alone until this time. */
+  /**
+   * For each unit that has timed out, the time before which it gets no request. RTU has no transaction ids, so a late
+   * response would be mistaken for that of the next request.
+   */
   readonly #lateUntil = new Map<number, number>();
-  /** By unit: its requests since the last answer. Their answers may still come, if the line has only stalled. */
+  /**
+   * For each unit, the number of RTU requests that have timed out since its last response. Their responses may still
+   * arrive if the line has only stalled.
+   */
   readonly #owed = new Map<number, number>();
+  /** The earliest time for the next request, which is `gapMs` after the last one has finished. */
   #freeAt = -Infinity;
   #lastId = 0;
   #open: OpenRequest | undefined;
@@ -51,7 +64,10 @@ export class ModbusLine {
     this.#frames = plan.isRtu ? rtuFrames : tcpFrames;
   }
 
-  /** `body` begins with the function code. Resolves with the answer behind that code. */
+  /**
+   * Sends a request. `body` starts with the function code. Resolves with the response after its function code, or with
+   * a failure.
+   */
   async ask(unit: number, body: Uint8Array): Promise<Uint8Array | ModbusFailure> {
     const waitMs = Math.max(this.#freeAt, this.#lateUntil.get(unit) ?? -Infinity) - this.#clock.now();
     if (waitMs > 0 && !this.#isClosed) await sleep(this.#clock, waitMs);
@@ -60,7 +76,7 @@ export class ModbusLine {
     return this.#send({ id: this.#lastId, unit, body });
   }
 
-  /** Bytes between requests are heartbeats or late answers, and mean nothing. */
+  /** Handles received bytes. Bytes between requests are heartbeats or late responses, and are ignored. */
   receive(chunk: Uint8Array): void {
     const open = this.#open;
     if (open === undefined) return;
@@ -95,7 +111,8 @@ export class ModbusLine {
       };
       let owed = this.#owed.get(unit) ?? 0;
       this.#owed.delete(unit);
-      // Answers keep their order, so the last one belongs to this request.
+      // Responses arrive in order, so the last one belongs to this request. While earlier ones are outstanding, wait
+      // for another.
       const take: OpenRequest['take'] = (answer) => {
         if (owed === 0) return finish(answer);
         owed -= 1;
@@ -129,12 +146,12 @@ function readAnswer(request: Uint8Array, answer: Uint8Array): Uint8Array | Modbu
     if (exception === 2 || exception === 3) return { why, kind: 'address' };
     return { why, kind: exception >= 10 ? 'silent' : 'refused' };
   }
-  // The answer to a write repeats its address.
+  // The response to a write echoes its address.
   const isOther = code > 4 && !sameBytes(answer.subarray(1, 3), request.subarray(1, 3));
   return isOther ? { why: 'the answer has another address', kind: 'refused' } : Uint8Array.from(answer.subarray(1));
 }
 
-/** After this many bytes without an answer, the request only waits for its deadline. */
+/** After this many bytes without a response, further bytes are ignored and the request times out. */
 const noiseBytesMax = 8192;
 
 const closed: ModbusFailure = { why: 'the connection has ended', kind: 'silent' };

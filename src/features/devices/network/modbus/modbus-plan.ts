@@ -4,7 +4,7 @@ import type { RegisterBlock } from './register-table.js';
 
 /** The units behind one connection. A listener with `units` has one such entry, without a name or a greeting. */
 export interface Modem {
-  /** The greeting, as the options have it. */
+  /** The greeting as it is written in the options. */
   readonly name: string;
   readonly greeting: Uint8Array;
   readonly units: readonly { readonly unit: number; readonly device: DeviceRef }[];
@@ -17,5 +17,5 @@ export interface ModbusPlan extends LinePlan {
   readonly everyMs: number;
 }
 
-/** No greeting is longer. */
+/** Max size of a modem's greeting. */
 export const greetingBytesMax = 128;

@@ -17,14 +17,13 @@ import { blankMessage, type ModbusMessage } from './modbus-protocol.js';
 import { type FailedBlock, readBlocks, type Reading } from './read-blocks.js';
 import type { RegisterBlock } from './register-table.js';
 
-/** What a poller does on its connection. */
 export interface PollerOptions {
   readonly plan: ModbusPlan;
   readonly modem: Modem;
-  /** This node has made the connection. Otherwise a modem has, which may make a new one to any node. */
+  /** This node has opened the connection. Otherwise a modem has dialed in, and may reconnect to any node. */
   readonly isDialed?: boolean;
   readonly allows: DeviceClient['allows'];
-  /** Called once, with the reason. */
+  /** Called once when the poller ends, with the reason. */
   readonly onEnd: (why: string) => void;
 }
 
@@ -32,27 +31,33 @@ interface Unit {
   readonly unit: number;
   readonly device: DeviceRef;
   dueAt: MonotonicMs;
-  /** Polls in a row without a value. */
+  /** The number of consecutive polls that returned no value. */
   misses: number;
-  /** Its last poll got no answer at all. */
+  /** The last poll got no response at all. */
   isSilent: boolean;
-  /** The blocks of the plan, in the parts that this unit accepts. */
+  /** The blocks of the plan, split into the parts that this unit accepts. */
   blocks: readonly RegisterBlock[];
-  /** The failures of its last poll. */
+  /** The error messages of the last poll, so that a repeated error is not logged again. */
   faults: readonly string[];
 }
 
-/** Polls the units behind one connection, and runs their commands between the polls. */
+/**
+ * Polls the Modbus units behind one connection, and runs their commands between the polls. To the gateway it is a
+ * client that carries all these units.
+ *
+ * One loop (`#work`) sends all requests, so only one is in flight. After `missesMax` polls without a value, a unit is
+ * reported offline and polled less often. If all units have stopped responding, the poller closes the connection.
+ */
 export class ModbusPoller implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
-  /** The greeting of a modem, so that each has its own quotas. */
+  /** The greeting of a modem. It serves as the user name, so that each modem has its own quotas. */
   readonly user: string | undefined;
   readonly takesOver = true;
-  /** A modem is not: its dead connection must not say that units are offline which another node has by now. */
+  /** False for a modem, whose dead connection must not report units offline that have moved to another node. */
   readonly isPooled: boolean;
   readonly allows: DeviceClient['allows'];
-  /** The owner of the connection passes on what happens there. */
+  /** The handlers to which the owner of the connection must forward its events. */
   readonly events: ConnectionHandlers = {
     onBytes: (bytes) => this.#line.receive(bytes),
     onDrain: () => undefined,
@@ -64,6 +69,7 @@ export class ModbusPoller implements DeviceClient {
   readonly #units: readonly Unit[];
   readonly #commands = new Map<TransportMessage, WaitingCommand>();
   readonly #onEnd: (why: string) => void;
+  /** The handlers of the gateway. Undefined before `listen` and after the poller has ended. */
   #handlers: DeviceClientHandlers | undefined;
   #cancelRest: CancelTimer | undefined;
   #isWorking = false;
@@ -103,7 +109,7 @@ export class ModbusPoller implements DeviceClient {
     return this.#commands.delete(message);
   }
 
-  /** The line stays open for the other units when one of them is disconnected. */
+  /** Disconnecting one unit does not close the line, which the other units still use. */
   close(end: ClientEnd): void {
     if (end === 'stopping') this.end(end, 'the listener stops');
     else if (end === 'taken-over' && !this.isPooled) this.end(end, 'another connection has all its units');
@@ -119,7 +125,7 @@ export class ModbusPoller implements DeviceClient {
     this.#onEnd(why);
   }
 
-  /** Commands and polls take turns, so that neither waits for ever. */
+  /** Alternates between commands and polls, so that neither starves. */
   async #work(): Promise<void> {
     if (this.#isWorking) return;
     const { clock } = this.#context;
@@ -144,11 +150,11 @@ export class ModbusPoller implements DeviceClient {
     const { properties, failures, blocks } = await this.#read(unit, unit.blocks);
     unit.faults = this.#report(unit, failures, unit.faults);
     const hasValues = Object.keys(properties).length > 0;
-    // A unit that refuses everything may only be starting, and is then read in whole blocks again.
+    // Remember the split blocks only after a success. A unit that refuses everything may just be starting up.
     if (hasValues) unit.blocks = blocks;
     unit.misses = hasValues ? 0 : unit.misses + 1;
     unit.isSilent = !hasValues && failures.every(({ kind }) => kind === 'silent');
-    // A dead unit must not take the line from the others.
+    // Poll a dead unit less often, so that its timeouts do not block the line for the others.
     const restMs = unit.misses >= missesMax ? 10 * answerMs : 0;
     unit.dueAt = after(unit.dueAt, Math.max(everyMs, this.#context.clock.now() + restMs - unit.dueAt));
     if (hasValues) await this.#tell({ kind: 'report', device, properties });
@@ -174,7 +180,7 @@ export class ModbusPoller implements DeviceClient {
     const { properties, failures } = await this.#read(found, job.reads);
     this.#report(found, failures, []);
     const [failure] = failures;
-    // A confirmed write has succeeded, also if the register cannot be read.
+    // A confirmed write has succeeded, even if the register cannot be read back.
     if (failure !== undefined && job.writes.length === 0) return command.reject(failureToError(failure));
     command.resolve();
     await this.#tell({
@@ -190,7 +196,7 @@ export class ModbusPoller implements DeviceClient {
     return readBlocks((request) => this.#line.ask(unit, request), blocks);
   }
 
-  /** Counts each failure, and logs those that are not `known`. Returns their texts. */
+  /** Counts each failure, and logs those that are not in `known`. Returns their messages. */
   #report({ unit }: Unit, failures: readonly FailedBlock[], known: readonly string[]): readonly string[] {
     if (this.#handlers === undefined) return known;
     return failures.map(({ block: { area, address, count, registers }, why }) => {

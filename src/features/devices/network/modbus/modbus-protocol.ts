@@ -12,16 +12,19 @@ export interface ModbusJob {
   readonly reads: readonly RegisterBlock[];
 }
 
-/** A response means nothing without its request, so the poller decodes it, and messages carry the result. */
+/**
+ * A message between the poller and the gateway. A Modbus response cannot be decoded without its request, so the poller
+ * decodes it and passes the result as `item`. A command travels as `job`.
+ */
 export interface ModbusMessage extends TransportMessage {
   readonly item?: DecodedItem;
   readonly job?: ModbusJob;
 }
 
-/** The fields of such a message that have no meaning. */
+/** Placeholders for the fields that a `ModbusMessage` does not use. */
 export const blankMessage: TransportMessage = { topic: '', payload: emptyBytes, qos: 0, headers: noHeaders };
 
-/** The protocol for a table of registers. It has the commands `read` and `write`. */
+/** Creates the protocol for a table of registers. It has the commands `read` and `write`. */
 export function createModbusProtocol(registers: readonly Register[], blockMax: number): DeviceProtocol {
   const byName = new Map(registers.map((register) => [register.name, register]));
   return {

@@ -10,7 +10,7 @@ import { joinBytes } from '../framing/byte-window.js';
 import { greetingBytesMax, type Modem, type ModbusPlan } from './modbus-plan.js';
 import { ModbusPoller } from './modbus-poller.js';
 
-/** Polls the units behind modems that dial in. A modem is known by the first bytes that it sends. */
+/** Polls the units behind modems that dial in. A modem is identified by its greeting, the first bytes that it sends. */
 export class ModemService implements ConnectionService {
   readonly clients: Set<ModbusPoller> = new Set();
   readonly #context: ComponentContext;
@@ -69,7 +69,7 @@ export class ModemService implements ConnectionService {
         handlers?.onClosed(end);
       },
     });
-    // A modem without a greeting is polled at once.
+    // A modem that needs no greeting is polled immediately.
     greet(emptyBytes);
   }
 
@@ -79,7 +79,10 @@ export class ModemService implements ConnectionService {
     for (const poller of this.clients) poller.close('stopping');
   }
 
-  /** Ends the connection if the bytes cannot become a greeting. */
+  /**
+   * Returns the modem with this greeting, or `more` if the greeting is incomplete. Closes the connection if the bytes
+   * match no greeting.
+   */
   #findModem(connection: Connection, bytes: Uint8Array): Modem | 'more' | undefined {
     const modem = this.#plan.modems.find(({ greeting }) =>
       sameBytes(greeting.subarray(0, bytes.length), bytes.subarray(0, greeting.length)),
@@ -101,7 +104,7 @@ export class ModemService implements ConnectionService {
         : await this.#context.admit({ clientId: user ?? remote, user, password: undefined, remote, certificate });
     if (!this.#waiting.delete(connection)) return;
     if (admission.kind === 'refused') return connection.destroy();
-    // A mobile network leaves the old connection half open.
+    // End the modem's previous connection, which a mobile network often leaves half-open.
     this.#pollers.get(modem)?.end('taken-over', 'the modem has connected again');
     const poller = new ModbusPoller(this.#context, connection, {
       plan: this.#plan,

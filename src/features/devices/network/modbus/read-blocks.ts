@@ -2,22 +2,25 @@ import type { ModbusFailure } from './modbus-line.js';
 import { type RegisterBlock, splitBlock } from './register-table.js';
 import { hasBits, readValue } from './register-values.js';
 
-/** A block that gave no values. */
+/** A block that could not be read. */
 export interface FailedBlock extends ModbusFailure {
   readonly block: RegisterBlock;
 }
 
-/** What one round of requests gave. */
+/** The result of reading the blocks of one unit. */
 export interface Reading {
   readonly properties: Record<string, unknown>;
   readonly failures: readonly FailedBlock[];
-  /** The blocks for the next round, with the refused ones in parts. */
+  /** The blocks for the next poll, with refused blocks split into parts. */
   readonly blocks: readonly RegisterBlock[];
 }
 
 type Ask = (request: Uint8Array) => Promise<Uint8Array | ModbusFailure>;
 
-/** Reads blocks of one unit. A refused one is halved until only the registers that the unit lacks are left. */
+/**
+ * Reads blocks of one unit. A refused block is bisected until only the registers that the unit does not have still
+ * fail.
+ */
 export async function readBlocks(ask: Ask, planned: readonly RegisterBlock[]): Promise<Reading> {
   const blocks = [...planned];
   const values: (readonly [string, unknown])[] = [];
@@ -31,7 +34,8 @@ export async function readBlocks(ask: Ask, planned: readonly RegisterBlock[]): P
     if (!('why' in answer)) values.push(...answer);
     else if (halves === undefined) failures.push({ ...answer, block });
     const isSilent = 'why' in answer && answer.kind === 'silent';
-    // Some devices say nothing about an address that they lack. A dead one must not cost a wait for each block.
+    // Some devices do not respond to an unknown address, so continue if the previous block got a response. Otherwise
+    // stop, so that a dead unit does not cost one timeout per block.
     if (isSilent && !wasAnswered) break;
     wasAnswered = !isSilent;
   }

@@ -49,7 +49,7 @@ export interface RegisterBlock {
 
 const areas = ['coil', 'discrete', 'holding', 'input'] as const;
 
-/** Checks that the fields of each register fit together. Throws `invalid-options`. */
+/** Validates that the fields of each register are consistent, and fills in the defaults. Throws `invalid-options`. */
 export function resolveRegisters(
   table: Readonly<Record<string, ModbusRegister>>,
   blockMax = countMax,
@@ -58,7 +58,7 @@ export function resolveRegisters(
   const entries = Object.entries(table);
   if (entries.length === 0) throw optionError('option registers', todo, table);
   const registers = entries.map(([name, given]) => resolveRegister(name, given));
-  // The parts of a value from two requests may belong to different measurements.
+  // A value must fit into one request, or its parts could belong to different measurements.
   const long = registers.find((register) => register.count > blockMax);
   if (long !== undefined) {
     throw optionError('option blockMax', `give at least ${long.count} for ${long.name}`, blockMax);
@@ -86,7 +86,10 @@ function resolveRegister(name: string, given: ModbusRegister): Register {
   return { name, area, address, count: size, type, order, scale, offset, bit, write, writeCode, notAvailable };
 }
 
-/** A mark as the type reads it. Manuals write the same bits with a sign and without, as -32768 and 0x8000. */
+/**
+ * Converts a "not available" value to the raw value that the type decodes. Manuals write the same bits signed or
+ * unsigned, as -32768 or 0x8000.
+ */
 function toMark(option: string, mark: number | string, type: Register['type'], size: number): number | bigint {
   const bits = 16 * size;
   if (type.startsWith('float')) {
@@ -123,7 +126,10 @@ function isType(name: string): name is Register['type'] {
   return name === 'text' || name in wordCounts;
 }
 
-/** Joins neighbours. It never reads across a gap, because many devices refuse an address that they do not have. */
+/**
+ * Merges adjacent registers into blocks. A block never spans a gap, because many devices refuse an address that they do
+ * not have.
+ */
 export function registersToBlocks(registers: readonly Register[], blockMax = countMax): readonly RegisterBlock[] {
   const blocks: RegisterBlock[] = [];
   const sorted = registers.toSorted((a, b) => areas.indexOf(a.area) - areas.indexOf(b.area) || a.address - b.address);
@@ -139,7 +145,7 @@ export function registersToBlocks(registers: readonly Register[], blockMax = cou
   return blocks;
 }
 
-/** The halves of a block that a unit has refused; `undefined` if all its properties need the same registers. */
+/** Bisects a block that a unit has refused. Returns `undefined` if all its properties use the same registers. */
 export function splitBlock({ registers }: RegisterBlock): readonly RegisterBlock[] | undefined {
   const places = [...new Set(registers.map(placeOf))];
   if (places.length < 2) return undefined;

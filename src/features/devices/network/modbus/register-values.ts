@@ -18,7 +18,7 @@ export const wordCounts: Readonly<Record<ModbusType, number>> = {
   float64: 4,
 };
 
-/** A checked line of the table. */
+/** A validated row of the register table. */
 export interface Register {
   readonly name: string;
   readonly area: ModbusArea;
@@ -32,16 +32,19 @@ export interface Register {
   /** Raw values that are read as `null`. */
   readonly notAvailable: readonly (number | bigint)[];
   readonly write: boolean;
-  /** The function that writes it. */
+  /** The function code for writes. */
   readonly writeCode: 5 | 6 | 15 | 16;
 }
 
-/** Says whether a table has bits, not registers. */
+/** Whether a table holds bits rather than 16-bit registers. */
 export function hasBits(area: ModbusArea): boolean {
   return area === 'coil' || area === 'discrete';
 }
 
-/** The value of a register in data that begins at the address `first`. Devices send NaN or a mark for "not available"; that is `null`. */
+/**
+ * Decodes the value of a register from data that begins at the address `first`. NaN and the `notAvailable` values
+ * become `null`.
+ */
 export function readValue(register: Register, data: Uint8Array, first: number): number | string | boolean | null {
   const { area, address, count, type, order, scale, offset, bit } = register;
   const at = address - first;
@@ -59,7 +62,7 @@ export function readValue(register: Register, data: Uint8Array, first: number): 
   return Number((raw * scale + offset).toFixed(Math.max(0, Math.min(100, digits))));
 }
 
-/** The request that writes a value, or why there is none. */
+/** Returns the request that writes a value, or the reason why it cannot be written. */
 export function valueToRequest(register: Register, value: unknown): Uint8Array | string {
   const { name, area, address, count, order, writeCode } = register;
   const head = [writeCode, address >> 8, address & 0xff];
@@ -78,7 +81,7 @@ function valueToBytes({ name, count, type, scale, offset }: Register, value: unk
     const fits = text !== undefined && text.length <= 2 * count;
     return fits ? Buffer.concat([text], 2 * count) : `${name} must be a string of at most ${2 * count} bytes`;
   }
-  // A long integer is read as a text, so it can be written as one.
+  // A large 64-bit integer is read as a string, so accept a string for writing too.
   const isLong = type.endsWith('int64') && scale === 1 && offset === 0;
   const isDigits = isLong && typeof value === 'string' && /^-?\d{1,20}$/.test(value);
   if (typeof value !== 'number' && !isDigits) return `${name} must be a number`;
@@ -86,7 +89,7 @@ function valueToBytes({ name, count, type, scale, offset }: Register, value: unk
   return bytes ?? `${name} is ${value}, which does not fit into ${type}`;
 }
 
-/** Devices fill the rest with zeros or spaces, and unwritten memory has 0xff. */
+/** Decodes a string without its padding. Devices pad with zeros or spaces, and unwritten memory is 0xff. */
 function readText(bytes: Buffer): string {
   const end = bytes.findIndex((byte) => byte === 0 || byte === 0xff);
   return bytesToText(end < 0 ? bytes : bytes.subarray(0, end)).trimEnd();
@@ -109,7 +112,7 @@ function numberToBytes(exact: number | bigint, type: ModbusType): Buffer | undef
   return bytes.subarray(8 - size);
 }
 
-/** Each order is its own inverse. */
+/** Converts between the device's byte order and big-endian, in place. Each conversion is its own inverse. */
 function reorder(bytes: Buffer, order: string): Buffer {
   if (order === 'CDAB' || order === 'DCBA') bytes.reverse();
   return order === 'CDAB' || order === 'BADC' ? bytes.swap16() : bytes;
@@ -126,7 +129,7 @@ const readers: Readonly<Record<ModbusType, (bytes: Buffer) => number | bigint>> 
   float64: (bytes) => bytes.readDoubleBE(),
 };
 
-/** 230.1 instead of 230.10000610351562, if both are the same float. */
+/** Rounds away the noise of a float32: 230.1 instead of 230.10000610351562, if both are the same float. */
 function shorten(float: number): number {
   const short = Number(float.toPrecision(7));
   return Math.fround(short) === float ? short : Number(float.toPrecision(9));

@@ -16,27 +16,39 @@ import { noHeaders } from '../framing/topic-line.js';
 import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
 import { RetainedReader } from './retained-reader.js';
 
-/** How a client of another broker works. */
 export interface BrokerClientOptions {
   readonly login: ClientLogin;
   readonly filters: readonly string[];
   readonly hostState: HostState | undefined;
   /** Called when the broker has accepted the login. */
   readonly accept: Accept;
-  /** Puts something between the client and the gateway. */
+  /** Wraps the handlers of the gateway, so that messages can be routed to other nodes. */
   readonly route: (client: DeviceClient, handlers: DeviceClientHandlers) => DeviceClientHandlers;
   readonly onEnd: (why: string) => void;
-  /** Opens a further connection to the broker. */
+  /** Opens an additional connection to the broker, for reading retained messages. */
   readonly dial: () => Promise<Connection>;
 }
 
-/** A message of the broker. One that was too large has no payload. */
+/** A message received from the broker. An oversized message has no payload. */
 type Arrival = Pick<PublishPacket, 'topic' | 'qos' | 'packetId'> & {
   readonly payload?: Uint8Array | undefined;
   readonly retain?: boolean;
 };
 
-/** One connection to an existing MQTT broker, which carries all devices of that broker. */
+/**
+ * One connection to an external MQTT broker, which the gateway sees as a single client that carries all devices of that
+ * broker. A `Redialer` creates one for each connection. It logs in, subscribes to the filters, and runs until `#end`,
+ * which is final.
+ *
+ * Inbound, at most `handlingMax` messages are at the gateway at a time. Further ones wait in `#backlog`, and reading
+ * pauses. Messages are acknowledged in their order of arrival, and only after the gateway has handled them. If a
+ * message with QoS 1 must be retried, the connection ends without acknowledging it, so that the broker can resend it.
+ *
+ * Outbound, a command moves from `#unsent` to `#unconfirmed`, and settles when the broker confirms it. When the
+ * connection ends, unsent commands fail with `unavailable`, and unconfirmed ones with `link-lost`.
+ *
+ * With `hostState` (Sparkplug), the client publishes its online state, and sets the offline state as its will.
+ */
 export class BrokerClient implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
@@ -51,14 +63,17 @@ export class BrokerClient implements DeviceClient {
   readonly #client: ClientConnection<WaitingCommand>;
   readonly #unsent = new Map<TransportMessage, WaitingCommand>();
   readonly #unconfirmed = new Set<WaitingCommand>();
-  /** Messages at the gateway. MQTT wants them acknowledged in order. */
+  /** Messages that were passed to the gateway and are not acknowledged yet. MQTT requires acknowledgements in order. */
   readonly #handling: { readonly arrival: Arrival; isDone: boolean }[] = [];
-  /** The rest of the last read, while `#handling` is full. */
+  /** Messages that arrived while `#handling` was full. */
   readonly #backlog: Arrival[] = [];
   readonly #sinceMs: number;
   #handlers: DeviceClientHandlers | undefined;
   #retainedReader: RetainedReader | undefined;
-  /** Retained messages that have passed the broker's queue for this client. */
+  /**
+   * The number of retained messages received with QoS 1. At `queuedMin` the broker may have dropped some, so a
+   * `RetainedReader` starts.
+   */
   #retainedQueued = 0;
   #isEnded = false;
   #isFlushPlanned = false;
@@ -122,7 +137,7 @@ export class BrokerClient implements DeviceClient {
     return this.#unsent.delete(message);
   }
 
-  /** The connection stays for the other devices when one of them is disconnected. */
+  /** Disconnecting one device does not close the connection, which the other devices still use. */
   close(end: ClientEnd): void {
     if (end === 'stopping') this.#end(end, 'the listener stops');
   }
@@ -179,7 +194,7 @@ export class BrokerClient implements DeviceClient {
     this.#context.counters.received += 1;
     if (arrival.retain === true && arrival.qos > 0 && (this.#retainedQueued += 1) === queuedMin) this.#readRetained();
     const { hostState } = this.#options;
-    // The will of an earlier connection can come after this one has said that it is online.
+    // The will of an earlier connection can arrive after this one has published its online state.
     if (arrival.topic === hostState?.topic && arrival.payload !== undefined && hostState.saysOffline(arrival.payload)) {
       this.#sayOnline();
     }
@@ -257,7 +272,7 @@ export class BrokerClient implements DeviceClient {
     if (this.#isEnded) return;
     const { counters } = this.#context;
     this.#isEnded = true;
-    // Without DISCONNECT the broker publishes the will.
+    // Omit DISCONNECT if there is a host state, so that the broker publishes the will.
     if (this.#options.hostState === undefined) this.#client.machine.disconnect();
     this.#client.end();
     this.#retainedReader?.stop();
@@ -271,8 +286,13 @@ export class BrokerClient implements DeviceClient {
 }
 
 const handlingMax = 32;
-/** The smallest usual queue of a broker: that of mosquitto 1. With fewer retained messages, none was dropped. */
+/**
+ * The smallest common queue size of a broker, that of Mosquitto 1. If fewer retained messages arrive, none was dropped.
+ */
 const queuedMin = 100;
-/** A broker drops messages of QoS 0 for a client that does not read, so many of them may wait here. */
+/**
+ * Size of the backlog at which the `RetainedReader` pauses. It is large because a broker drops QoS 0 messages for a
+ * client that does not read.
+ */
 const backlogMax = 10_000;
 const unsentMax = 10_000;

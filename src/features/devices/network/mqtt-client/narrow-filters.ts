@@ -1,15 +1,19 @@
 import { filtersOverlap, findTopicFault } from '../../../../io/mqtt/machine/topic-filter.js';
 
 /**
- * Finds the retained messages that a broker has dropped from a large answer. MQTT cannot list topics, but they share their levels: the entities of one
- * device have its id, and devices have entities of the same name. So each level that few known topics have gives a filter with a small answer, and
- * its new topics give further filters.
+ * Generates narrow filters to find the retained messages that a broker has dropped from a large result. MQTT cannot
+ * list topics, but topics share levels: the entities of one device contain its id, and different devices have entities
+ * of the same name. So each level that occurs in few known topics yields a filter with a small result, and the new
+ * topics in that result yield further filters.
  */
 export class NarrowFilters {
   readonly #topics = new Set<string>();
-  /** How many topics each filter is known to match. States share no level with discovery messages, but their topics are shorter. */
+  /**
+   * How many known topics each filter matches. The initial filters find state topics, which share no level with
+   * discovery topics but are shorter.
+   */
   readonly #counts = new Map(['+', '+/+', '+/+/+', '+/+/+/+'].map((filter) => [filter, 0]));
-  /** It also reaches the filters that are added later. */
+  /** A live iterator over `#counts`, so it also yields filters that are added later. */
   readonly #unasked = this.#counts.keys();
   #asked = 0;
 
@@ -17,7 +21,7 @@ export class NarrowFilters {
     return this.#topics.size;
   }
 
-  /** Returns false for a topic that is known. */
+  /** Records a topic. Returns false if it is already known. */
   add(topic: string): boolean {
     if (this.#topics.has(topic)) return false;
     const isUsable = topic.length <= topicCharactersMax && findTopicFault(topic) === undefined;
@@ -32,7 +36,7 @@ export class NarrowFilters {
     return true;
   }
 
-  /** The next filter to subscribe to; `undefined` if there is none now. */
+  /** Returns the next filter to subscribe to, or `undefined` if there is none at the moment. */
   next(): string | undefined {
     while (this.#asked < this.#counts.size) {
       const filter = this.#unasked.next().value ?? '';
@@ -43,13 +47,15 @@ export class NarrowFilters {
   }
 }
 
-/** The parts of a filter that lie within the allowed ones. A broker may disconnect a client that asks for more than its rights. */
+/**
+ * Intersects a filter with the allowed ones. A broker may disconnect a client that subscribes beyond its permissions.
+ */
 export function limitFilter(filter: string, allowed: readonly string[]): readonly string[] {
   const parts = allowed.filter((other) => filtersOverlap(filter, other)).map((other) => intersect(filter, other));
   return [...new Set(parts)].filter((part) => part !== '');
 }
 
-/** The filters MUST overlap. */
+/** Returns the intersection of two filters, which MUST overlap. */
 function intersect(one: string, other: string): string {
   const [left, right] = [one.split('/'), other.split('/')];
   const levels: string[] = [];
@@ -61,10 +67,10 @@ function intersect(one: string, other: string): string {
   return levels.join('/');
 }
 
-/** A filter with a larger answer may fill the queue of the broker again. */
+/** Max known topics of a filter that is still tried. A larger result could overflow the broker's queue again. */
 const answerMax = 500;
 const topicsMax = 100_000;
-/** Longer topics are not remembered, because each may have 64 KiB. */
+/** Max length of a remembered topic. It bounds the memory, since a topic may have 64 KiB. */
 const topicCharactersMax = 256;
 const filtersMax = 20_000;
 const levelsMax = 5;

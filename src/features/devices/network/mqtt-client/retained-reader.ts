@@ -8,7 +8,7 @@ import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { limitFilter, NarrowFilters } from './narrow-filters.js';
 
-/** What the reader needs from the connection that it helps. */
+/** The login, filters and callbacks of the main connection. */
 export interface RetainedReaderOptions {
   readonly login: ClientLogin;
   readonly filters: readonly string[];
@@ -17,20 +17,25 @@ export interface RetainedReaderOptions {
 }
 
 /**
- * Reads the retained messages of a broker once, on a connection of its own with QoS 0. With QoS 1, a broker drops those that do not fit
- * into the queue of the client: mosquitto those after the first 1,020. A lower QoS on the main connection could lose live messages.
- * A very large answer loses its end also with QoS 0, so the reader then asks for small parts.
+ * Reads the retained messages of a broker once, on a separate connection with QoS 0. With QoS 1, a broker drops the
+ * messages that do not fit into the client's queue (Mosquitto drops those after the first 1,020), and lowering the QoS
+ * of the main connection could lose live messages. A very large result is truncated even with QoS 0, so the reader then
+ * subscribes to narrower filters. It stops when no more retained messages arrive.
  */
 export class RetainedReader {
   readonly #context: ComponentContext;
   readonly #options: RetainedReaderOptions;
-  /** Without `$share`: as a member of the group, the reader would take live messages from the others. */
+  /**
+   * The filters without `$share`. As a member of the group, the reader would take live messages from the other members.
+   */
   readonly #filters: readonly string[];
   #client: ClientConnection<never> | undefined;
   #cancelTimer: CancelTimer | undefined;
   readonly #narrow = new NarrowFilters();
+  /** The periods of `quietMs` that have elapsed, except those that ended while the owner was busy. */
   #waits = 0;
   #isNarrowing = false;
+  /** A retained message has arrived in the current period of `quietMs`. */
   #hasUpdates = false;
   #isBusy = false;
   #isEnded = false;
@@ -41,7 +46,7 @@ export class RetainedReader {
     this.#filters = options.filters.map((filter) => parseFilter(filter)?.filter ?? filter);
   }
 
-  /** Never rejects. */
+  /** Connects and starts reading. Never rejects. */
   async start(): Promise<void> {
     const { clock, settings } = this.#context;
     const { dial, login, onMessage } = this.#options;
@@ -81,7 +86,7 @@ export class RetainedReader {
     client.start();
   }
 
-  /** Nothing is read while the owner is busy with earlier messages. */
+  /** Pauses reading while the owner is busy with earlier messages. */
   setBusy(isBusy: boolean): void {
     if (this.#isEnded || isBusy === this.#isBusy) return;
     this.#isBusy = isBusy;
@@ -103,9 +108,12 @@ export class RetainedReader {
     this.#client?.machine.subscribe(this.#context.clock.now(), subscriptions);
   }
 
-  /** One filter at a time, so that the broker never has more than two small answers for this client. */
+  /**
+   * Subscribes to narrow filters one at a time, so that the broker never has more than two small results queued for
+   * this client.
+   */
   #onSubscribed(codes: readonly number[]): void {
-    // The main connection reports a refusal of the first filters.
+    // A refusal of the initial filters is reported by the main connection.
     if (this.#isNarrowing && codes.every((code) => code >= 0x80)) {
       this.#fail('the broker refuses a further subscription');
     } else if (!this.#isNarrowing || !this.#askNext()) this.#awaitQuiet();
@@ -121,7 +129,7 @@ export class RetainedReader {
     return false;
   }
 
-  /** MQTT does not say which retained message is the last. */
+  /** Waits until no retained message has arrived for `quietMs`, because MQTT does not mark the last one. */
   #awaitQuiet(): void {
     const { clock } = this.#context;
     this.#hasUpdates = false;
@@ -144,7 +152,7 @@ export class RetainedReader {
 }
 
 const quietMs = 5000;
-/** Ten minutes. A broker that marks live messages as retained is never quiet. */
+/** Max periods of `quietMs`, ten minutes in total. A broker that flags live messages as retained never goes quiet. */
 const waitsMax = 120;
-/** Mosquitto queues this many messages of QoS 0 before it drops any. */
+/** Mosquitto queues this many QoS 0 messages before it drops any. Smaller results need no narrow filters. */
 const droppingMin = 1000;

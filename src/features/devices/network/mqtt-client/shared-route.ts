@@ -11,17 +11,17 @@ import type {
 } from '../../api/device.js';
 import { noHeaders } from '../framing/topic-line.js';
 
-/** What the members of a shared subscription have in common. */
 export interface SharedRouteOptions {
   readonly bus: BusApi;
-  /** MUST NOT throw. */
+  /** The protocol, which MUST NOT throw. */
   readonly protocol: DeviceProtocol;
   readonly share: string;
 }
 
 /**
- * A broker gives each message of a shared subscription to any member. A device would then move between nodes with every message, and its
- * replies would miss their commands. So each member passes a message on to the one member that has its device.
+ * Routes the messages of a shared subscription by device. A broker delivers each message to an arbitrary member, so a
+ * device would move between nodes with every message, and its replies would miss their commands. Each member therefore
+ * forwards a message over the bus to the one member that owns its device.
  */
 export function createSharedRoute(
   { bus, protocol, share }: SharedRouteOptions,

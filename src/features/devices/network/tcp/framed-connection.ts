@@ -6,16 +6,15 @@ import { FrameClient } from '../clients/frame-client.js';
 import { Framer } from '../framing/framer.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
-/** How a connection becomes a client. */
 export interface FramedOptions {
   readonly framing: Framing;
   readonly user?: string | undefined;
-  /** The place of an accepted connection until its login. */
+  /** The slot of an accepted connection among the unauthenticated clients, until it logs in. */
   readonly stranger?: Stranger;
   readonly onEnd: (end: ClientEnd) => void;
 }
 
-/** The client of a TCP or TLS connection, whichever side has dialed. */
+/** Creates the client for a TCP or TLS connection, whether inbound or outbound. */
 export function frameConnection(
   context: ComponentContext,
   connection: Connection,
@@ -53,7 +52,7 @@ export function frameConnection(
       const fault = framer.push(bytes, client.onFrame);
       if (framer.skippedBytes > skippedBytes) {
         const reason = `${framer.skippedBytes} bytes were outside a frame: check the option frame, unless they are a heartbeat`;
-        // A modem sends its heartbeat all day, so a connection gets one line.
+        // A modem sends heartbeats continually, so log only once per connection.
         if (skippedBytes === 0) context.reportDrop(remote, reason);
         else context.counters.dropped += 1;
         client.onAlive();
