@@ -16,7 +16,10 @@ import { readResourceFiles } from '../../../state/resources/api/resource-files.j
 import { productsOf } from '../api/node-products.js';
 import { readDocumentsInSlices, type Warn } from './yaml-documents.js';
 
-/** Reads products. One without a name has that of its file, up to the first dot. Rejects with `invalid-options`. */
+/**
+ * Reads products from files. A product without a name is named after its file, up to the first dot. Rejects with
+ * `invalid-options`.
+ */
 export async function readProductFiles(
   sources: readonly (string | ResourceSource)[],
   warn?: Warn,
@@ -38,13 +41,16 @@ export async function readProductFiles(
   return models;
 }
 
-/** The same for a text that somebody has sent. It is parsed in slices. Also rejects with `too-large` and `overloaded`. */
+/**
+ * Like `readProductFiles`, for a document that a client has sent. It is parsed in slices, so that it does not block the
+ * node. Also rejects with `too-large` and `overloaded`.
+ */
 export function readSentProducts(clock: Clock, source: ResourceSource): Promise<readonly ProductModel[]> {
   const options = { file: source.file, merge: true, limits: findYamlLimits(0) };
   return withYaml(clock, source.text, () => readProductFiles([source], undefined, createYield(clock)), options);
 }
 
-/** Gives a node products. The returned function removes them. */
+/** Adds products to a node. The returned function removes them. */
 export function addProducts(node: HostNode, models: readonly ProductModel[]): Unlisten {
   const added = models.map((model) => productsOf(node).add(new CheckedProduct(model, node.parts)));
   return () => added.forEach((remove) => remove());

@@ -7,7 +7,7 @@ import type { ResourceFault, ResourceSource } from '../../../state/resources/api
 import { contentOf } from '../../../state/resources/api/open-document.js';
 import { findOwn } from '../models/document-field.js';
 
-/** Gets a line for each text that may not be what it looks like. */
+/** Receives one warning for each suspicious string in a file. */
 export type Warn = (doubt: string) => void;
 
 /** Reads each document of a YAML or JSON file. Throws `invalid-options` with file, line and column. */
@@ -23,7 +23,7 @@ export function readDocuments<T>(
   return finishNow(readDocumentsInSlices(source, readOne, warn));
 }
 
-/** The same for a reader that can pause. */
+/** Like `readDocuments`, for a reader that can yield. */
 export function* readDocumentsInSlices<T>(
   { file, text, files = {} }: ResourceSource,
   read: (value: unknown, typed: unknown) => Sliced<T>,
@@ -54,7 +54,7 @@ export function* readDocumentsInSlices<T>(
   return results;
 }
 
-/** Runs `read` on a part of a resource, and gives an error its exact place. */
+/** Runs `read` on the part of a resource at the path `base`, and adds the line and column to any error. */
 export function readPlaced<T>(source: string, base: readonly string[], read: () => T): T {
   try {
     return read();
@@ -63,7 +63,7 @@ export function readPlaced<T>(source: string, base: readonly string[], read: () 
   }
 }
 
-/** The error of a reader, with its exact place. */
+/** Wraps the error of a reader with its line and column. */
 export function placeError(source: string, base: readonly string[], cause: unknown): ClusterError {
   const details = [...parseYaml(source)].flatMap((document) => locate(document, cause, base));
   return new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause, details });
@@ -71,7 +71,9 @@ export function placeError(source: string, base: readonly string[], cause: unkno
 
 type Fault = Omit<ResourceFault, 'file'>;
 
-/** Each mistake is shown at its value. If that is missing, it is shown at the nearest value around it. */
+/**
+ * Finds the line and column of each problem in an error. A missing value is located at its nearest existing ancestor.
+ */
 function locate(document: YamlDocument, error: unknown, base: readonly string[]): readonly Fault[] {
   const faults = [readField(error, 'details') ?? {}].flat();
   return faults.map((fault: unknown) => {

@@ -7,21 +7,22 @@ import { explainMistake, repairSpaces } from '../../../expression/expression-mis
 import type { DocumentField } from '../models/document-field.js';
 import { parseExpression } from '../../../expression/parse-expression.js';
 
-/** The values of the names that an expression can use. */
+/** The variables that an expression can use. */
 export type Scope = Record<string, unknown>;
 
 /**
- * Throws `protocol` if the payload does not have what it needs. With `missing`, a map leaves out each field whose key the payload lacks, and adds
- * the error there. It still throws if it has no other field, because the payload then has another form.
+ * A compiled expression. Throws `protocol` if the payload does not have the data that it needs. If `missing` is given,
+ * a map omits each field whose key is not in the payload, and appends the error to `missing`. It still throws if no
+ * field remains, because the payload then has a different format.
  */
 export type Expression = (scope: Scope, missing?: ClusterError[]) => unknown;
 
-/** Whether an expression has failed because the payload lacks a key. */
+/** Whether an expression has failed because a key is missing from the payload. */
 export function isMissingKey(error: unknown): error is ClusterError {
   return error instanceof ClusterError && firstLine(error.cause).startsWith('No such key');
 }
 
-/** The expressions of one profile. */
+/** The CEL environment and the warning callback that all expressions of one profile share. */
 export interface ProfileLanguage {
   readonly environment: Environment;
   readonly warn: ((doubt: string) => void) | undefined;
@@ -50,7 +51,10 @@ export class ProfileExpressions {
     return field.given && this.compile(field);
   }
 
-  /** A text is an expression. Maps and lists hold expressions, and a field whose value is `null` is left out. */
+  /**
+   * Compiles a field. A string is an expression, and maps and lists contain expressions. A map omits each field that
+   * evaluates to `null`.
+   */
   compile(field: DocumentField): Expression {
     const { value } = field;
     if (typeof value === 'string') return this.#compileText(value, field);
@@ -108,14 +112,17 @@ function runFields(
   return Object.fromEntries(results);
 }
 
-/** Integers and times of CEL become numbers, and texts above 2^53. Bytes are copied, because a payload is valid only while it is read. */
+/**
+ * Converts a CEL result to plain data. Integers and timestamps become numbers, and integers above 2^53 become strings.
+ * Bytes are copied, because a payload is valid only while it is being decoded.
+ */
 function toData(value: unknown): unknown {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(toData);
   if (isBytes(value)) return Uint8Array.from(value);
   if (value instanceof Optional) return value.hasValue() ? toData(value.value()) : null;
-  // `isDate` is slow for other objects.
+  // Rule out plain objects first, because `isDate` is slow for anything but a date.
   if (!isPlainObject(value)) {
     if (isDate(value)) return value.getTime();
     // An unsigned integer or a duration.

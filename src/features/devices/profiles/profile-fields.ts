@@ -12,11 +12,11 @@ export const topicFields = fields({
   payload: expression,
   /** An array of up to 1,000 items. The fields below run for each `item`. */
   each: expression,
-  /** The id of the device, if the topic lacks it; up to 128 characters. */
+  /** The id of the device, if it is not in the topic; up to 128 characters. */
   device: expression,
-  /** The id of its parent, if the topic lacks it. */
+  /** The id of the device's parent, if it is not in the topic. */
   via: expression,
-  /** When it was measured: seconds to nanoseconds since 1970, or ISO 8601. */
+  /** The time of the measurement: seconds to nanoseconds since 1970, or ISO 8601. */
   time: expression,
   /** Whether the device is online: `true` or `false`. */
   online: expression,
@@ -39,7 +39,7 @@ export const topicFields = fields({
    */
   retained: expression,
   /**
-   * The id of the command that this message answers, or `next` for a device that sends no ids. With `next`, commands
+   * The id of the command that this message replies to, or `next` for a device that sends no ids. With `next`, commands
    * are sent one at a time, and the next matching message is taken as the reply, even if something else, such as a
    * button press, caused it.
    */
@@ -54,7 +54,10 @@ export const topicFields = fields({
 
 /** How some commands are sent. */
 export const profileCommandFields = fields({
-  /** It can use `{product}`, `{device}`, `{via}`, `{name}`, `{id}`, and the names from the topics of the device's last messages. */
+  /**
+   * The topic of the command. It can use `{product}`, `{device}`, `{via}`, `{name}`, `{id}`, and the names from the
+   * topics of the device's last messages.
+   */
   topic: text({ required: true, expected: "a topic in quotes, such as 'cmnd/{device}/{name}'" }),
   /** A condition, such as `name == "read"`. */
   where: expression,
@@ -80,7 +83,7 @@ export const profileFields = fields({
   topics: list(topicFields, { single: true }),
   /** How commands are sent. The first matching entry is used. */
   commands: list(profileCommandFields, { single: true }),
-  /** An older name of `commands`, which may stand beside it. */
+  /** An older spelling of `commands`. Both may be given. */
   command: list(profileCommandFields, { single: true, isOld: true }),
   /**
    * Additional topic filters that devices may subscribe to on a gateway without a broker. On a broker, matching topics

@@ -3,13 +3,14 @@ import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.js';
 import type { Profile, TopicEntry } from './read-profile.js';
 import type { TopicTemplate } from './topic-template.js';
 
-/** Which device each topic of a profile belongs to. */
+/** Derives, for each topic of a profile, which device it belongs to and which devices may publish on it. */
 export function profileToOwners(profile: Profile): readonly TopicOwner[] {
   const { topics, commands, ignore } = profile;
   const parents = new Set(
     topics.flatMap((entry) => (entry.viaId === undefined ? [] : nameParent(profile, entry.topic, entry.viaId))),
   );
-  // The one bridge of a profile also has the topics of its children that do not name it.
+  // If the profile has a single fixed parent (a bridge), that parent may also publish on child topics that do not name
+  // it.
   const bridge = parents.size === 1 ? [...parents].filter((parent) => !/[{*]/.test(parent)) : [];
   const parentProduct = profile.viaProduct ?? (parents.size === 0 ? undefined : (profile.product ?? '*'));
   const ofTopic = (topic: TopicTemplate): TopicOwner => {
@@ -27,7 +28,7 @@ export function profileToOwners(profile: Profile): readonly TopicOwner[] {
     skipped.some((entry) => filtersOverlap(entry.topic.filter, topic.filter));
   const any = `${profile.product ?? '*'}/*`;
   return [
-    // An entry that only skips often hides the topics of commands from a wider entry.
+    // These come first, because a skip-only entry often exists to hide command topics from a wider entry.
     ...commands.filter(isSkipped).map(({ topic }) => ofTopic(topic)),
     ...topics
       .filter((entry) => !skipped.includes(entry))
@@ -47,7 +48,7 @@ function ofEntry(
   const device = `${product}/${deviceId}`;
   const parent = viaId === undefined ? [] : [nameParent(profile, topic, viaId)];
   const named = [device, ...parent].filter(isOne);
-  // The gateway checks the device that the payload names.
+  // If only the payload names the device, any device of the product may publish, and the gateway checks the name.
   const senders = named.length === 0 && isCommon ? [device, ...parent] : named;
   return { topic: topic.text, device, senders, ...(!parent.some(isOne) && { parentProduct }) };
 }

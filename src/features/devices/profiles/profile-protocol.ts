@@ -28,7 +28,14 @@ import { profileToOwners } from './profile-owners.js';
 import type { Profile, TopicEntry } from './read-profile.js';
 import { toClusterName } from '../../../base/tenant-names.js';
 
-/** Runs a profile. The first entry whose topic and condition fit reads a message, or writes a command. */
+/**
+ * Implements `DeviceProtocol` by interpreting a compiled profile. The first entry whose topic and condition match
+ * decodes a message, or encodes a command.
+ *
+ * Most messages are decoded without state. Per connection, the protocol remembers the topic variables that commands
+ * need, the devices named in each list of children, and the parents whose retained messages were replayed. Only the
+ * values of `changed` outlive a connection. All of this state is bounded.
+ */
 export class ProfileProtocol implements DeviceProtocol {
   readonly name: string;
   readonly filters: readonly string[];
@@ -37,14 +44,21 @@ export class ProfileProtocol implements DeviceProtocol {
   readonly #profile: Profile;
   readonly #granted: readonly string[];
   readonly #unknownTopic: DeviceFault;
+  /** For each device, the last values of the topic variables that its commands need. */
   readonly #remembered = new ClientMemory<Scope>();
-  /** By topic: the devices that its last list has named. */
+  /** For each topic, the devices that its last list has named. */
   readonly #listed = new ClientMemory<ReadonlyMap<string, DeviceOrigin>>();
-  /** The topics with the states of children, if a retained list names them. The lists come last, so that no child is online for a moment. */
+  /**
+   * The topics with the states of children, if the profile has a retained list of children. Lists come last, so that an
+   * offline child does not appear online briefly.
+   */
   readonly #childTopics: RetainedWish['topics'];
-  /** The parents whose children were read again. */
+  /** The parents for which the retained messages of the children were already replayed. */
   readonly #replayed = new ClientMemory<true>();
-  /** The last result of `changed`, by device and topic. It outlives connections, because a button may connect for each press. */
+  /**
+   * The last result of `changed`, by device and topic. It outlives connections, because a button may reconnect for each
+   * press.
+   */
   readonly #counters = new BoundedMap<string, string>(100_000);
 
   constructor(profile: Profile) {
@@ -95,11 +109,14 @@ export class ProfileProtocol implements DeviceProtocol {
     }
   }
 
-  /** A filter alone names no device: group topics look the same, and other programs listen to commands too. So the user or the client id must agree. */
+  /**
+   * A filter alone does not identify a device: group topics have the same form, and other programs subscribe to
+   * commands too. The user name or the client id must therefore match the device.
+   */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
-    // The state of such a device follows its messages, and must not end with a connection.
+    // With `onlineForMs`, the state of a device follows its messages, and must not end with a connection.
     if (this.#profile.onlineForMs !== undefined) return undefined;
-    // Whoever also hears the messages of devices only watches, and must not disconnect them.
+    // A filter that also matches the messages of devices belongs to an observer, which must not take them over.
     return this.filters.some((own) => filtersOverlap(own, filter)) ? undefined : this.#findSubscriber(filter, client);
   }
 
@@ -126,7 +143,8 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 
   grantsFilter(filter: string): boolean {
-    // With a level in front, `#` also grants filters that begin with `$`. A refusal can make a device disconnect, and a grant delivers nothing.
+    // With a leading level, `#` also matches filters that begin with `$`. Be lenient: a refusal can make a device
+    // disconnect, and a grant delivers nothing.
     return this.#granted.some((own) => filtersOverlap(`/${own}`, `/${filter}`));
   }
 
@@ -189,7 +207,10 @@ export class ProfileProtocol implements DeviceProtocol {
     return faults.length === 0 ? read : withFaults(read, faults, this.#findSender(entry, message.topic));
   }
 
-  /** A retained list replaces the one before it, so a device that it no longer names is gone. An unreadable item may name any of them. */
+  /**
+   * Returns `offline` items for the devices that a retained list no longer names, since each list replaces the previous
+   * one. If an item was unreadable (`isWhole` is false), nothing is removed, because that item may name any device.
+   */
   #findRemoved(
     items: readonly DecodedItem[],
     client: DeviceClient,
@@ -229,7 +250,10 @@ export class ProfileProtocol implements DeviceProtocol {
     return last === next ? items.filter(({ kind }) => kind !== 'event') : items;
   }
 
-  /** A parent that connects again does not repeat its list. */
+  /**
+   * Replays the retained states of children when their parent comes online, because a parent that reconnects does not
+   * resend its list.
+   */
   #replayChildren(item: DecodedItem | undefined, client: DeviceClient): void {
     if (item?.kind !== 'online' || item.via !== undefined || !client.allows(item.device)) return;
     const name = `${item.device.product}/${item.device.id}`;
@@ -238,14 +262,14 @@ export class ProfileProtocol implements DeviceProtocol {
     client.replayRetained?.({ topics: this.#childTopics, parent: item.device });
   }
 
-  /** The names can come from different topics. */
+  /** Stores the topic variables that commands need. They are merged, because they can come from different topics. */
   #remember(client: DeviceClient, device: string, scope: Scope): void {
     const known = this.#remembered.find(client, device) ?? {};
     for (const name of this.#profile.remembered) if (isName(scope[name])) known[name] = scope[name];
     this.#remembered.set(client, device, known);
   }
 
-  /** The device that the topic names, or else the parent that it names. */
+  /** Returns the device that the topic names, or else the parent that it names. */
   #findSender({ topic: template, deviceId, viaId }: TopicEntry, topic: string): Pick<DeviceFault, 'sender'> {
     const names = template.match(topic) ?? {};
     const own = names['product'] ?? this.#profile.product;
@@ -277,7 +301,7 @@ function readContent({ topic, payload, headers }: TransportMessage, { clientId }
   return { value: findJson(text) ?? text, text, payload, topic, headers, clientId };
 }
 
-/** `null` if the payload lacks what the expression needs. */
+/** Evaluates an expression. If a key is missing from the payload, appends the error to `missing` and returns `null`. */
 function runIfThere(expression: Expression | undefined, scope: Scope, missing: ClusterError[]): unknown {
   try {
     return expression?.(scope, missing) ?? null;
@@ -293,7 +317,7 @@ function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin, missin
   const isOnline = entry.online && holds(entry.online, scope);
   if (isOnline === false) return [{ kind: 'offline', ...origin }];
   if (isOnline === true) items.push({ kind: 'online', ...origin });
-  // One item without values must not cost the other items of its message.
+  // One item without values must not fail the other items of its message.
   const properties =
     entry.each === undefined ? (entry.report?.(scope, missing) ?? null) : runIfThere(entry.report, scope, missing);
   if (isRecord(properties)) {

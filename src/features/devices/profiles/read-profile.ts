@@ -7,20 +7,22 @@ import { TopicTemplate } from './topic-template.js';
 
 type ExpressionName = Exclude<keyof typeof topicFields.shape, 'topic'>;
 
-/** What the messages of one topic mean. */
+/** A compiled entry of `topics`, which decodes the messages of one topic. */
 export interface TopicEntry extends Readonly<Partial<Record<ExpressionName, Expression | undefined>>> {
   readonly topic: TopicTemplate;
-  /** It says nothing about a device, and only keeps later entries from reading the topic. */
+  /** The entry produces nothing, and only prevents later entries from matching the topic. */
   readonly isSkipped: boolean;
-  /** The id of the device with names from the topic, as in `{device}`; `*` if the topic does not have it. */
+  /**
+   * The id of the device as a template of topic variables, as in `{device}`. `*` if the topic does not determine it.
+   */
   readonly deviceId: string;
-  /** The same for its parent, if it has one. */
+  /** Like `deviceId`, for the parent. Undefined if there is no parent. */
   readonly viaId: string | undefined;
-  /** No part of the topic goes into these ids, so all devices use the same topics. */
+  /** Neither id depends on the topic, so all devices share the same topics. */
   readonly isCommon: boolean;
 }
 
-/** How some commands are sent. */
+/** A compiled entry of `commands`, which encodes the commands that match `where`. */
 export interface CommandEntry {
   readonly topic: TopicTemplate;
   readonly where: Expression | undefined;
@@ -37,15 +39,15 @@ export interface Profile {
   readonly onlineForMs: number | undefined;
   readonly topics: readonly TopicEntry[];
   readonly commands: readonly CommandEntry[];
-  /** Names in the topics of commands whose values come from the latest message of the device. */
+  /** Variables in command topics whose values come from the latest message of the device. */
   readonly remembered: readonly string[];
-  /** Further filters that devices may subscribe to. */
+  /** Additional filters that devices may subscribe to. */
   readonly ignore: readonly string[];
 }
 
 const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
 
-/** Checks and compiles a profile. Throws `invalid-options`. */
+/** Validates and compiles a profile. Throws `invalid-options`. */
 export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLanguage['warn']): Profile {
   const root = new DocumentField(document, [], typed);
   const {
@@ -110,7 +112,7 @@ function readTopic(field: DocumentField, language: ProfileLanguage, product: str
   const expressions = new ProfileExpressions(language, names, field.part('topic'));
   const compile = (name: string): Expression | undefined => {
     const inner = field.part(name);
-    // The device `007` is not the device `7`.
+    // Use the number as it was written, because the device `007` is not the device `7`.
     if (typeof inner.value === 'number' && ['device', 'via', 'event'].includes(name)) return () => inner.text();
     return name === 'reply' && inner.value === 'next' ? () => undefined : expressions.find(inner);
   };
@@ -135,7 +137,10 @@ function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntr
   };
 }
 
-/** The id that the field `device` or `via` gives, with names from the topic; `*` if it needs more than the topic. */
+/**
+ * Converts the expression of `device` or `via` to a template of topic variables. Returns `*` if it depends on more than
+ * the topic.
+ */
 function expressionToId(expression: unknown, names: readonly string[]): string {
   if (typeof expression !== 'string') return '*';
   const pieces = expression.split('+').map((piece) => {
@@ -167,7 +172,10 @@ const partners = {
   time: meanings,
 };
 
-/** Without its partner a field does nothing, and the messages would vanish. */
+/**
+ * Rejects a field without the field that it depends on. It would have no effect, and the messages would be dropped
+ * silently.
+ */
 function checkPartners(field: DocumentField): void {
   for (const [name, others] of Object.entries(partners)) {
     if (field.part(name).given !== undefined && others.every((other) => field.part(other).given === undefined)) {
@@ -200,12 +208,12 @@ function readCommand(
   };
 }
 
-/** A longer list is a curve or an image, and gets no fields. */
+/** Max length of a list that gets a field per channel. A longer list is a curve or an image. */
 const channelsMax = 8;
 
 /**
- * A function of profiles. It gives each number in a list a field of its own, so `Power: [23, 67]` adds `Power1` and `Power2`. The history stores
- * a list as text. The list stays, because rules read it by index.
+ * A function for profile expressions. It adds a field for each number in a list, so `Power: [23, 67]` adds `Power1` and
+ * `Power2`, because the history stores a list as a string. The list itself stays, because rules read it by index.
  */
 function withChannels(value: unknown): unknown {
   if (!isRecord(value)) return value;

@@ -1,6 +1,9 @@
 import { chirpStack } from './chirpstack-profile.js';
 
-/** `fullTopic` is the setting of Tasmota, such as `%prefix%/%topic%/`. `only` is a condition for the last level, `what`. */
+/**
+ * Returns the Tasmota profile. `fullTopic` is Tasmota's FullTopic setting, such as `%prefix%/%topic%/`. `only` is an
+ * optional condition on the last topic level, `what`.
+ */
 function tasmota(fullTopic: string, only = ''): string {
   const [tele, stat, cmnd] = ['tele', 'stat', 'cmnd'].map((prefix) =>
     fullTopic.replace('%prefix%', prefix).replace('%topic%', '{device}').replace(/\/$/, ''),
@@ -107,12 +110,18 @@ commands:
 `;
 }
 
-/** A small `ts` is no date: the device has not set its clock. */
+/**
+ * Returns the expression for the time of a Shelly message. A small `ts` is ignored, because it means that the device
+ * has not set its clock.
+ */
 function shellyTime(owner: string): string {
   return `'has(${owner}.ts) && type(${owner}.ts) == double && ${owner}.ts > 1000000000.0 ? ${owner}.ts : dyn(null)'`;
 }
 
-/** `prefix` is empty, or the levels before the name of a device with a slash at their end. */
+/**
+ * Returns the profile for Shelly generation 2 and later. `prefix` is empty, or the topic levels before the device name,
+ * with a trailing slash.
+ */
 function laterShelly(prefix: string): string {
   return `product: shelly
 topics:
@@ -248,10 +257,13 @@ commands:
         - 'merge(merge({"f_port": 1}, input), {"correlation_ids": ["scalebus:" + id]})'
 `;
 
-/** These topics can begin with anything, so only Tasmota's own words count. */
+/**
+ * Condition for the FullTopic `%topic%/%prefix%/`. Such topics can begin with anything, so only Tasmota's own message
+ * names are accepted.
+ */
 const tasmotaWords = 'what.matches("^(RESULT|INFO[1-3]|UPTIME|MARGINS)$")';
 
-/** The YAML of the profiles that come with scalebus. `scalebus protocol show` prints it, as a start for a user's own. */
+/** The YAML of the built-in profiles. `scalebus protocol show` prints it as a starting point for a custom profile. */
 export const readyProfiles: ReadonlyMap<string, string> = new Map([
   [
     'tasmota',
@@ -263,7 +275,10 @@ export const readyProfiles: ReadonlyMap<string, string> = new Map([
   ['chirpstack', chirpStack],
 ]);
 
-/** The profiles that take a setting, as in `zigbee2mqtt:attic`. The setting has been checked to be levels of a topic. */
+/**
+ * The profiles that take a setting, as in `zigbee2mqtt:attic`. The caller must have validated the setting as topic
+ * levels.
+ */
 export const profilesWithSetting: ReadonlyMap<string, (setting: string) => string> = new Map([
   ['tasmota', (fullTopic: string) => tasmota(fullTopic)],
   ['zigbee2mqtt', zigbee2mqtt],

@@ -3,10 +3,10 @@ import { ClusterError } from '../../../base/errors.js';
 import { describeGiven } from '../../../base/option-checks.js';
 import type { DocumentField } from '../models/document-field.js';
 
-/** An MQTT topic with names: `{device}` stands for one level, `{device...}` for one or more. */
+/** An MQTT topic with variables: `{device}` stands for one level, `{device...}` for one or more. */
 export class TopicTemplate {
   readonly names: readonly string[];
-  /** The narrowest MQTT filter that has all its topics. */
+  /** The narrowest MQTT filter that matches all topics of the template. */
   readonly filter: string;
   readonly text: string;
   readonly #pattern: RegExp;
@@ -19,23 +19,23 @@ export class TopicTemplate {
     }
     this.names = levels.flatMap((level) => /^\{(\w+)/.exec(level)?.[1] ?? []);
     if (new Set(this.names).size < this.names.length) throw field.expected('each name once');
-    // With two of them, a long topic would take quadratic time.
+    // With two multi-level wildcards, matching a long topic would take quadratic time.
     if (levels.filter(isOpenLevel).length > 1) throw field.expected('at most one # or {name...}');
     this.filter = templateToFilter(this.text);
     this.#pattern = templateToPattern(this.text);
   }
 
-  /** The values of the names, if the topic matches. */
+  /** Returns the values of the variables, if the topic matches. */
   match(topic: string): Readonly<Record<string, string>> | undefined {
     const found = this.#pattern.exec(topic);
     return found === null ? undefined : (found.groups ?? {});
   }
 
-  /** The values that an MQTT filter fixes, if it has some of these topics. */
+  /** Returns the variables that an MQTT filter fixes, if the filter matches some topics of the template. */
   matchFilter(filter: string): Readonly<Record<string, string>> | undefined {
     const given = filter.split('/');
     const levels = this.text.split('/');
-    // A wildcard takes the text of the template, so a name that it leaves open keeps its braces.
+    // A wildcard is replaced by the template's own level, so a variable that the filter leaves open keeps its braces.
     const filled = given.flatMap((level, at) => {
       if (level === '#') return levels.slice(at);
       return level === '+' ? (levels[at] ?? '{}') : level;
@@ -44,7 +44,7 @@ export class TopicTemplate {
     return names && Object.fromEntries(Object.entries(names).filter(([, value]) => !value.includes('{')));
   }
 
-  /** The topic for these values. Throws for a value that would change the levels of the topic. */
+  /** Fills in the variables. Throws for a value that would change the levels of the topic. */
   write(values: Readonly<Record<string, unknown>>): string {
     return this.text.replaceAll(/\{(\w+)(\.{3})?\}/g, (_all, name: string, open: string | undefined) => {
       const value = values[name];
