@@ -1,9 +1,14 @@
 import type { Decoded, DeviceClient, DeviceRef } from '../api/device.js';
 import { ClientMemory } from './client-memory.js';
 
-/** The products of children whose topics have only an id. A connection asks the directory once for each child that has not named its product. */
+/**
+ * Resolves the products of children whose topics contain only an id. For each child whose product was not named, a
+ * connection queries the directory once and caches the result.
+ */
 export class ChildProducts {
-  /** A number: the directory did not know the child at this time. */
+  /**
+   * The product of each child. A number is a negative entry: the time at which the directory did not know the child.
+   */
   readonly #products = new ClientMemory<string | number>();
   readonly #clock: { wallMs(): number };
 
@@ -11,12 +16,12 @@ export class ChildProducts {
     this.#clock = clock;
   }
 
-  /** The parent has named the product. */
+  /** Records a product that the parent has named. */
   set(client: DeviceClient, parent: DeviceRef, child: DeviceRef): void {
     this.#products.set(client, toKey(parent, child.id), child.product);
   }
 
-  /** Calls `read` when the products of these children are known, as far as the directory has them. */
+  /** Calls `read` once the products of these children are resolved, as far as the directory knows them. */
   resolve(
     client: DeviceClient,
     parent: DeviceRef,
@@ -32,7 +37,7 @@ export class ChildProducts {
       needs: { device: parent, children },
       read: (facts) => {
         for (const id of children) {
-          // Requests have no order, so another one may have named the product meanwhile.
+          // Requests are unordered, so another one may have named the product meanwhile.
           const product = this.#find(client, parent, id) || facts?.products?.get(id);
           known.set(id, product);
           this.#products.set(client, toKey(parent, id), product ?? this.#clock.wallMs());
@@ -42,7 +47,10 @@ export class ChildProducts {
     };
   }
 
-  /** An empty text: the directory does not know the child. */
+  /**
+   * Returns the cached product, an empty string if the directory does not know the child, or `undefined` if it must be
+   * queried.
+   */
   #find(client: DeviceClient, parent: DeviceRef, id: string): string | undefined {
     const found = this.#products.find(client, toKey(parent, id));
     if (typeof found !== 'number') return found;
@@ -50,10 +58,16 @@ export class ChildProducts {
   }
 }
 
-/** A gateway stays connected for months, and an entry for its child may be added at any time. */
+/**
+ * Lifetime of a negative entry. A gateway stays connected for months, and its child may be added to the directory at
+ * any time.
+ */
 const unknownMs = 60_000;
 
-/** One client of another broker carries many parents, and their children may have the same ids. */
+/**
+ * The key includes the parent, because the client of an external broker carries many parents, whose children may have
+ * the same ids.
+ */
 function toKey({ product, id }: DeviceRef, child: string): string {
   return `${product}/${id}\n${child}`;
 }

@@ -3,7 +3,7 @@ import type { DeviceClient } from '../api/device.js';
 
 const entriesMax = 200_000;
 
-/** What a protocol remembers about the devices of each connection. It ends with the connection. */
+/** Per-connection state of a protocol about devices. It is released together with the connection. */
 export class ClientMemory<T> {
   readonly #clients = new WeakMap<DeviceClient, BoundedMap<string, T>>();
 
@@ -11,7 +11,7 @@ export class ClientMemory<T> {
     return client && this.#clients.get(client)?.get(key);
   }
 
-  /** Above the number of devices that the client can carry, the oldest entry goes. */
+  /** Stores a value. Beyond the number of devices that the client can carry, the oldest entry is evicted. */
   set(client: DeviceClient, key: string, value: T): void {
     const entries =
       this.#clients.get(client) ?? new BoundedMap<string, T>(Math.min(client.devicesMax ?? 10_000, entriesMax));

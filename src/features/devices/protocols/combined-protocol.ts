@@ -16,7 +16,10 @@ import type {
 } from '../api/device.js';
 import { ClientMemory } from './client-memory.js';
 
-/** Several protocols on one listener. The first that knows a topic reads it, and also writes the commands of that device. */
+/**
+ * Combines several protocols on one listener. The first one that recognises a topic decodes it, and then also encodes
+ * the commands of that device.
+ */
 export class CombinedProtocol implements DeviceProtocol {
   readonly name: string;
   readonly filters: readonly string[];
@@ -29,15 +32,23 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly hostState: HostState | undefined;
   readonly listAnnounced: DeviceProtocol['listAnnounced'];
   readonly #protocols: readonly DeviceProtocol[];
-  /** The same, with those last that give way for some topics. */
+  /** The protocols, with those that implement `yieldsTopic` moved to the end. */
   readonly #yielded: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
-  /** Most clients speak one protocol, and need no entry for each device. */
+  /**
+   * The first protocol that each client has used. Most clients use only one, and need no entry per device in `#others`.
+   */
   readonly #usual = new WeakMap<DeviceClient, DeviceProtocol>();
+  /** The protocol of each device that has used a different one than its client's default. */
   readonly #others = new ClientMemory<DeviceProtocol>();
-  /** Clients with entries in `#others`. A device of theirs can return to the usual protocol. */
+  /**
+   * Clients that have entries in `#others`. Their messages are always tracked, because a device can switch back to the
+   * default protocol.
+   */
   readonly #mixed = new WeakSet<DeviceClient>();
-  /** If all are forms of one protocol: the first, for a device that has sent nothing. */
+  /**
+   * The first protocol, if all are variants of one protocol. It encodes commands for a device that has sent nothing.
+   */
   readonly #first: DeviceProtocol | undefined;
 
   constructor(protocols: readonly DeviceProtocol[]) {
@@ -127,7 +138,7 @@ export class CombinedProtocol implements DeviceProtocol {
       if (item.kind === 'more') {
         return { ...item, read: (facts) => this.#rememberAll(client, item.read(facts), protocol) };
       }
-      // A broker keeps the last will on topics that the device no longer uses.
+      // Do not learn from a will: a broker retains it even on topics that the device no longer uses.
       if (item.kind === 'offline') return item;
       if ('device' in item) this.#remember(client, item.device, protocol);
       if ('via' in item && item.via !== undefined) this.#remember(client, item.via, protocol);

@@ -23,10 +23,16 @@ import { findJsonBody, isName, payloadFault, valueToPayload } from './payloads.j
 
 type Body = Readonly<Record<string, unknown>>;
 
-/** The topics and JSON messages of JetLinks' official protocol, below `/{product}/{device}`. The first slash may be missing. */
+/**
+ * The topics and JSON messages of JetLinks' official protocol, below `/{product}/{device}`. The leading slash is
+ * optional.
+ */
 export class JetLinksProtocol implements DeviceProtocol {
   readonly name = 'jetlinks';
-  /** Without the first slash, one filter for all would have every topic of a broker. */
+  /**
+   * Topics without the leading slash are listed individually, because a single filter for them would match every topic
+   * of a broker.
+   */
   readonly filters: readonly string[] = ['/+/+/#', ...fromDevice.map((what) => `+/+/${what}`)];
   readonly topics: readonly TopicOwner[] = ['/', ''].flatMap((slash) =>
     [...fromDevice, ...toDevice].map((what) => toOwner(slash, what)),
@@ -34,7 +40,10 @@ export class JetLinksProtocol implements DeviceProtocol {
   readonly isJson = true;
   readonly #clock: { wallMs(): number };
   readonly #children: ChildProducts;
-  /** The devices that have subscribed without the first slash. All others get it, as from JetLinks. */
+  /**
+   * Whether each device has subscribed without the leading slash. All other devices get topics with it, as they would
+   * from JetLinks.
+   */
   readonly #isBare = new ClientMemory<boolean>();
 
   constructor(clock: { wallMs(): number }) {
@@ -46,14 +55,15 @@ export class JetLinksProtocol implements DeviceProtocol {
     const place = findPlace(message.topic);
     if (place === undefined) return unknownTopic;
     const { what, device } = place;
-    // Another broker also delivers what we have sent.
+    // An external broker also echoes the messages that this node has sent.
     if (toDevice.has(what)) return [];
     const read = readers.get(/^event\/[^/]{1,128}$/.test(what) ? 'event/+' : what);
     if (read === undefined && what !== 'time-sync') return unknownTopic;
     const isRequest = message.response !== undefined;
     const body = what === 'direct' ? { data: Uint8Array.from(message.payload) } : findJsonBody(message.payload);
     if (!isRecord(body)) {
-      // Such a topic is common on a broker, as in `home/door/online`.
+      // Without the leading slash, such a topic often belongs to another program on the broker, as in
+      // `home/door/online`.
       if (place.isBare && !isRequest) return unknownTopic;
       return { ...payloadFault('a message of JetLinks is a JSON object'), sender: device };
     }
@@ -65,12 +75,12 @@ export class JetLinksProtocol implements DeviceProtocol {
     });
   }
 
-  /** The client id of a device is its id. Other clients only watch. */
+  /** The client id of a device is its device id. Any other client is only an observer. */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     const place = findPlace(filter);
     if (place === undefined || place.device.product === '+' || !hasCommands(place)) return undefined;
     const { device, isBare } = place;
-    // A pool serves requests, each of which is that of a device.
+    // A pooled client has no id of its own: each of its requests comes from the device in the path.
     if (device.id !== client.clientId && (client.isPooled !== true || device.id === '+')) return undefined;
     this.#isBare.set(client, orderKeyOf(device), isBare);
     return device;
@@ -108,7 +118,7 @@ export class JetLinksProtocol implements DeviceProtocol {
 
   #toTopic({ device, child }: Pick<Place, 'device' | 'child'>, what: string, client?: DeviceClient): string {
     const name = orderKeyOf(device);
-    // The paths of HTTP and CoAP never have the first slash.
+    // HTTP and CoAP paths never have the leading slash.
     const isBare = this.#isBare.find(client, name) ?? (client?.isPooled === true && client.hasOtherTopics !== true);
     return `${isBare ? '' : '/'}${name}/${child === undefined ? '' : `child/${child}/`}${what}`;
   }
@@ -134,11 +144,12 @@ export class JetLinksProtocol implements DeviceProtocol {
   }
 }
 
+/** A parsed topic. `what` is the part after the device and the child. */
 interface Place {
   readonly device: DeviceRef;
   readonly child: string | undefined;
   readonly what: string;
-  /** The first slash is missing. */
+  /** The topic has no leading slash. */
   readonly isBare: boolean;
 }
 
@@ -149,7 +160,7 @@ function findPlace(topic: string): Place | undefined {
   return { device: { product, id }, child, what, isBare: slash === '' };
 }
 
-/** A topic does not name the product of a child. */
+/** A child's topic does not name its product, so its device is `*`. */
 function toOwner(slash: string, what: string): TopicOwner {
   const named = '{product}/{device}';
   return { topic: `${slash}${named}/${what}`, device: what.startsWith('child') ? '*' : named, senders: [named] };
@@ -159,7 +170,10 @@ function isOwn(what: string): boolean {
   return readers.has(what) || what === 'time-sync' || what.startsWith('event/');
 }
 
-/** Without the first slash a filter may belong to another protocol, so it must show that it is for commands of JetLinks. */
+/**
+ * Whether a filter covers commands. Without the leading slash it may belong to another protocol, so it must clearly
+ * match the commands of JetLinks.
+ */
 function hasCommands({ isBare, child, what }: Place): boolean {
   return !isBare || child !== undefined || what === '#' || commandPaths.has(what.split('/')[0] ?? '');
 }
@@ -174,7 +188,7 @@ const unknownTopic: DeviceFault = {
   why: 'it is not a topic of JetLinks, such as /{product}/{device}/properties/report',
 };
 
-/** Requests with a topic of their own, which is also the name of their command. */
+/** The `messageType` of each command that has a topic of its own. The command is named after that topic. */
 const messageTypes: ReadonlyMap<string, string> = new Map([
   ['firmware/upgrade', 'UPGRADE_FIRMWARE'],
   ['firmware/read', 'READ_FIRMWARE'],
@@ -220,7 +234,10 @@ const readers = new Map<string, (origin: DeviceOrigin, body: Body, what: string)
 
 const fromDevice = [...readers.keys(), 'time-sync', 'child/+/#', 'child-reply/+/#'];
 
-/** The slash in the name keeps these commands apart from a function such as `disconnect`. */
+/**
+ * Removes the suffix `/request`, which distinguishes these commands from a function of the same name, such as
+ * `disconnect`.
+ */
 function nameToTopic(name: string): string {
   return name.replace(/\/request$/, '');
 }
@@ -250,7 +267,10 @@ function readReply(origin: DeviceOrigin, body: Body): Decoded {
   return success && isRecord(properties) ? [{ kind: 'report', ...origin, properties }, reply] : reply;
 }
 
-/** Its values stand beside the fields of every message. It is an event too, because a device also sends it after a restart, when nobody waits. */
+/**
+ * Reads a reply whose values are top-level fields next to the common ones. It also becomes an event, because a device
+ * sends it after a restart too, when no command is waiting.
+ */
 function readOtherReply(origin: DeviceOrigin, body: Body, what: string): Decoded {
   const event = readAsEvent(origin, body, what);
   if (!isName(body['messageId'])) return event;
@@ -264,7 +284,7 @@ const usualFields = new Set(['messageId', 'messageType', 'deviceId', 'timestamp'
 interface Request {
   readonly what: string;
   readonly body: Body;
-  /** It answers the device, so it has the device's `messageId` and gets no reply. */
+  /** The message is a response to the device, so it carries the device's `messageId` and gets no reply. */
   readonly isAnswer?: boolean;
 }
 

@@ -5,7 +5,7 @@ import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { Decoded, DecodedItem, DeviceFault } from '../api/device.js';
 import { isJsonTooDense } from '../../../base/json-size.js';
 
-/** Longest product, device or event name. Bus topics are limited in length. */
+/** Max length of a product, device or event name. Bus topics are limited in length. */
 export const nameLengthMax = 128;
 
 /** Whether a value can be the name of a product, device or event. */
@@ -13,29 +13,35 @@ export function isName(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && value.length <= nameLengthMax;
 }
 
-/** The fault for a payload or input that cannot be used. */
+/** Creates the error for an invalid payload or command input. */
 export function payloadFault(why: string): DeviceFault {
   return { fault: 'payload-invalid', why };
 }
 
-/** The value of JSON text. `undefined` if it is no JSON, has too many objects, or is nested too deeply for the code that reads it later. */
+/**
+ * Parses JSON. Returns `undefined` if it is invalid, has too many objects, or is nested too deeply for the code that
+ * reads it later.
+ */
 export function findJson(text: string): unknown {
-  // Many devices send words, and an exception is slow.
+  // Many devices send plain words. Rule them out first, because an exception is slow.
   if (!/^\s*(?:[-\d"[{]|true|false|null)/.test(text) || isJsonTooDense(text)) return undefined;
   try {
     return parseJson(text, 32);
   } catch {
-    // The caller decides whether other text is a fault.
+    // The caller decides whether a payload that is not JSON is an error.
     return undefined;
   }
 }
 
-/** The same for a payload. An empty one counts as an empty object. */
+/** Like `findJson`, for a payload. An empty payload counts as an empty object. */
 export function findJsonBody(payload: Uint8Array): unknown {
   return payload.length === 0 ? {} : findJson(bytesToText(payload));
 }
 
-/** Bytes and text stay as they are, no value is an empty payload, and the rest is JSON. */
+/**
+ * Encodes a payload. Bytes and strings are sent unchanged, `null` and `undefined` as an empty payload, and anything
+ * else as JSON.
+ */
 export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
   if (isBytes(value)) return value;
   if (value === undefined || value === null || typeof value === 'string') return textToBytes(value ?? '');
@@ -45,7 +51,10 @@ export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
     : payloadFault(`${fault.path || 'input'}: ${fault.why}`);
 }
 
-/** The readable items of a list, and one fault for the others. The fault comes last, so that it hides no refusal of a device. */
+/**
+ * Returns the readable items of a list, followed by one error for the others. The error comes last, so that it does not
+ * mask the refusal of a device.
+ */
 export function withFaults(
   items: readonly DecodedItem[],
   faults: readonly string[],

@@ -1,13 +1,16 @@
 import type { Binding } from './discovery.js';
 
-/** The entities of one device. What it decides depends on their set, and not on the order of their announcements. */
+/**
+ * The entities of one device. Names and availability depend only on the set of entities, not on the order in which they
+ * were announced.
+ */
 export class AnnouncedDevice {
   readonly bindings: Set<Binding> = new Set();
-  /** What each topic of availability has said, and on which connection. */
+  /** The last state of each availability topic, and the connection on which it arrived. */
   readonly #states = new Map<Binding, { readonly isAvailable: boolean; readonly connection: number }>();
-  /** The topics of availability of each entity. */
+  /** The availability topics of each entity. */
   readonly #topics = new Map<string, Binding[]>();
-  /** By object id: how many bindings each platform has. */
+  /** For each object id, the number of bindings per platform. */
   readonly #platforms = new Map<string, Map<string, number>>();
 
   add(binding: Binding): void {
@@ -26,7 +29,10 @@ export class AnnouncedDevice {
     else this.#topics.delete(keyOf(binding));
   }
 
-  /** Of two entities with one object id, one gets its platform as a suffix: a sensor, or else the later one in the alphabet. */
+  /**
+   * Returns the property, event or command name of a binding. If two entities share an object id, one gets its platform
+   * as a suffix: the sensor, or else the one whose platform sorts later.
+   */
   nameOf({ entity, platform, part, kind }: Binding): string {
     if (entity === '') return part ?? '';
     const others = kind === 'event' ? [] : [...(this.#platforms.get(entity)?.keys() ?? [])];
@@ -44,8 +50,9 @@ export class AnnouncedDevice {
   }
 
   /**
-   * A device is available while one of its entities is. After a live message, an entity is available unless one of its topics denies it.
-   * Retained messages must all confirm it on this connection, because a denial may still come. `undefined` if nothing is certain.
+   * A device is available while any of its entities is. After a live message, an entity is available unless one of its
+   * topics says otherwise. With retained messages, all its topics must confirm it on this connection, because a
+   * contradicting one may still arrive. Returns `undefined` if the state is not known.
    */
   findAvailability(isLive: boolean, connection: number): boolean | undefined {
     const find = (topic: Binding): boolean | undefined => {

@@ -5,29 +5,38 @@ import { type Config, EntityValues } from './entity-values.js';
 import { toText } from './jinja/values.js';
 import type { ValueTemplate } from './value-template.js';
 
-/** One use of a topic by an entity. For a command, `convert` makes the payload; for the others it reads one. */
+/**
+ * One use of a topic by an entity. `convert` encodes the payload of a command, and decodes the payload for the other
+ * kinds.
+ */
 export interface Binding {
   readonly kind: 'property' | 'event' | 'availability' | 'command';
   readonly device: string;
   readonly platform: string;
   /** The object id; empty for a value of the whole device. */
   readonly entity: string;
-  /** Such as `brightness`. */
+  /** The attribute of the entity, such as `brightness`. Undefined for its main state. */
   readonly part: string | undefined;
   readonly topic: string;
   readonly convert: ValueTemplate;
-  /** For availability: one of the entity's topics is enough. */
+  /** For availability: the entity is available if any one of its topics says so. */
   readonly needsOne?: boolean;
 }
 
-/** What a discovery message announces. A topic or a template that cannot be used does not cost the others. */
+/**
+ * The content of a discovery message. An invalid topic or template is reported in `faults`, and does not affect the
+ * others.
+ */
 export interface Discovery {
   readonly device: string;
   readonly bindings: readonly Binding[];
   readonly faults: readonly string[];
 }
 
-/** Reads the discovery message of one entity, or of a whole device. `levels` are those between prefix and `config`. */
+/**
+ * Reads the discovery message of one entity, or of a whole device. `levels` are the topic levels between the prefix and
+ * `config`.
+ */
 export function readDiscovery(levels: readonly string[], given: Config): Discovery {
   const [platform = '', owner = '', object = owner] = levels;
   const config = expand(given);
@@ -52,7 +61,7 @@ export function readDiscovery(levels: readonly string[], given: Config): Discove
 
 const sharedKeys = /^(?:~|(?:state|command)_topic|availability(?:_topic|_template|_mode)?|payload_(?:not_)?available)$/;
 
-/** Short names are made of these words. */
+/** The abbreviations that occur in the keys of discovery messages. */
 const words: Readonly<Record<string, string>> = {
   t: 'topic',
   tpl: 'template',
@@ -140,7 +149,8 @@ function findUse(
     /^(?:(\w{1,32})_)?command_topic$/.exec(key) ?? /^set_(position|fan_speed)_topic$/.exec(key) ?? [];
   if (isCommand !== undefined) return { kind: 'command', part: target, convert: values.writer(key, target) };
   if (key === 'json_attributes_topic') {
-    // Older releases of Zigbee2MQTT give each entity the whole state as its attributes. One copy is enough.
+    // Older releases of Zigbee2MQTT give each entity the whole state as its attributes, so store it only once per
+    // device.
     const isWholeState = config[key] === config['state_topic'] && config['json_attributes_template'] === undefined;
     return { kind: 'property', part: 'attributes', convert: values.attributes(), ...(isWholeState && { entity: '' }) };
   }

@@ -6,12 +6,12 @@ import { findJson } from '../payloads.js';
 import { toText } from './jinja/values.js';
 import { compileTemplate, type ValueTemplate } from './value-template.js';
 
-/** The fields of an entity, with their long names. */
+/** The configuration of an entity, with abbreviated keys expanded. */
 export type Config = Readonly<Record<string, unknown>>;
 
-/** Makes the functions that read and write the payloads of one entity. */
+/** Builds the functions that decode and encode the payloads of one entity. */
 export class EntityValues {
-  /** Why templates cannot be used. Each costs only its own value or command. */
+  /** Errors of templates that could not be compiled. Each disables only its own value or command. */
   readonly faults: string[] = [];
   readonly #config: Config;
   readonly #platform: string;
@@ -23,14 +23,14 @@ export class EntityValues {
     this.#name = name;
   }
 
-  /** The result is `true`, `false`, or `undefined` for another payload. */
+  /** Returns the decoder of an availability topic. It gives `true`, `false`, or `undefined` for an unknown payload. */
   availability(entry: Config): ValueTemplate {
     const template = this.#reading(['value_template'], entry);
     const states = toStates(entry['payload_available'] ?? 'online', entry['payload_not_available'] ?? 'offline');
     return (input) => states.get(toText(template(input)).trim());
   }
 
-  /** Reads the state of the entity, or of a part such as `brightness`. */
+  /** Returns the decoder for the state of the entity, or for a part such as `brightness`. */
   reader(part: string | undefined): ValueTemplate {
     const { payload: trigger } = this.#config;
     const template = this.#reading(this.#templateKeys(part));
@@ -47,7 +47,10 @@ export class EntityValues {
     };
   }
 
-  /** Zigbee2MQTT sends each state to its event entities too, and their template then gives no type. */
+  /**
+   * Returns the decoder for events. It ignores a result without an event type, because Zigbee2MQTT sends every state to
+   * its event entities too.
+   */
   event(): ValueTemplate {
     const read = this.reader(undefined);
     return (input) => {
@@ -66,12 +69,12 @@ export class EntityValues {
     };
   }
 
-  /** Makes the payload for a topic such as `brightness_command_topic`. */
+  /** Returns the encoder for a command topic such as `brightness_command_topic`. */
   writer(key: string, part: string | undefined): ValueTemplate {
     const { schema } = this.#config;
     if (part === undefined && schema === 'template') return this.#lightWriter();
     const usual = this.#find([key.replace(/topic$/, 'template')], this.#config);
-    // The usual template of a siren can ignore the value, and would then sound it.
+    // The default template of a siren may ignore the value, and would then sound the siren when it should turn off.
     const off = this.#platform === 'siren' ? this.#find(['command_off_template'], this.#config) : undefined;
     return (input) => {
       const { value: given } = input;
@@ -79,7 +82,7 @@ export class EntityValues {
       const word = this.#toPayload(given, part);
       const value = typeof given === 'boolean' && schema === 'json' ? { state: word } : word;
       if (template === undefined) return value;
-      // Home Assistant gives the fields of a call as names: `tone` to a siren, `position` to a cover.
+      // Home Assistant passes the fields of a service call as variables: `tone` to a siren, `position` to a cover.
       const more = isRecord(given) ? given : { position: given, tilt_position: given, action: given };
       return template({ ...input, value, more });
     };
@@ -137,7 +140,10 @@ export class EntityValues {
     );
   }
 
-  /** A text that looks like a number is one, unless it would lose digits that mean something, as in the version `1.10` and the code `007`. */
+  /**
+   * Returns the converter for string states. A numeric string becomes a number, unless that would lose meaningful
+   * digits, as in the version `1.10` and the code `007`.
+   */
   #converterOf(part: string | undefined): (text: string, isComputed: boolean) => unknown {
     const config = this.#config;
     const platform = this.#platform;
@@ -148,7 +154,7 @@ export class EntityValues {
       ['unit_of_measurement', 'state_class', 'device_class'].some((key) => (config[key] ?? '') !== '');
     const isVersion = /version|firmware|revision/i.test(`${this.#name} ${toText(config['name'])}`);
     return (text, isComputed) => {
-      // Home Assistant takes this for "no value". ESPHome sends `nan` for a sensor that has failed.
+      // Home Assistant treats these as "no value". ESPHome sends `nan` for a sensor that has failed.
       if ((isComputed && text === 'None') || (isMeasured && /^(?:nan|none)$/i.test(text))) return null;
       const number = findNumber(text);
       if (number === undefined) return findJson(text) ?? text;
@@ -157,14 +163,20 @@ export class EntityValues {
     };
   }
 
-  /** Without a template the payload is the value. With one that cannot be used there is no value. */
+  /**
+   * Returns the template that decodes a payload. If there is none, the payload is the value. If it is invalid, there is
+   * no value.
+   */
   #reading(keys: readonly string[], config = this.#config): ValueTemplate {
     const before = this.faults.length;
     const template = this.#find(keys, config);
     return this.faults.length > before ? () => undefined : (template ?? (({ value }) => value));
   }
 
-  /** A template that cannot be compiled is noted, and throws the reason when it is used. */
+  /**
+   * Compiles the first template among `keys`. A compile error is recorded in `faults`, and thrown when the template is
+   * used.
+   */
   #find(keys: readonly string[], config: Config): ValueTemplate | undefined {
     const key = keys.find((one) => typeof config[one] === 'string');
     try {

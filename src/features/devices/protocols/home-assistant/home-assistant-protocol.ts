@@ -21,13 +21,26 @@ import { type Binding, type Discovery, readDiscovery } from './discovery.js';
 import { type LastPayload, LastPayloads } from './last-payloads.js';
 import { StateReading } from './state-reading.js';
 
-/** A discovery message, and what it has announced. */
+/** A parsed discovery message, with its raw payload and the connection on which it arrived. */
 interface Announced extends Discovery {
   readonly text: string;
   readonly connection: number;
 }
 
-/** Devices that announce their topics by the MQTT discovery of Home Assistant. Each entity is a property, and a command if it can be set. */
+/**
+ * The protocol of devices that announce their topics through Home Assistant's MQTT discovery. Each entity becomes a
+ * property, and also a command if it can be set.
+ *
+ * A discovery message creates bindings, which map a topic to an entity of a device. `#announced`, `#byTopic` and
+ * `#devices` index the same bindings, and change only in `#add` and `#remove`. The state is local to this instance, so
+ * one node must receive all messages (`needsAllMessages`).
+ *
+ * A state can arrive before its announcement. The last payload of each topic is therefore cached, and decoded when the
+ * entity is announced. If a client that has announced nothing sends on an unknown topic, the protocol requests the
+ * retained discovery messages.
+ *
+ * A client can change and update only the devices that it is authorized for, whatever topics are announced.
+ */
 export class HomeAssistantProtocol implements DeviceProtocol {
   readonly name: string = product;
   readonly needsAllMessages = true;
@@ -37,24 +50,29 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   readonly #clock: { wallMs(): number };
   readonly #prefix: string;
   readonly #statusTopic: string;
-  /** By discovery topic. They outlive connections, because many devices announce themselves only once. */
+  /**
+   * The discovery messages, by topic after the prefix. They outlive connections, because many devices announce
+   * themselves only once.
+   */
   readonly #announced = new Map<string, Announced & { readonly bytes: number }>();
   readonly #byTopic = new Map<string, Set<Binding>>();
   readonly #devices = new Map<string, AnnouncedDevice>();
   readonly #payloads = new LastPayloads();
-  /** Clients that announce themselves when they are told that Home Assistant has started. */
+  /** Clients that have subscribed to the status topic, and announce themselves when they receive `online` on it. */
   readonly #toAsk = new WeakSet<DeviceClient>();
   readonly #announcements: RetainedWish;
-  /** Clients that have announced something, or whose retained announcements were asked for. */
+  /** Clients that have announced something, or for which the retained announcements were requested. */
   readonly #introduced = new WeakSet<DeviceClient>();
+  /** Estimated memory of `#announced`, at most `announcedBytesMax`. */
   #bytes = 0;
+  /** Cached result of `listAnnounced`. Cleared whenever an announcement changes. */
   #owners: readonly TopicOwner[] | undefined;
 
   constructor(clock: { wallMs(): number }, prefix = 'homeassistant') {
     this.#clock = clock;
     this.#prefix = `${prefix}/`;
     this.#statusTopic = `${prefix}/status`;
-    // A device could announce the topic of another one, so an announcement gives no right.
+    // A device could announce the topic of another device, so an announcement grants no permission.
     const device = `${product}/*`;
     this.topics = [
       { topic: `${prefix}/+/{id}/+/config`, device, senders: [`${product}/{id}`] },
@@ -124,7 +142,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     }
   }
 
-  /** Returns `undefined` for a payload above the limit. */
+  /** Caches the payload as the last one of its topic. Returns `undefined` for a payload above `bytesMax`. */
   #keep(
     { topic, payload, isRetained }: TransportMessage,
     client: DeviceClient,
@@ -137,7 +155,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     return last;
   }
 
-  /** `place` is the topic after the prefix. */
+  /** Handles a discovery message. `place` is its topic after the prefix. */
   #announce(place: string, { payload, isRetained = false }: TransportMessage, client: DeviceClient): Decoded {
     const text = payload.length > payloadBytesMax ? undefined : bytesToText(payload);
     const [before, connection] = [this.#announced.get(place), this.#payloads.numberOf(client)];
@@ -172,7 +190,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     return why === '' ? items : [...items, { kind: 'unreadable', device: toRef(next.device), why }];
   }
 
-  /** Returns why there is no capacity. */
+  /** Indexes a discovery message. Returns the reason if there is no capacity. */
   #add(place: string, discovery: Announced): string | undefined {
     const { bindings, device: id } = discovery;
     const device = this.#devices.get(id) ?? new AnnouncedDevice();
@@ -202,7 +220,10 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     }
   }
 
-  /** Reads the states that came before their announcement. Only a new entity takes a recent one as an update; no entity repeats an event. */
+  /**
+   * Decodes the cached states that arrived before their announcement. A recent one counts as a live update only for a
+   * new entity. Events are never replayed.
+   */
   #catchUp({ device: id, bindings }: Discovery, client: DeviceClient, isNew: boolean): readonly DecodedItem[] {
     const device = this.#devices.get(id);
     if (device === undefined) return [];
@@ -226,7 +247,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
       return payloadFault('a state has up to 64 KiB, and up to 4 MiB for all entities that read it');
     }
     const reading = new StateReading(this.#devices, payload.arrivedMs !== undefined, this.#clock.wallMs());
-    // Announcing the topic of another client gives a device nothing.
+    // Skip devices that this client may not send for, so that announcing another client's topic reveals nothing.
     for (const binding of bindings) if (client.allows(toRef(binding.device))) reading.read(binding, payload);
     return reading.toItems(product);
   }
@@ -234,7 +255,9 @@ export class HomeAssistantProtocol implements DeviceProtocol {
 
 const product = 'homeassistant';
 const payloadBytesMax = 64 * 1024;
-/** Most live messages on topics that nobody has announced belong to other programs. */
+/**
+ * Max cached size of a live message on a topic that nobody has announced. Most such messages belong to other programs.
+ */
 const unknownBytesMax = 4096;
 const recentMs = 10_000;
 const announcedBytesMax = 64 * 1024 * 1024;

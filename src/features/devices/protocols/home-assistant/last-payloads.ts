@@ -1,19 +1,20 @@
 import type { DeviceClient } from '../../api/device.js';
 
-/** A message that an entity can read later. */
+/** A cached message that an entity can decode later. */
 export interface LastPayload {
   readonly text: string;
-  /** The result of `numberOf` for its connection. */
+  /** The id of its connection, from `numberOf`. */
   readonly connection: number;
-  /** When it arrived; `undefined` for a retained one, whose age nobody knows. */
+  /** The time of arrival. `undefined` for a retained message, whose age is unknown. */
   readonly arrivedMs: number | undefined;
 }
 
 const bytesMax = 32 * 1024 * 1024;
 
 /**
- * The last payload of each topic, for entities that are announced after their state. Each client has its own, so that announcing the topic of
- * another client gives a device nothing. There are two generations: when the young one is full, the old one is forgotten.
+ * Caches the last payload of each topic, for entities that are announced after their state. Entries are per client, so
+ * that announcing another client's topic reveals nothing. There are two generations: when the young one is full, the
+ * old one is discarded.
  */
 export class LastPayloads {
   readonly #numbers = new WeakMap<DeviceClient, number>();
@@ -27,7 +28,7 @@ export class LastPayloads {
     return this.#young.get(key) ?? this.#old.get(key);
   }
 
-  /** Without a payload the topic has none any more. */
+  /** Stores the payload of a topic. `undefined` removes it. */
   set(client: DeviceClient, topic: string, payload: LastPayload | undefined): void {
     const key = this.#keyOf(client, topic);
     this.#youngBytes += sizeOf(key, payload) - sizeOf(key, this.#young.get(key));
@@ -37,7 +38,7 @@ export class LastPayloads {
     if (this.#youngBytes > bytesMax / 2) [this.#old, this.#young, this.#youngBytes] = [this.#young, new Map(), 0];
   }
 
-  /** Stands for a client, without keeping it in memory. */
+  /** Returns an id for a client that does not keep the client in memory. */
   numberOf(client: DeviceClient): number {
     const number = this.#numbers.get(client) ?? (this.#clients += 1);
     this.#numbers.set(client, number);

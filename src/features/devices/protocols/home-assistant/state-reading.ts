@@ -6,24 +6,27 @@ import type { Binding } from './discovery.js';
 import type { LastPayload } from './last-payloads.js';
 import type { TemplateInput } from './value-template.js';
 
-/** A template that fails does so with each message, and is reported once. */
+/** Bindings whose template is failing. It tends to fail for every message, so only the first failure is reported. */
 const failed = new WeakSet<Binding>();
 
-/** What one message says about one device. */
+/** The changes that one message makes to one device. */
 interface Update {
   readonly values: Map<string, unknown>;
   readonly events: [name: string, data: unknown][];
   readonly faults: string[];
-  /** The connection that has said something about its availability. */
+  /** The connection that has reported the device's availability. Undefined if the message did not. */
   connection: number | undefined;
 }
 
-/** Collects what entities read from payloads, as one report for each device. */
+/** Collects the values that entities decode from payloads, as one report per device. */
 export class StateReading {
   readonly #devices: ReadonlyMap<string, AnnouncedDevice>;
   readonly #isLive: boolean;
   readonly #nowMs: number;
-  /** About 35 ms of the slowest steps, and twice that in the first runs of a process. */
+  /**
+   * The steps that all templates of one reading share. They take about 35 ms at worst, and twice that while the process
+   * is warming up.
+   */
   readonly #budget = { steps: 100_000 };
   readonly #inputs = new Map<LastPayload, TemplateInput>();
   readonly #updates = new Map<string, Update>();
@@ -48,7 +51,7 @@ export class StateReading {
     }
   }
 
-  /** Ends the value that another entity has left under the name of this one. */
+  /** Clears the value that another entity has left under this entity's name. */
   clear(binding: Binding): void {
     const name = this.#devices.get(binding.device)?.nameOf(binding);
     const { entity, part } = binding;
@@ -61,7 +64,7 @@ export class StateReading {
     const items: DecodedItem[] = [];
     for (const [id, { values, events, faults, connection }] of this.#updates) {
       const device = { product, id };
-      // All of it has one source, so that a later result replaces an earlier one.
+      // All retained items use the same source, so that a later result replaces an earlier one.
       const origin: DeviceOrigin = this.#isLive ? { device } : { device, retainedAs: product };
       for (const [event, data] of events) items.push({ kind: 'event', ...origin, event, data });
       if (values.size > 0) items.push({ kind: 'report', ...origin, properties: Object.fromEntries(values) });

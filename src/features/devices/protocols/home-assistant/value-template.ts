@@ -3,37 +3,40 @@ import { readStatements } from './jinja/statements.js';
 import { splitTemplate } from './jinja/tokens.js';
 import { failure, Run, toText, unsupported } from './jinja/values.js';
 
-/** What a template reads. */
+/** The variables and limits with which a template is evaluated. */
 export interface TemplateInput {
-  /** The payload as a text, or the input of a command. */
+  /** The payload as a string, or the input of a command. */
   readonly value: unknown;
-  /** `value_json`. */
+  /** The variable `value_json`. */
   readonly json?: unknown;
-  /** Further names, such as `position`. */
+  /** Additional variables, such as `position`. */
   readonly more?: Readonly<Record<string, unknown>> | undefined;
   readonly nowMs?: number;
-  /** The steps that all templates of one message share. */
+  /** The step budget that all templates of one message share. */
   readonly budget?: { steps: number };
 }
 
-/** Computes a value. A single output keeps its type. Throws `protocol` if it fails, or needs too many steps. */
+/** A compiled template. A single output keeps its type. Throws `protocol` if it fails, or exceeds its step budget. */
 export type ValueTemplate = (input: TemplateInput) => unknown;
 
-/** Some milliseconds of work, or ten readings of the largest payload. */
+/** Step budget of one evaluation: a few milliseconds of work, or ten passes over the largest payload. */
 const stepsMax = 50_000;
-/** With the limit of the parser, these keep the stack small. */
+/** Max characters of a template. Together with `wordsMax` and the parser's depth limit, it keeps the stack small. */
 const lengthMax = 4000;
 const wordsMax = 1500;
 
-/** To make an error takes as long as this many steps. */
+/** The cost of creating an error, in steps. */
 const failureSteps = 200;
-/** It is made once, because thousands of templates may read one message. */
+/** The error for an exhausted budget. It is created once, because thousands of templates may read one message. */
 const usedUp = failure('other templates have used all steps of this message');
 
-/** The devices of one maker send the same few templates. */
+/** Cache of compiled templates. The devices of one manufacturer send the same few. */
 const templates = new BoundedMap<string, ValueTemplate>(1024);
 
-/** Compiles the Jinja of a discovery message. Devices send it, so it reaches only its input. Throws `protocol` for what it does not know. */
+/**
+ * Compiles a Jinja template of a discovery message. Templates are untrusted, so they can access only their input.
+ * Throws `protocol` for unsupported syntax.
+ */
 export function compileTemplate(text: string): ValueTemplate {
   const template = templates.get(text) ?? compile(text);
   templates.set(text, template);
@@ -51,7 +54,8 @@ function compile(text: string): ValueTemplate {
     const output: unknown[] = [];
     try {
       body(run, output);
-      // A message without the fields of a template is meant for other entities. A text with holes would replace a good value.
+      // A message without the fields that the template reads is meant for other entities. An incomplete string would
+      // overwrite a good value.
       const hasHoles = output.filter((piece) => piece === undefined).length > run.leftOut;
       return json !== undefined && hasHoles ? undefined : toResult(run, output);
     } catch (error) {
@@ -64,7 +68,7 @@ function compile(text: string): ValueTemplate {
 }
 
 function toResult(run: Run, output: readonly unknown[]): unknown {
-  // A namespace can be changed after it was printed, so objects are weighed again.
+  // A namespace can be changed after it was printed, so objects are charged again.
   for (const piece of output) if (typeof piece === 'object') run.weigh(piece);
   const pieces = output.filter((piece) => typeof piece !== 'string' || piece.trim() !== '');
   return pieces.length === 1 ? pieces[0] : output.map(toText).join('').trim();

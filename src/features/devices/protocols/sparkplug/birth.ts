@@ -15,7 +15,7 @@ import {
 } from './metric-values.js';
 import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
 
-/** What a birth message says about a metric. */
+/** A metric as a birth message has declared it. */
 export interface KnownMetric extends MetricShape {
   readonly name: string;
   readonly alias?: WireInteger | undefined;
@@ -23,12 +23,12 @@ export interface KnownMetric extends MetricShape {
 
 /** The metrics that an edge node or a device has announced. Later messages have only aliases, and no types. */
 export class Birth {
-  /** An estimate of its memory. */
+  /** Estimated memory of this birth. */
   bytes = 500;
   readonly #byName = new Map<string, KnownMetric>();
   readonly #byAlias = new Map<WireInteger | undefined, KnownMetric>();
 
-  /** Takes a part of the birth message. */
+  /** Adds the metrics of one part of the birth message. */
   add(metrics: readonly WireMessage[]): void {
     const count = (name: string): void => {
       this.bytes += 150 + name.length;
@@ -54,7 +54,10 @@ export class Birth {
     return this.#byName.get(name);
   }
 
-  /** One report, and a further one for each stored or repeated value. `unknown` counts aliases that the birth did not have. */
+  /**
+   * Converts metrics to reports: one, plus another for each historical or repeated value. `unknown` counts the metrics
+   * that the birth did not declare and that cannot be decoded without it.
+   */
   read(
     metrics: readonly WireMessage[],
     origin: DeviceOrigin,
@@ -98,7 +101,10 @@ interface Group {
   readonly isStored: boolean;
   readonly values: Map<string, unknown>;
   readonly quality: Map<string, ValueQuality>;
-  /** After the birth, a template has only the members that have changed. */
+  /**
+   * The group contains a template. After the birth, a template has only the members that have changed, so the report is
+   * partial.
+   */
   hasTemplate: boolean;
 }
 
@@ -115,7 +121,10 @@ function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: Wi
   return group;
 }
 
-/** A metric of a command. `undefined` if the value does not fit. It has name and alias, because edge nodes look for either. */
+/**
+ * Encodes a metric of a command. Returns `undefined` if the value does not fit the type. Both name and alias are
+ * written, because edge nodes may use either.
+ */
 export function writeMetric({ name, type, alias }: KnownMetric, value: unknown): number[] | undefined {
   const written = writeMetricValue(value, type);
   if (written === undefined) return undefined;

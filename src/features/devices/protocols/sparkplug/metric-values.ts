@@ -45,10 +45,12 @@ export const dataTypes = {
   firstArray: 22,
 } as const;
 
-/** Metrics and the cells of data sets have their scalar fields in this order. */
+/** Offsets of the scalar fields from the first one. The order is the same in metrics and in the cells of data sets. */
 const offsets = { int: 0, long: 1, float: 2, double: 3, boolean: 4, string: 5 } as const;
 
-/** The data type of a metric, and those of the members of a template. Only births must have them. */
+/**
+ * The data type of a metric, and the types of its members if it is a template. Only birth messages must include types.
+ */
 export interface MetricShape {
   readonly type: number;
   readonly members?: ReadonlyMap<string, MetricShape> | undefined;
@@ -56,21 +58,20 @@ export interface MetricShape {
 
 const templateFields = { members: 2, isDefinition: 5 } as const;
 const depthMax = 16;
-/** One value is read in one piece. */
+/** Max size of an array, data set or template, each of which is decoded without yielding. */
 const compoundBytesMax = 262_144;
 
-/** The name of a metric, if it has one. */
 export function findMetricName(metric: WireMessage): string | undefined {
   const name = metric.text(metricFields.name);
   return name === '' ? undefined : name;
 }
 
-/** The data type that a metric names, or 0. */
+/** Returns the data type that a metric declares, or 0. */
 export function readType(metric: WireMessage): number {
   return Number(metric.integer(metricFields.type) ?? 0);
 }
 
-/** The shapes of the members, if the metric is a template. `onMember` gets each name. */
+/** Returns the shapes of the members, if the metric is a template. `onMember` is called with each name. */
 export function findMembers(metric: WireMessage, onMember: (name: string) => void, depth = 0): MetricShape['members'] {
   const template = metric.message(metricFields.template);
   if (template === undefined) return undefined;
@@ -84,7 +85,10 @@ export function findMembers(metric: WireMessage, onMember: (name: string) => voi
   return members;
 }
 
-/** The value of a metric. A template is an object, its definition is `undefined`, and a data set is a list of objects. Throws for damaged bytes. */
+/**
+ * Decodes the value of a metric. A template becomes an object, a template definition `undefined`, and a data set a list
+ * of objects. Throws for corrupt bytes.
+ */
 export function readMetricValue(metric: WireMessage, { type, members }: MetricShape, depth = 0): unknown {
   if (metric.integer(metricFields.isNull) === 1) return null;
   const scalar = readScalar(metric, metricFields.scalar, type);
@@ -107,10 +111,14 @@ export function readMetricValue(metric: WireMessage, { type, members }: MetricSh
 
 const propertyFields = { keys: 1, values: 2, int: 3, long: 4 } as const;
 
-/** Notes the path of a metric, and of each member of a template, whose property `Quality` is not good. Call it after `readMetricValue`. */
+/**
+ * Adds to `found` the path of a metric, and of each template member, whose property `Quality` is not good. Call it
+ * after `readMetricValue`.
+ */
 export function addQuality(metric: WireMessage, path: string, found: Map<string, ValueQuality>): void {
   const code = findQualityCode(metric.message(metricFields.properties)) ?? 192;
-  // Sparkplug has 0, 192 and 500. Edge nodes also pass on the codes of OPC, whose good ones begin at 192.
+  // Sparkplug defines 0 (bad), 192 (good) and 500 (stale). Edge nodes also forward OPC codes, of which 192 to 255 are
+  // good.
   if (code < 192 || code > 255) found.set(path, code === 500 ? 'stale' : 'bad');
   const template = metric.message(metricFields.template);
   if (template === undefined || path.length > pathLengthMax) return;
@@ -127,7 +135,10 @@ function findQualityCode(properties: WireMessage | undefined): number | undefine
   return code === undefined ? undefined : Number(code);
 }
 
-/** It also limits the depth, where a template stands beside another value and was not checked. */
+/**
+ * Max length of a quality path. It also bounds the recursion when a metric has both a template and another value, so
+ * that `readMetricValue` has not checked the template.
+ */
 const pathLengthMax = 1024;
 
 function checkCompound(metric: WireMessage, depth: number): void {
@@ -157,14 +168,17 @@ function wrap(raw: bigint, type: number): bigint {
   return type <= 4 ? BigInt.asIntN(bitsOf(type), raw) : BigInt.asUintN(bitsOf(type), raw);
 }
 
-/** An integer that a number cannot hold exactly becomes decimal text. */
+/** An integer that a `number` cannot hold exactly becomes a decimal string. */
 function toInteger(raw: WireInteger, type: number): number | string {
   if (typeof raw === 'number' && raw < 2 ** (bitsOf(type) - 1)) return raw;
   const value = wrap(BigInt(raw), type);
   return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
 }
 
-/** The shortest decimal that gives the same 32 bits: 21.1, not 21.100000381469727. NaN and infinity are no values. */
+/**
+ * Decodes a float. A 32-bit one becomes the shortest decimal with the same bits: 21.1, not 21.100000381469727. NaN and
+ * infinity become `null`.
+ */
 function toFloat(bytes: Uint8Array): number | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const exact = bytes.length === 8 ? view.getFloat64(0, true) : view.getFloat32(0, true);
@@ -201,7 +215,7 @@ function readArray(bytes: Uint8Array, type: number): readonly unknown[] {
 }
 
 function readDataSet(dataSet: WireMessage): readonly unknown[] {
-  // Each row repeats the names, so long ones would multiply the payload.
+  // Truncate the column names. Each row repeats them, so long ones would multiply the size of the result.
   const columns = Array.from(dataSet.texts(2), (name) => name.slice(0, 128));
   const types = dataSet.smallNumbers(3);
   return Array.from(dataSet.messages(4), (row) =>
@@ -213,7 +227,10 @@ function readDataSet(dataSet: WireMessage): readonly unknown[] {
 
 const textTypes: ReadonlySet<number> = new Set([dataTypes.string, dataTypes.text, dataTypes.uuid]);
 
-/** The value field of a metric. `undefined` if the value does not fit the type, or the type is no scalar. */
+/**
+ * Encodes the value field of a metric. Returns `undefined` if the value does not fit the type, or the type is not a
+ * scalar.
+ */
 export function writeMetricValue(value: unknown, type: number): number[] | undefined {
   const { scalar } = metricFields;
   if (value === null) return writeField(metricFields.isNull, 1n);
@@ -238,6 +255,7 @@ function writeIntegerValue(value: unknown, type: number): number[] | undefined {
   const isLong = bitsOf(type) === 64;
   const bits = BigInt.asUintN(isLong ? 64 : 32, BigInt(value));
   const field = writeField(metricFields.scalar + (isLong ? offsets.long : offsets.int), bits);
-  // Tahu for JavaScript reads a UInt32 from the long field, and keeps both. Other readers keep the last one, which the standard names.
+  // Write a UInt32 to both fields. Tahu for JavaScript reads it from the long field. Other readers keep the last field,
+  // which is the one that the standard specifies.
   return type === dataTypes.uint32 ? [...writeField(metricFields.scalar + offsets.long, bits), ...field] : field;
 }

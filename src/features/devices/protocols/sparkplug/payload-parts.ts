@@ -5,14 +5,16 @@ import { payloadFault } from '../payloads.js';
 import { payloadFields } from './metric-values.js';
 import { WireMessage } from './protobuf.js';
 
-/** Work that may take several callbacks. Each `yield` gives what it has found, and lets the node do other things. */
+/**
+ * Decoding that can span several callbacks. Each `yield` emits the items of one step, and lets the node do other work.
+ */
 export type Steps<Result> = Generator<readonly DecodedItem[], Result, undefined>;
 
 const partMetricsMax = 250;
 const partBytesMax = 16_384;
 const inflatedBytesMax = 2 * 1024 * 1024;
 
-/** Runs the next step, and leaves the others to the gateway. */
+/** Runs one step, and returns the remaining steps to the gateway as a `more` item. */
 export function runSteps(steps: Steps<Decoded>, sender: DeviceRef): Decoded {
   try {
     const step = steps.next();
@@ -23,19 +25,19 @@ export function runSteps(steps: Steps<Decoded>, sender: DeviceRef): Decoded {
   }
 }
 
-/** The message in a payload, compressed or not. The payload is needed only in the first step. */
+/** Parses a payload, and decompresses it if necessary. `payload` needs to be valid only during the first step. */
 export function* openPayload(payload: Uint8Array): Steps<WireMessage> {
   const mayHaveParts = payload.length > partMetricsMax;
   const message = new WireMessage(mayHaveParts ? new Uint8Array(payload) : payload);
   if (message.size > partBytesMax) yield [];
   if (message.text(payloadFields.uuid) !== 'SPBV1.0_COMPRESSED') return message;
   const inflated = inflate(message.bytes(payloadFields.body) ?? new Uint8Array());
-  // One read of a socket can have many such messages.
+  // Yield early, because one socket read can contain many compressed messages.
   if (inflated.length > partBytesMax / 4) yield [];
   return new WireMessage(inflated);
 }
 
-/** Gives the metrics to `read`, one part in each step. Returns what it has found in the last part. */
+/** Passes the metrics to `read`, one part per step. Yields the result of each part but the last, which it returns. */
 export function* readInParts(
   message: WireMessage,
   read: (metrics: readonly WireMessage[]) => readonly DecodedItem[],
@@ -54,7 +56,9 @@ export function* readInParts(
   return read(part);
 }
 
-/** The header says whether it is DEFLATE or GZIP. A few bytes must not cost much time or memory. */
+/**
+ * Decompresses DEFLATE or GZIP, as the header indicates. The output is limited, to defend against decompression bombs.
+ */
 function inflate(body: Uint8Array): Uint8Array {
   const maxOutputLength = Math.min(inflatedBytesMax, 100 * body.length + 1);
   try {

@@ -16,14 +16,17 @@ import {
   unsupported,
 } from './values.js';
 
-/** The missing value. */
+/** The expression that evaluates to the missing value. */
 export const nothing: Compute = () => undefined;
 
 const constants: Readonly<Record<string, unknown>> = { true: true, false: false, none: null };
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '\\': '\\', "'": "'", '"': '"' };
 const depthMax = 32;
 
-/** Compiles the expressions in the words of one tag. Throws `protocol` for what it does not know. */
+/**
+ * A recursive descent parser that compiles the tokens of one tag into closures. Throws `protocol` for unsupported
+ * syntax.
+ */
 export class ExpressionReader {
   readonly #words: Words;
   #depth = 0;
@@ -142,7 +145,10 @@ export class ExpressionReader {
     return this.#readFilters(apply((left, right) => isTrue(test(left, right)) !== isNegated, value, other));
   }
 
-  /** Without `value`, the first argument takes its place. */
+  /**
+   * Reads the arguments of a call. `value` is the receiver of a filter or method. For a function, the first argument
+   * takes its place.
+   */
   #readCall(callable: Callable, value?: Compute): Compute {
     const words = this.#words;
     const given: Compute[] = value === undefined ? [] : [value];
@@ -166,7 +172,7 @@ export class ExpressionReader {
     };
   }
 
-  /** Returns whether there was a comma. */
+  /** Reads comma-separated items up to `end`. Returns whether there was a comma. */
   #readList(end: string, readOne: () => void): boolean {
     let hasComma = false;
     while (!this.#words.take(end)) {
@@ -219,7 +225,7 @@ export class ExpressionReader {
   }
 }
 
-/** Whether a condition is true. */
+/** Evaluates a condition by the truthiness rules of Jinja. */
 export function holds(run: Run, condition: Compute): boolean {
   const value = condition(run);
   return isTrue(typeof value === 'object' ? run.weigh(value) : (run.pay(1), value));
@@ -229,7 +235,7 @@ function apply(operator: Operator, left: Compute, right: Compute): Compute {
   return (run) => operator(run.weigh(left(run)), run.weigh(right(run)));
 }
 
-/** After a text, `%` fills it. */
+/** The operator `%`: formatting after a format string, and otherwise the remainder. */
 function applyPercent(remainder: Operator, left: Compute, right: Compute): Compute {
   return (run) => {
     const [first, second] = run.weigh([left(run), right(run)]);

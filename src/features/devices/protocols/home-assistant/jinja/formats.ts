@@ -1,7 +1,7 @@
 import { timeToText } from '../../../../../base/date-text.js';
 import { failure, type Run, toNumber, toText } from './values.js';
 
-/** Fills a text such as `%02x`, as `%` of Python does. */
+/** Fills a format string such as `%02x`, like Python's `%` operator. */
 export function formatWithPercent(run: Run, text: string, values: readonly unknown[]): string {
   let next = 0;
   return text.replaceAll(/%(\d{0,2}(?:\.\d{1,2})?[a-zX%])/g, (_all, form: string) =>
@@ -9,7 +9,7 @@ export function formatWithPercent(run: Run, text: string, values: readonly unkno
   );
 }
 
-/** Fills a text such as `{:.1f}`, as `format` of Python does. */
+/** Fills a format string such as `{:.1f}`, like Python's `format`. */
 export function formatWithBraces(run: Run, text: string, values: readonly unknown[]): string {
   let next = 0;
   return text.replaceAll(/\{\{|\}\}|\{(\d{0,2})(?::([^{}]{0,8}))?\}/g, (all, place?: string, form?: string) =>
@@ -31,7 +31,10 @@ function formatValue(value: unknown, form: string): string {
   return zero === '0' ? sign + text.padStart(Number(width) - sign.length, '0') : (sign + text).padStart(Number(width));
 }
 
-/** A time in templates is its text by ISO 8601, in UTC. `undefined` outside the years 1970 to 9999. */
+/**
+ * Converts a time to its representation in templates, an ISO 8601 string in UTC. Returns `undefined` outside the years
+ * 1970 to 9999.
+ */
 export function timeToValue(timeMs: number): string | undefined {
   return timeMs >= 0 && timeMs < 253_402_300_800_000 ? timeToText(timeMs).replace(/(?:\.000)?Z$/, '+00:00') : undefined;
 }
@@ -46,7 +49,7 @@ const places: Readonly<Record<string, readonly [number, number]>> = {
   S: [17, 19],
 };
 
-/** As `strftime` of Python, for a result of `timeToValue`. */
+/** Formats a result of `timeToValue`, like Python's `strftime`. */
 export function formatTime(time: string, form: string): string {
   return form.replaceAll(/%([YymdHMS%])/g, (_all, letter: string) =>
     letter === '%' ? '%' : time.slice(...(places[letter] ?? [])),

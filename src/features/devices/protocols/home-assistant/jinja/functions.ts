@@ -1,3 +1,7 @@
+/**
+ * The built-in filters, methods, functions and tests of the Jinja interpreter. Templates are untrusted, so a built-in
+ * whose work exceeds one pass over its arguments must charge for it with `run.pay`.
+ */
 import { findNumber } from '../../../../../config/read-leaf.js';
 import { isLongInteger } from '../../../../../base/parse-json.js';
 import { findIsoTimeMs } from '../../../../../base/time/epoch.js';
@@ -22,7 +26,7 @@ import {
   toText,
 } from './values.js';
 
-/** The arguments of a call. The caller has paid for reading each of them once. */
+/** The arguments of a call. The caller has already charged for reading each of them once. */
 export interface Call {
   readonly run: Run;
   readonly list: readonly unknown[];
@@ -42,7 +46,7 @@ function ofText(run: (text: string, call: Call) => unknown): Callable {
   return (value, call) => (value === undefined ? undefined : run(toText(value), call));
 }
 
-/** For work on each character, which is slower than a copy. */
+/** Like `ofText`, with an extra charge for per-character work, which is slower than copying. */
 function ofCharacters(run: (text: string, call: Call) => unknown): Callable {
   return ofText((text, call) => {
     call.run.pay(
@@ -54,7 +58,7 @@ function ofCharacters(run: (text: string, call: Call) => unknown): Callable {
 
 function fromJson(text: string, { run }: Call): unknown {
   const value = findJson(text);
-  // The parser has made an error.
+  // Charge for the exception that the parser may have thrown.
   if (value === undefined) run.pay(200);
   return value;
 }
@@ -177,7 +181,7 @@ function replaceMatches(text: string, call: Call): string {
   return result + text.slice(at);
 }
 
-/** `select`, `reject`, `selectattr` and `rejectattr`. */
+/** Implements `select`, `reject`, `selectattr` and `rejectattr`. */
 function choose(isWanted: boolean, hasAttribute: boolean): Callable {
   return ofList((items, { run, list }) => {
     const [name, other] = hasAttribute ? list.slice(1) : list;
@@ -224,7 +228,7 @@ function range(first: unknown, { run, list: [second, third = 1] }: Call): readon
   return Array.from({ length }, (_, at) => from + at * step);
 }
 
-/** Reading or writing a date takes as long as this many other steps. */
+/** The cost of parsing or formatting a date, in steps. */
 const timeSteps = 16;
 
 function toTimeMs(value: unknown, run: Run): number {
@@ -246,7 +250,7 @@ const length: Callable = (value) =>
 const pairsOf: Callable = (value) => (hasFields(value) ? Object.entries(value) : undefined);
 const isNumber = (value: unknown): boolean => findNumber(value) !== undefined;
 
-/** Filters that are also methods of texts. */
+/** Filters that are also string methods. */
 const ofTexts: Readonly<Record<string, Callable>> = {
   lower: ofText((text) => text.toLowerCase()),
   upper: ofText((text) => text.toUpperCase()),
@@ -321,7 +325,7 @@ export const filters: Readonly<Record<string, Callable>> = {
   },
 };
 
-/** The methods of texts, objects and times. */
+/** The methods of strings, objects and times. */
 export const methods: Readonly<Record<string, Callable>> = {
   ...ofTexts,
   get: (value, { list: [key, otherwise = null] }) => {
@@ -348,14 +352,14 @@ export const methods: Readonly<Record<string, Callable>> = {
 
 const now: Callable = (_value, { run }) => writeTime(run.nowMs, run);
 
-/** The functions. */
+/** The global functions. */
 export const functions: Readonly<Record<string, Callable>> = {
   ...conversions,
   now,
   utcnow: now,
   range,
   dict: toObject,
-  // Zigbee2MQTT writes this, and Python makes an object of the pairs.
+  // Zigbee2MQTT uses this, and Python makes an object of the pairs.
   'dict.from_keys': toObject,
   zip: ofList((items, { list }) => {
     const others = toList(list[0]);
@@ -370,7 +374,7 @@ export const functions: Readonly<Record<string, Callable>> = {
 
 const testNames = { eq: '==', equalto: '==', ne: '!=', lt: '<', le: '<=', gt: '>', ge: '>=' };
 
-/** What can follow `is`. */
+/** The tests that can follow `is`. */
 export const tests: Readonly<Record<string, Operator>> = {
   ...comparisons,
   ...Object.fromEntries(

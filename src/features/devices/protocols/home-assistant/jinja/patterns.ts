@@ -2,7 +2,7 @@ import { BoundedMap } from '../../../../../base/collections/bounded-map.js';
 import { type LinearPattern, toLinearPattern } from '../../../../../expression/patterns.js';
 import { failure, type Run, toText } from './values.js';
 
-/** One match: the whole text and each group, and where it begins. */
+/** One match of a regular expression. `groups[0]` is the whole match, and `start` is its offset. */
 export interface Match {
   readonly groups: readonly string[];
   readonly start: number;
@@ -10,7 +10,7 @@ export interface Match {
 
 const patterns = new BoundedMap<string, LinearPattern>(256);
 
-/** The matches of a regular expression. RE2 needs linear time for each, so the work is known before it begins. */
+/** Yields the matches of a regular expression. RE2 finds each in linear time, so the cost can be charged in advance. */
 export function* matchesOf(run: Run, text: string, given: unknown, ignoresCase = false): Generator<Match> {
   const pattern = compile(run, `${ignoresCase ? '(?i)' : ''}${toText(given)}`);
   const matcher = pattern.matcher(text);
@@ -25,10 +25,10 @@ export function* matchesOf(run: Run, text: string, given: unknown, ignoresCase =
 function compile(run: Run, source: string): LinearPattern {
   const known = patterns.get(source);
   if (known !== undefined) return known;
-  // A counted repetition is compiled into as many copies.
+  // RE2 expands a counted repetition into that many copies.
   const copies = [...source.matchAll(/[{,](\d+)/g)].reduce((most, [, count]) => most * Math.max(1, Number(count)), 1);
   if (source.length > 256) throw failure('a regular expression has more than 256 characters');
-  // Where the case is ignored, RE2 goes through each character of a wide range or class.
+  // When ignoring case, RE2 iterates over every character of a wide range or class.
   const wideClasses = source.match(/-(?:\\[^\W_dsw]|\\?[^\0-\x7f])|\\p/gi)?.length ?? 0;
   run.pay(500 + source.length * Math.min(copies, 1000) + wideClasses * (/\(\?[a-zU-]*i/.test(source) ? 7000 : 150));
   const pattern = toLinearPattern(source);

@@ -3,10 +3,10 @@ import { ExpressionReader, holds } from './expression.js';
 import type { Part, Words } from './tokens.js';
 import { type Compute, failure, findMember, type Run, toList, unsupported } from './values.js';
 
-/** Adds what a part of a template prints to `output`. */
+/** A compiled part of a template. It appends what it prints to `output`. */
 export type Statement = (run: Run, output: unknown[]) => void;
 
-/** Compiles the parts of a template, and empties the list. Throws `protocol` for what it does not know. */
+/** Compiles the parts of a template, consuming the list. Throws `protocol` for unsupported syntax. */
 export function readStatements(parts: Part[]): Statement {
   const body = readBody(parts);
   const [rest] = parts;
@@ -14,7 +14,7 @@ export function readStatements(parts: Part[]): Statement {
   return body;
 }
 
-/** Takes parts up to the next statement that does not begin something. */
+/** Consumes parts up to the next statement that ends a block, such as `else`, `elif` or `endif`. */
 function readBody(parts: Part[]): Statement {
   const statements: Statement[] = [];
   for (let part = parts[0]; part !== undefined; part = parts[0]) {
@@ -49,7 +49,7 @@ function readStatement(words: Words, parts: Part[]): Statement {
   };
 }
 
-/** Takes the next part if it is this statement. */
+/** Consumes the next part if it is the statement `word`. */
 function takeStatement(parts: Part[], word: string): Words | undefined {
   const [part] = parts;
   if (typeof part !== 'object' || !part.words.take(word)) return undefined;
@@ -100,7 +100,7 @@ function readFor(words: Words, parts: Part[]): Statement {
   if (takeStatement(parts, 'endfor') === undefined) throw unsupported('for without endfor');
   return (run, output) => {
     const outer = run.names;
-    // What a round sets ends with the round, as in Jinja.
+    // Variables that an iteration sets are local to it, as in Jinja.
     const enter = (item: unknown): void => {
       run.pay(outer.size);
       run.names = new Map(outer);

@@ -1,10 +1,10 @@
 import { describeGiven } from '../../../../../base/option-checks.js';
 import { unsupported } from './values.js';
 
-/** A text between tags, or the words of an output (`{{ }}`) or of a statement (`{% %}`). */
+/** Literal text between tags, or the tokens of an output (`{{ }}`) or a statement (`{% %}`). */
 export type Part = string | { readonly isStatement: boolean; readonly words: Words };
 
-/** The words of one tag, which a parser takes from the front. */
+/** The tokens of one tag, which a parser consumes from the front. */
 export class Words {
   readonly #words: readonly string[];
   #at = 0;
@@ -13,7 +13,7 @@ export class Words {
     this.#words = words;
   }
 
-  /** The empty text at the end. */
+  /** Returns a token without consuming it, or an empty string at the end. */
   peek(ahead = 0): string {
     return this.#words[this.#at + ahead] ?? '';
   }
@@ -29,7 +29,7 @@ export class Words {
     return true;
   }
 
-  /** Throws `protocol` for another word. */
+  /** Consumes this token. Throws `protocol` if the next token is a different one. */
   expect(word: string): void {
     if (!this.take(word)) throw this.unexpected();
   }
@@ -44,7 +44,7 @@ export class Words {
   }
 }
 
-/** Cuts a template into its parts. Throws `protocol` for a tag without an end. */
+/** Splits a template into its parts. Throws `protocol` for an unclosed tag. */
 export function splitTemplate(text: string): Part[] {
   const parts: Part[] = [];
   let rest = text.trim();
@@ -67,7 +67,10 @@ export function splitTemplate(text: string): Part[] {
 const word =
   /'(?:\\[^]|[^'\\])*'|"(?:\\[^]|[^"\\])*"|(?<![\w.])\d+(?:\.\d+)?(?:e[+-]?\d+)?(?!\w)|\w+|[=!<>]=|\/\/|\*\*|\S/g;
 
-/** Returns where the tag ends, or -1. The braces of an object do not end it. */
+/**
+ * Appends the tokens of a tag to `words`. Returns the offset at which the tag ends, or -1. The braces of an object do
+ * not end the tag.
+ */
 function readWords(text: string, end: string, words: string[]): number {
   let open = 0;
   for (const { 0: found, index } of text.matchAll(word)) {

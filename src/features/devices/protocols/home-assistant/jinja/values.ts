@@ -3,14 +3,14 @@ import { ClusterError } from '../../../../../base/errors.js';
 import { isLongInteger } from '../../../../../base/parse-json.js';
 import { hasFields } from '../../../../../base/value-paths.js';
 
-/** One run of a template. */
+/** The state of one evaluation of a template: its variables and its step budget. */
 export class Run {
   names: Map<string, unknown>;
   /** The results of `namespace()`: the only objects that a template may change. */
   readonly namespaces: Set<unknown> = new Set();
   readonly nowMs: number;
   stepsLeft: number;
-  /** Values that are missing on purpose, by an `if` without `else`. */
+  /** The number of values that were omitted on purpose, by an `if` without `else`. */
   leftOut = 0;
   jump: 'break' | 'continue' | undefined;
 
@@ -20,14 +20,20 @@ export class Run {
     this.stepsLeft = steps;
   }
 
-  /** Every operation pays before it works, so time and memory have a limit. */
+  /**
+   * Charges steps to the budget, and throws if it is exhausted. Every operation is charged before it runs, which bounds
+   * time and memory.
+   */
   pay(steps: number): void {
     // NaN must not reach the budget that the templates of a message share.
     this.stepsLeft -= Number.isNaN(steps) ? Infinity : steps;
     if (this.stepsLeft < 0) throw failure('it needs too many steps');
   }
 
-  /** Pays for reading all of a value. A list can hold another one many times, so its size is not that of its memory. */
+  /**
+   * Charges for reading a whole value, and returns it. A list can contain the same list many times, so the cost can far
+   * exceed its memory.
+   */
   weigh<Value>(value: Value, depth = 0): Value {
     this.pay(typeof value === 'string' ? 1 + value.length / charactersPerStep : 1);
     if (typeof value !== 'object' || value === null) return value;
@@ -43,15 +49,18 @@ export class Run {
 /** Copying this many characters counts as one step. */
 export const charactersPerStep = 16;
 
-/** A part of a template. `undefined` is the missing value: it stays missing in sums and filters, and then nothing is reported. */
+/**
+ * A compiled expression. `undefined` is the missing value: it propagates through arithmetic and filters, and then
+ * nothing is reported.
+ */
 export type Compute = (run: Run) => unknown;
 
-/** The error of a template that runs. */
+/** Creates the runtime error of a template. */
 export function failure(why: string): ClusterError {
   return new ClusterError('protocol', why);
 }
 
-/** The error of a template that cannot be compiled. */
+/** Creates the compile error of a template. */
 export function unsupported(what: string): ClusterError {
   return new ClusterError('protocol', `a template with ${what} is not supported`);
 }
@@ -63,31 +72,34 @@ export function toText(value: unknown): string {
   return typeof value === 'string' || value === undefined ? (value ?? '') : JSON.stringify(value);
 }
 
-/** A text to search for. JavaScript needs quadratic time for a long one. */
+/**
+ * Converts a value to a search string. Its length is limited, because JavaScript needs quadratic time to search for a
+ * long one.
+ */
 export function toSought(value: unknown): string {
   const text = toText(value);
   if (text.length > 250) throw failure('it searches for a string of more than 250 characters');
   return text;
 }
 
-/** Whether Jinja takes a value for true. */
+/** Whether a value is truthy in Jinja. */
 export function isTrue(value: unknown): boolean {
   return typeof value === 'object' && value !== null ? Object.keys(value).length > 0 : Boolean(value);
 }
 
-/** NaN if the value is no number. */
+/** Returns NaN if the value is not a number. */
 export function toNumber(value: unknown): number {
   return typeof value === 'boolean' ? Number(value) : (findNumber(value) ?? Number.NaN);
 }
 
-/** What a loop goes through: items, characters, or the names of fields. */
+/** Returns what a loop iterates over: items, characters, or the names of fields. */
 export function toList(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value;
   if (typeof value === 'string') return Array.from(value);
   return hasFields(value) ? Object.keys(value) : [];
 }
 
-/** A field or an item. Nothing that an object inherits can be reached. */
+/** Returns a field or an item. Inherited properties are not accessible. */
 export function findMember(value: unknown, key: unknown): unknown {
   const name = toText(key);
   if (Array.isArray(value) || typeof value === 'string') {
@@ -96,7 +108,7 @@ export function findMember(value: unknown, key: unknown): unknown {
   return hasFields(value) && Object.hasOwn(value, name) ? value[name] : undefined;
 }
 
-/** As `==` of Python. */
+/** Python's `==`. */
 export function isEqual(left: unknown, right: unknown): boolean {
   if (typeof left === 'object' && typeof right === 'object') return toText(left) === toText(right);
   if (typeof left === 'boolean' && typeof right === 'number') return Number(left) === right;
@@ -112,17 +124,20 @@ function contains(whole: unknown, part: unknown): boolean {
   );
 }
 
-/** Below, at or above 0; NaN if the two have no order. Texts that are numbers count as numbers. */
+/**
+ * Returns a negative number, 0 or a positive number, or NaN if the values have no order. Numeric strings are compared
+ * as numbers.
+ */
 export function compare(left: unknown, right: unknown): number {
   const difference = toNumber(left) - toNumber(right);
   if (!Number.isNaN(difference) || typeof left !== 'string' || typeof right !== 'string') return difference;
   return Number(left > right) - Number(left < right);
 }
 
-/** An operator with two sides. */
+/** A binary operator. */
 export type Operator = (left: unknown, right: unknown) => unknown;
 
-/** A calculation whose result is missing if a side is no number. */
+/** Creates an arithmetic operator whose result is missing if an operand is not a number. */
 export function calculate(run: (left: number, right: number) => number): Operator {
   return (left, right) => findNumber(run(toNumber(left), toNumber(right)));
 }
@@ -145,7 +160,7 @@ export const comparisons: Readonly<Record<string, Operator>> = {
   'not in': (left, right) => !contains(right, left),
 };
 
-/** The other operators, from the weakest to the strongest. */
+/** The other binary operators, from the lowest to the highest precedence. */
 export const operators: readonly Readonly<Record<string, Operator>>[] = [
   { '+': add, '-': calculate((left, right) => left - right) },
   { '~': (left, right) => toText(left) + toText(right) },
