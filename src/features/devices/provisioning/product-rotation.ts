@@ -11,7 +11,10 @@ import type { RotatedSecret } from '../api/rotations.js';
 
 const todo = 'change secret, oldSecret and oldSecretUntil in its file, and apply that';
 
-/** Commits the resource of a product with a new secret, and its present one as `oldSecret`. Rejects with `not-found` or `conflict`, and like `apply`. */
+/**
+ * Commits the resource of a product with a new secret, and with its current one as `oldSecret`. Rejects with
+ * `not-found`, `conflict`, or the errors of `apply`.
+ */
 export async function writeProductSecret(node: HostNode, name: string, rotated: RotatedSecret): Promise<void> {
   const id = `product/${name}`;
   const resource = await readRunning(node, id);
@@ -28,14 +31,18 @@ export async function writeProductSecret(node: HostNode, name: string, rotated: 
     oldSecretUntil: hasOverlap ? timeToText(rotated.oldUntilMs) : undefined,
   });
   if (text === undefined) throw new ClusterError('conflict', `${id} names a variable or a file: ${todo}`);
-  // The revision, because the text does not show that somebody has changed the secret.
+  // Make the commit conditional on the revision, because the document text does not show that someone has changed the
+  // secret.
   const before = { [id]: resource.revision };
   await hostOf(node)
     .api(resources)
     .apply([{ file: 'product rotate', text, tenant: findTenant(name), before }]);
 }
 
-/** Only the running product has the secret, and it must be that of this text. */
+/**
+ * Reads the resource, and waits until this node runs that revision. The current secret is available only from the
+ * running product, and must belong to the returned document.
+ */
 async function readRunning(node: HostNode, id: string): Promise<ResourceInfo> {
   const api = hostOf(node).api(resources);
   const find = async (): Promise<ResourceInfo | undefined> => (await api.get(id)).find((one) => one.id === id);

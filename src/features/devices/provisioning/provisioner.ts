@@ -19,22 +19,25 @@ import { nameToRef, toName } from '../directory/device-name.js';
 import type { NodeDevices } from '../directory/node-devices.js';
 import { tokenSecret } from '../directory/record-index.js';
 
-/** A client's claim to a device by the secret of its product. */
+/** A client's claim to be a device, backed by the secret of its product. */
 interface Claim {
   readonly name: string;
   readonly secret: Uint8Array;
   readonly remote: string;
 }
 
-/** A request that has its secret in the message, as those of ThingsBoard. */
+/** A provisioning request that carries the secret in the message, as in ThingsBoard. */
 export interface KeyRequest {
   readonly key: string;
   readonly secret: string;
-  /** Without it the device gets a random id. */
+  /** Device id. If undefined, the device gets a random id. */
   readonly id: string | undefined;
 }
 
-/** Gives devices their own secrets for the secret of their product. See docs/decisions/0084-provisioning.md. */
+/**
+ * Issues a secret of its own to a device that presents the secret of its product. See
+ * docs/decisions/0084-provisioning.md.
+ */
 export class Provisioner {
   readonly #node: HostNode;
   readonly #devices: NodeDevices;
@@ -45,8 +48,11 @@ export class Provisioner {
   }
 
   /**
-   * Each refused password counts as a guess for the product too, because a guesser can name a new device each time. Above the limit the right
-   * secret gets the answer of a wrong one, and devices with their own secrets still get in.
+   * Admits a client for provisioning if its password is the product secret, and otherwise falls back to `authenticate`.
+   *
+   * Each refused password also counts as a guess for the product, because an attacker can name a new device each time.
+   * Above the guess limit, the correct product secret is treated like a wrong one, while devices with their own secrets
+   * can still log in.
    */
   async logIn(name: string, attempt: ConnectAttempt, authenticate: Authenticate): Promise<Admission> {
     const { password: secret = emptyBytes, remote } = attempt;
@@ -56,7 +62,7 @@ export class Provisioner {
     const guess = toGuess(product, claim);
     if (this.#findSecretEndMs(product, secret) !== undefined && guesses.allows(guess)) {
       const admission = await this.#admit(claim);
-      // Guesses that came together have all passed the first look.
+      // Check the limit again, because concurrent guesses have all passed the first check.
       if (admission !== undefined && guesses.allows(guess)) {
         if (admission.kind === 'admitted') guesses.note(guess, true);
         return admission;
@@ -68,7 +74,10 @@ export class Provisioner {
     return own;
   }
 
-  /** Checks the secret, and returns the device with the work that gives it a token. Throws `not-found`, or `overloaded` after too many guesses. */
+  /**
+   * Checks the secret, and returns the device and a function that issues its token. Throws `not-found`, or `overloaded`
+   * after too many guesses.
+   */
   admitByKey(
     { key, secret: text, id }: KeyRequest,
     remote: string,
@@ -79,7 +88,7 @@ export class Provisioner {
       .all()
       .filter(({ model, provisioning }) => provisioning?.key === key && findTenant(model.name) === undefined)
       .map(({ model }) => model.name);
-    // All guesses for a key have one count, so that the limit does not show which secret is right.
+    // All guesses for a key share one counter, so that the limit does not reveal which secret is correct.
     const guess = toGuess(products[0] ?? '', { secret, remote });
     if (!guesses.allows(guess)) throw new ClusterError('overloaded', 'too many wrong secrets: try again in a minute');
     const product = products.find((one) => this.#findSecretEndMs(one, secret) !== undefined);
@@ -90,7 +99,7 @@ export class Provisioner {
     return { device, enrol: () => this.#enrol(claim, tokenSecret) };
   }
 
-  /** `undefined` if the secret of the product does not open this device. */
+  /** Returns `undefined` if the product secret may not be used for this device. */
   async #admit(claim: Claim): Promise<Admission | undefined> {
     const { clock, logger } = this.#node.parts;
     try {
@@ -127,7 +136,10 @@ export class Provisioner {
     }
   }
 
-  /** It runs at the login and again at the question, because product and device may have changed. Rejects with `unauthorized`. */
+  /**
+   * Checks that the device may be provisioned. Runs at login and again when the device requests its secret, because the
+   * product or the device may have changed. Rejects with `unauthorized`.
+   */
   async #check(claim: Claim): Promise<'unknown' | 'registered'> {
     const device = nameToRef(claim.name);
     const found = await this.#devices.secrets.findEligibility(claim.name);
@@ -144,11 +156,11 @@ export class Provisioner {
     return found === 'unknown' && !takesAny ? refuse('it is not in the directory') : found;
   }
 
-  /** Until when the secret counts. `undefined` if it is wrong. */
+  /** Returns the time at which this product secret expires, or `undefined` if it is wrong or has expired. */
   #findSecretEndMs(product: string, secret: Uint8Array): number | undefined {
     const { secrets } = hostOf(this.#node).environment;
     const nowMs = majorityMs(this.#node.parts.clock);
-    // Hashes have one length, so the time of the comparison shows nothing.
+    // Compare hashes, which all have the same length, so that the timing reveals nothing.
     const given = secrets.hmac(hashKey, secret);
     const isGiven = (text: string): boolean => secrets.isEqual(secrets.hmac(hashKey, textToBytes(text)), given);
     const all = productsOf(this.#node).find(product)?.provisioning?.secrets ?? [];
@@ -156,7 +168,7 @@ export class Provisioner {
   }
 }
 
-/** Such an id means other devices in a right, a target, a filter or a URL. */
+/** Matches ids that would refer to other devices when used in a permission, a target, a filter or a URL. */
 const misleadingId = /[*{}\p{Cc}]|(?:^|\/)(?:\.\.?|[+#])(?:\/|$)/u;
 
 const hashKey = textToBytes('the secret of a product');

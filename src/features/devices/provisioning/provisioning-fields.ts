@@ -1,6 +1,6 @@
 import { choice, fields, secret, text } from '../../../config/kinds.js';
 
-/** The shortest secret of a product. A whole fleet shares it. */
+/** Minimum length of a product secret, which a whole fleet shares. */
 export const productSecretLengthMin = 16;
 
 /** How the devices of a product get their own secrets. */

@@ -5,10 +5,16 @@ import type { ProductModel, Provisioning } from '../api/product.js';
 import type { DocumentField } from '../models/document-field.js';
 import { provisioningFields } from './provisioning-fields.js';
 
-/** Models are listed and printed, so the secrets lie beside them. */
+/**
+ * Provisioning settings of each model. They are stored outside the model, because models are listed and printed, and
+ * these contain secrets.
+ */
 const byModel = new WeakMap<ProductModel, Provisioning>();
 
-/** Reads the field `provisioning` of a product. Without `variables` their names are only checked. Throws `invalid-options`. */
+/**
+ * Reads the `provisioning` field of a product. Without `variables`, only the names of the variables are checked. Throws
+ * `invalid-options`.
+ */
 export function readProvisioning(field: DocumentField, model: ProductModel, variables: Variables | undefined): void {
   if (field.value === undefined) return;
   const { secret, devices, key, oldSecret, oldSecretUntil } = field.secrets(provisioningFields, {
@@ -31,7 +37,7 @@ export function readProvisioning(field: DocumentField, model: ProductModel, vari
   byModel.set(model, { secrets, devices, key: key ?? toOwnName(model.name) });
 }
 
-/** The provisioning of a model that `readProvisioning` has seen. */
+/** Returns the provisioning settings that `readProvisioning` read for a model. */
 export function findProvisioning(model: ProductModel): Provisioning | undefined {
   return byModel.get(model);
 }

@@ -1,7 +1,7 @@
 import { duration, secret } from '../../../config/kinds.js';
 import { flag } from '../../../host/operations/inputs.js';
 
-/** The inputs of both rotations. */
+/** Inputs shared by the rotation of a device secret and of a product secret. */
 export const rotationInputs = {
   secret: flag('--secret <TEXT>', 'the new secret; a random one by default', secret()),
   overlapMs: flag(

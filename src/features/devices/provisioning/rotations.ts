@@ -11,10 +11,10 @@ import { secretsContract } from './secret-operations.js';
 import { rotationInputs, secretName } from './rotation-fields.js';
 
 const usualOverlapMs = 86_400_000;
-/** An entry keeps several old secrets, in 16 KiB. */
+/** Maximum length of a secret. A directory entry must hold several old secrets within 16 KiB. */
 const secretLengthMax = 1024;
 
-/** See `SecretRotations.rotate`. */
+/** Implements `SecretRotations.rotate`. */
 export async function rotateDevice(
   node: HostNode,
   changes: SecretChanges,
@@ -30,7 +30,7 @@ export async function rotateDevice(
   return { secret, oldUntilMs: await changes.rotate(toName(device), name, secret, overlapMs) };
 }
 
-/** See `SecretRotations.rotateProduct`. */
+/** Implements `SecretRotations.rotateProduct`. */
 export async function rotateProduct(
   node: HostNode,
   changes: SecretChanges,
@@ -49,7 +49,8 @@ function check({ rpc }: HostNode, secret: string): void {
   if (secret.length > secretLengthMax) {
     throw new ClusterError('invalid-options', `option secret: give at most ${secretLengthMax} characters`);
   }
-  // Such a node would refuse the old secret at once, and never end its connections.
+  // A node of an older release would refuse the old secret immediately, and would never close the connections that used
+  // it.
   const able = new Set(rpc.instances(secretsContract.name).map(({ node }) => node));
   const older = findLacking(rpc.instances(holderContract.name), ({ node }) => able.has(node));
   if (older.length === 0) return;

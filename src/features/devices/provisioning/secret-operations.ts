@@ -22,7 +22,7 @@ const service = {
 type DeviceRotation = Omit<DeviceRotationOptions, 'overlap'> & { readonly device: string };
 type ProductRotation = Omit<RotationOptions, 'overlap'> & { readonly product: string };
 
-/** What people and tools can ask about the secrets of devices and products. */
+/** Management operations on the secrets of devices and products. */
 export const secretOperations = [
   defineOperation({
     summary: 'rotate the secret of a device; the old one stays valid for a while',
@@ -49,7 +49,7 @@ export const secretOperations = [
   }),
 ];
 
-/** The service of every node of this release that keeps devices. */
+/** Contract of the rotation service. Every node that manages devices serves it, unless it runs an older release. */
 export const secretsContract = contractOf(service, secretOperations);
 
 function rotationToLines({ secret, oldUntilMs }: RotatedSecret): readonly string[] {

@@ -6,7 +6,7 @@ import { checkFilter } from '../directory/device-lists.js';
 import type { NodeDevices } from '../directory/node-devices.js';
 import { secretsContract } from './secret-operations.js';
 
-/** Serves the rotations, and ends the logins of old secrets at this node. */
+/** Serves the rotation operations, and revokes this node's logins with an old secret when that secret expires. */
 export function serveSecrets(node: HostNode, devices: NodeDevices): void {
   devices.host.overlaps.onEnd = ({ device, sinceMs }) =>
     deviceRevocationsOf(node).revoke(device, {

@@ -4,15 +4,23 @@ import { SplitMap } from '../../../base/collections/split-map.js';
 import { Listeners, type Unlisten } from '../../../base/listeners.js';
 import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../api/device.js';
 
-/** Limits of a session table. */
 export interface SessionTableOptions {
-  /** Devices that can be connected to this node. Further ones are refused. @defaultValue 100000 */
+  /**
+   * Maximum number of devices connected to this node. Further ones are refused.
+   * @defaultValue 100000
+   */
   readonly sessionsMax?: number;
-  /** Devices that one client can carry, so that one connection cannot fill the table. @defaultValue 1024 */
+  /**
+   * Maximum number of devices on one client, so that one connection cannot fill the table.
+   * @defaultValue 1024
+   */
   readonly perClientMax?: number;
 }
 
-/** The devices that are connected to this node, in memory. It has one map by device and one by client, for when a client disconnects. */
+/**
+ * In-memory table of the devices that are connected to this node. It is indexed by device, and by client for cleanup on
+ * disconnect.
+ */
 export class SessionTable implements Sessions {
   readonly #sessionsMax: number;
   readonly #perClientMax: number;
@@ -20,7 +28,10 @@ export class SessionTable implements Sessions {
   readonly #byClient = new SplitMap<DeviceClient, SmallMap<DeviceSession, true>>(({ clientId }) => hashText(clientId));
   readonly #listeners = new Listeners<SessionEvent>();
   #lastEpoch = 0;
-  /** One message asks for its device several times, and each key is a new text. */
+  /**
+   * Caches the last result of `find`. Handling one message looks up its device several times, and each lookup would
+   * allocate a key string.
+   */
   #lastFound: DeviceSession | undefined;
 
   constructor(options: SessionTableOptions = {}) {

@@ -9,16 +9,15 @@ import type { Download, HttpDownloads } from './http-downloads.js';
 import { type DeviceEffects, DeviceMachine, type DeviceTraits } from './machine/device-machine.js';
 import type { DevicePlan, Moment, SimulatedEvent } from './machine/device-plan.js';
 
-/** What a simulation is made of. */
 export interface SimulationDeps {
   readonly clock: Clock;
   readonly plan: DevicePlan;
-  /** One for each broker. */
+  /** One dial function for each broker. */
   readonly dials: readonly (() => Promise<Connection>)[];
   readonly downloads: Pick<HttpDownloads, 'add' | 'cancel' | 'stop'>;
 }
 
-/** What a device needs of its simulation. */
+/** State and callbacks that a simulation shares with all its device drivers. */
 export interface DriverContext extends SimulationDeps {
   readonly queue: DialQueue;
   onEvent(id: string, event: SimulatedEvent): void;
@@ -26,18 +25,19 @@ export interface DriverContext extends SimulationDeps {
   onDownloaded(bytes: number): void;
   /** A dial or a download has failed. The cause may lie in this process. */
   onNetworkError(error: unknown): void;
-  /** Ends the simulation. */
+  /** Reports an unexpected error, which stops the simulation. */
   onFault(error: unknown): void;
   /** Counts connections that are open or being opened. */
   onConnections(change: 1 | -1): void;
 }
 
-/** Gives one simulated device its timer, its connection and its downloads. */
+/** Performs the I/O for the `DeviceMachine` of one simulated device: its timer, its connection and its downloads. */
 export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
   readonly machine: DeviceMachine;
   readonly traits: DeviceTraits;
   readonly #context: DriverContext;
   readonly #alarm: Alarm;
+  /** Index of the broker to dial, modulo the number of brokers. It advances after each failure. */
   #broker: number;
   #login: LinkLogin | undefined;
   #link: DeviceLink | undefined;

@@ -5,14 +5,14 @@ import { type ClientMessage, serverCodeToText } from '../../../io/mqtt/machine/c
 import { noProperties, type PublishPacket } from '../../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../../io/transport/connections.js';
 
-/** How a device logs in, and what it subscribes to first. */
+/** Credentials of a device, and the filters to which it subscribes first. */
 export interface LinkLogin {
   readonly name: string;
   readonly password: string | undefined;
   readonly filters: readonly string[];
 }
 
-/** What happens on a link. After `onLost` or `end`, only `onClosed` follows. */
+/** Callbacks of a link. After `onLost` or `end`, only `onClosed` follows. */
 export interface LinkOwner {
   onReady(): void;
   onMessage(topic: string, payload: Uint8Array): void;
@@ -23,12 +23,13 @@ export interface LinkOwner {
 }
 
 const limits = { answerMs: 30_000, inFlightMax: 100, packetBytesMax: 2 * 1024 * 1024 };
-/** More messages for a slow broker are dropped. */
+/** Maximum number of queued messages. Further ones are dropped. */
 const waitingMax = 100;
 const bufferedBytesMax = 256 * 1024;
 const filterFlags = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
 const loginRefusals = [0x86, 0x87].map((code) => `connection: ${serverCodeToText(code)}`);
 
+/** Opaque value of a published message, passed to `onConfirmed` when the broker acknowledges it. */
 type Mark = object | undefined;
 
 /** One MQTT 5 connection of a simulated device. */
@@ -40,7 +41,7 @@ export class DeviceLink implements ClientOwner<Mark> {
   readonly #owner: LinkOwner;
   readonly #waiting: (readonly [ClientMessage, Mark])[] = [];
   #state: 'connecting' | 'ready' | 'ended' = 'connecting';
-  /** A broker may send a kept command before it confirms the filter. */
+  /** Messages received before the SUBACK. A broker may send a queued command before it confirms the subscription. */
   #early: (readonly [string, Uint8Array])[] | undefined;
 
   constructor(clock: Clock, connection: Connection, { name, password, filters }: LinkLogin, owner: LinkOwner) {
@@ -65,13 +66,13 @@ export class DeviceLink implements ClientOwner<Mark> {
     );
   }
 
-  /** It is sent by `proceed`. */
+  /** Queues a message, which `proceed` sends. */
   publish(topic: string, json: string, qos: 0 | 1, mark: Mark): void {
     if (this.#waiting.length >= waitingMax) this.#owner.onDropped('the broker is too slow');
     else this.#waiting.push([{ topic, payload: textToBytes(json), qos, retain: false }, mark]);
   }
 
-  /** Says good-bye. */
+  /** Sends the queued messages that fit, and disconnects gracefully. */
   end(): void {
     if (this.#state === 'ended') return;
     const wasReady = this.#state === 'ready';

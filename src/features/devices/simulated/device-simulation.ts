@@ -14,9 +14,9 @@ export interface SimulationStats {
   readonly writes: number;
   /** Commands and writes that got an error as reply. */
   readonly refusals: number;
-  /** Messages that the broker has refused, or that found no capacity because it was slow. */
+  /** Messages that the broker refused, or that were dropped because it was too slow. */
   readonly dropped: number;
-  /** Devices that download or install now, and the most that did so at one time. */
+  /** Devices that are downloading or installing now. `updatingMax` is the peak. */
   readonly updating: number;
   readonly updatingMax: number;
   readonly updated: number;
@@ -30,7 +30,7 @@ export interface SimulationStats {
 /** One simulated device, as it is now. */
 export interface SimulatedDevice {
   readonly isOnline: boolean;
-  /** It belongs to the share that fails. */
+  /** Whether the device is one of those selected by `failing`. */
   readonly isFailing: boolean;
   readonly values: Readonly<Record<string, unknown>>;
 }

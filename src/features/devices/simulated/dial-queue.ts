@@ -2,17 +2,19 @@ import type { Clock } from '../../../base/clock.js';
 import { Alarm } from '../../../base/time/alarm.js';
 import { RateLimit } from '../../../base/time/rate-limit.js';
 
-/** Something that waits for its turn to connect. */
+/** A device that waits in the queue to connect. */
 export interface Dialer {
   dial(): void;
 }
 
-/** Fewer than the 511 that the system keeps waiting for a server in Node.js. */
+/**
+ * Maximum number of concurrent connection attempts. It is below the default listen backlog of a Node.js server, 511.
+ */
 const connectingMax = 256;
-/** Connections begin in groups of this time. */
+/** Burst size of the rate limit, expressed as the time that it takes to refill. */
 const burstMs = 50;
 
-/** Lets devices connect at a rate, and slower if the broker does not keep up. */
+/** Limits the rate at which devices connect, and slows down further if the broker does not keep up. */
 export class DialQueue {
   readonly #clock: Clock;
   readonly #rate: RateLimit;
@@ -26,13 +28,13 @@ export class DialQueue {
     this.#alarm = new Alarm(clock, () => this.#proceed());
   }
 
-  /** `dial` is called later, never inside this call. */
+  /** Queues a dialer. Its `dial` is never called synchronously. */
   add(dialer: Dialer): void {
     this.#waiting.add(dialer);
     this.#plan();
   }
 
-  /** The dialer is connected, or has failed. */
+  /** Frees the slot of a dialer that has connected or failed. */
   release(dialer: Dialer): void {
     if (this.#connecting.delete(dialer)) this.#plan();
   }

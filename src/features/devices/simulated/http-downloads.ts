@@ -4,19 +4,19 @@ import { every } from '../../../base/time/every.js';
 import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import type { ConnectTls } from '../../../io/tls/tls-options.js';
 
-/** One request for the rest of a file. */
+/** One request for a file, from `offset` to its end. */
 export interface Download {
   readonly url: string;
   readonly offset: number;
   onBytes(offset: number, bytes: Uint8Array): void;
-  /** The last call, unless the download was cancelled. */
+  /** Called once when the download finishes or fails, but not if it was cancelled. */
   onEnd(error?: unknown): void;
 }
 
-/** A download ends if a whole period of this length passes without a byte. */
+/** A download is aborted if a whole period of this length passes without a byte. */
 const silentMs = 30_000;
 
-/** The downloads of all devices. Each takes an open file, so those above a limit wait. */
+/** Runs the HTTP downloads of all devices. Each needs a file descriptor, so downloads above `runningMax` are queued. */
 export class HttpDownloads {
   readonly #clock: Clock;
   readonly #tls: ConnectTls;
@@ -80,7 +80,7 @@ export class HttpDownloads {
         response.destroy();
         throw new ClusterError('rejected', `the server answers with status ${statusCode}`);
       }
-      // A server without ranges sends the whole file.
+      // A server that does not support ranges sends the whole file.
       if (statusCode === 200) at = 0;
       const pieces: AsyncIterable<Uint8Array> = response;
       for await (const bytes of pieces) {

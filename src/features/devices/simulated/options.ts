@@ -101,5 +101,5 @@ export const simulationFields = fields({
 /** Options of `simulateDevices`. */
 export interface SimulationOptions extends Given<typeof simulationFields> {}
 
-/** The options with their defaults. */
+/** The options with their defaults applied. */
 export type SimulationSettings = Resolved<typeof simulationFields>;

@@ -10,9 +10,10 @@ import { DialQueue } from './dial-queue.js';
 import type { SimulatedEvent } from './machine/device-plan.js';
 import type { SimulationSettings } from './options.js';
 
-/** What to do at the limit of open files. */
+/** Advice in the errors about the limit of open files. */
 export const filesAdvice = 'raise the limit with ulimit -n, or divide the devices among several processes';
 
+/** Error messages for the system error codes that mean that file descriptors or ports ran out. */
 const exhausted: Readonly<Record<string, string>> = {
   EMFILE: `this process may open no more files: ${filesAdvice}`,
   ENFILE: 'this machine may open no more files: raise its limit, or use several machines',
@@ -35,12 +36,15 @@ const countOf: Readonly<Partial<Record<SimulatedEvent['kind'], keyof Counts>>> =
   'update-failed': 'updatesFailed',
 };
 
-/** Longer than a dial, and than the wait of a closed connection for the other side. */
+/**
+ * Maximum time that `stop` waits for connections to close. It exceeds both the dial timeout and the time that a closing
+ * connection waits for its peer.
+ */
 const stopMs = 20_000;
-/** Every system has more ports than this for outgoing connections. */
+/** Lower bound on the number of ports that any system has for outgoing connections. */
 const portsLeast = 10_000;
 
-/** The devices of `simulateDevices`. */
+/** The simulation that `simulateDevices` returns. It owns the driver of each device, and collects their statistics. */
 export class RunningSimulation implements DeviceSimulation {
   readonly ids: readonly string[];
   readonly #context: DriverContext;
@@ -53,6 +57,7 @@ export class RunningSimulation implements DeviceSimulation {
   #lastProblem: string | undefined;
   #connections = 0;
   #isStopping = false;
+  /** The error that stopped the simulation, if any. */
   #fault: ClusterError | undefined;
 
   constructor(deps: SimulationDeps, ids: readonly string[], settings: SimulationSettings) {
@@ -90,7 +95,7 @@ export class RunningSimulation implements DeviceSimulation {
       };
       this.#drivers.set(id, new DeviceDriver(this.#context, traits, index));
     }
-    // Only now, because the code of the program above may throw.
+    // Start the devices only now, because the user's `password` and `behavior` callbacks above may throw.
     for (const driver of this.#drivers.values()) driver.tick();
   }
 
@@ -108,7 +113,7 @@ export class RunningSimulation implements DeviceSimulation {
 
   async online({ timeoutMs }: { readonly timeoutMs?: number } = {}): Promise<void> {
     const counts = this.#counts;
-    // A device that is provisioned connects twice.
+    // A device that needs provisioning connects twice.
     const waitMs = timeoutMs ?? 60_000 + Math.ceil((2000 * counts.devices) / this.#settings.rate);
     const isOver = (): boolean => counts.online === counts.devices || this.#isStopping;
     const isInTime = await waitUntil(this.#context.clock, waitMs, isOver, this.#listen);
@@ -154,7 +159,8 @@ export class RunningSimulation implements DeviceSimulation {
   #checkExhausted(cause: unknown): void {
     const code = findSystemCode(readField(cause, 'cause') ?? cause) ?? '';
     const text = exhausted[code];
-    // An address that this machine cannot use at all gives the same code as the last port.
+    // EADDRNOTAVAIL also occurs for an address that this machine cannot use at all. With few connections, it does not
+    // mean that the ports ran out.
     if (text === undefined || (code === 'EADDRNOTAVAIL' && this.#connections < portsLeast)) return;
     this.#fail(new ClusterError('overloaded', `${this.#counts.online} devices are online, and ${text}`, { cause }));
   }

@@ -18,13 +18,13 @@ import { isTopicLevel } from './machine/device-plan.js';
 import { simulationFields, type SimulationOptions, type SimulationSettings } from './options.js';
 import { filesAdvice, RunningSimulation } from './running-simulation.js';
 
-/** Open files of Node.js itself, and a few downloads. */
+/** File descriptors reserved for Node.js itself and a few downloads. */
 const filesReserve = 64;
 const downloadsMax = 200;
 const dialMs = 10_000;
 const levelRule = 'with 1 to 64 characters, and without / + #';
 
-/** `simulateDevices`. */
+/** Implements `simulateDevices`. */
 export async function startSimulation(options: SimulationOptions): Promise<DeviceSimulation> {
   const settings = read(simulationFields, options, { of: 'simulateDevices' });
   const product = typeof settings.product === 'string' ? await readOneProduct(settings.product) : settings.product;
@@ -44,7 +44,7 @@ export async function startSimulation(options: SimulationOptions): Promise<Devic
   return new RunningSimulation({ clock, plan, dials, downloads }, ids, settings);
 }
 
-/** The product of a file. Rejects with `invalid-options` unless it has exactly one. */
+/** Reads the product from a file. Rejects with `invalid-options` unless the file has exactly one. */
 export async function readOneProduct(file: string): Promise<ProductModel> {
   const models = await (await import('../products/product-files.js')).readProductFiles([file]);
   const [model, other] = models;
@@ -73,7 +73,7 @@ function createDials(clock: Clock, urls: readonly string[], tls: ConnectTls): re
   return urls.map((url) => {
     const [, scheme, host = ''] = /^(?:(mqtts?):\/\/)?([^@/]+)\/?$/.exec(url) ?? [];
     const address = findAddress(host, scheme === 'mqtts' ? 8883 : 1883);
-    // The text may have a password, so the message does not show it.
+    // The URL may contain a password, so the message omits it.
     if (address === undefined) {
       throw new ClusterError('invalid-options', 'give each broker as mqtt://HOST:PORT or mqtts://HOST:PORT');
     }

@@ -4,11 +4,17 @@ import { sliceToText } from '../../../../base/text.js';
 /** A variable-length integer. It is a `bigint` only if a number cannot hold it. */
 export type WireInteger = number | bigint;
 
-/** The fields of one Protocol Buffers message, by number. It shares memory with its bytes. Throws `protocol` for damaged bytes. */
+/**
+ * Reads the fields of one Protocol Buffers message by field number, without copying its bytes. Throws `protocol` if the
+ * bytes are malformed.
+ */
 export class WireMessage {
-  /** In bytes. */
+  /** Encoded size in bytes. */
   readonly size: number;
-  /** Two numbers for each field: its key, and where its value begins. Values are read when they are asked for. */
+  /**
+   * Index of the fields, with two numbers for each: its key (field number and wire type) and the offset of its value.
+   * Values are decoded on demand.
+   */
   readonly #fields: number[] = [];
   readonly #bytes: Uint8Array;
   #at: number;
@@ -65,7 +71,7 @@ export class WireMessage {
     }
   }
 
-  /** Goes to the last value of a field, if there is one. */
+  /** Moves the read position to the last value of a field. Returns false if the message does not have the field. */
   #seek(field: number, wireType: number): boolean {
     const fields = this.#fields;
     const key = field * 8 + wireType;
@@ -87,7 +93,9 @@ export class WireMessage {
     return new WireMessage(this.#bytes, this.#at, end);
   }
 
-  /** Goes to the content of a value, and returns where it ends. */
+  /**
+   * Moves the read position past the length prefix, if there is one, and returns the offset at which the value ends.
+   */
   #readEnd(wireType: number): number {
     const length = wireType === wireTypes.bytes ? this.#readNumber() : fixedLengths[wireType];
     if (length === undefined) throw damaged();
@@ -101,7 +109,7 @@ export class WireMessage {
     return this.#bytes.subarray(start, this.#at).reduceRight((sum, one) => (sum << 7n) | BigInt(one & 0x7f), 0n);
   }
 
-  /** Rounds above 2^53. */
+  /** Reads a varint. Values above 2^53 are rounded. */
   #readNumber(): number {
     let value = 0;
     for (let count = 0, factor = 1; count < 10; count += 1, factor *= 128) {
@@ -114,30 +122,30 @@ export class WireMessage {
   }
 }
 
-/** How a value is written. */
+/** Wire types of Protocol Buffers. */
 export const wireTypes = { integer: 0, double: 1, bytes: 2, float: 5 } as const;
 
-/** The error for more than `fieldsMax` of something. */
+/** Creates the error for a payload that exceeds `fieldsMax`. */
 export function tooMany(): ClusterError {
   return new ClusterError('too-large', `it has more than ${fieldsMax} metrics, rows or items`);
 }
 
-/** Most fields of a message, and items of an array. */
+/** Maximum number of fields in a message, and of items in an array. */
 export const fieldsMax = 50_000;
 const fixedLengths: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
 
-/** The error for bytes that do not follow the format. */
+/** Creates the error for a malformed payload. */
 export function damaged(): ClusterError {
   return new ClusterError('protocol', 'it is not a Sparkplug B payload');
 }
 
-/** The bytes of a field with an integer that is not negative, or with bytes of any length. */
+/** Encodes a field with a non-negative integer, or with length-prefixed bytes. */
 export function writeField(field: number, value: bigint | ArrayLike<number>): number[] {
   if (typeof value === 'bigint') return [...writeInteger(field * 8), ...writeInteger(value)];
   return [...writeInteger(field * 8 + 2), ...writeInteger(value.length), ...Array.from(value)];
 }
 
-/** The bytes of a field with a floating-point number of 4 or 8 bytes. */
+/** Encodes a field with a floating-point number of 4 or 8 bytes. */
 export function writeFloat(field: number, value: number, length: 4 | 8): number[] {
   const view = new DataView(new ArrayBuffer(length));
   if (length === 4) view.setFloat32(0, value, true);

@@ -26,20 +26,32 @@ import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
 /** The edge nodes of one connection, by `group/node`. */
 interface Edges {
   readonly byName: Map<string, Edge>;
+  /** Estimated memory of the edge nodes and their births. At most `birthBytesMax`. */
   bytes: number;
 }
 
+/** State of one edge node. */
 interface Edge {
   readonly all: Edges;
-  /** By device id. */
+  /** Current births of the edge node and of its devices, by device id. */
   readonly births: Map<string, Birth>;
-  /** Pairs a death with its birth. */
+  /** Birth/death sequence number of the last NBIRTH. An NDEATH with another number belongs to an earlier session. */
   bdSeq?: unknown;
+  /** Sequence number of the last message, used to detect gaps. */
   seq?: WireInteger | undefined;
+  /** Time of the last rebirth request. */
   askedAtMs: number;
 }
 
-/** A host of Sparkplug B. The group is the product, an edge node is a device, and its devices are its children, named `node/device`. */
+/**
+ * A Sparkplug B host application. The group is the product, an edge node is a device, and its devices are its children,
+ * named `node/device`.
+ *
+ * An edge node announces the names, aliases and types of its metrics in a *birth* message, and later data messages and
+ * commands depend on it. The protocol therefore stores the births of each connection in memory, until a death message
+ * or a new birth replaces them. If it sees a gap in the sequence numbers, a device without a birth or an unknown
+ * metric, it requests a rebirth, at most once per `rebirthPauseMs` for each edge node.
+ */
 export class SparkplugProtocol implements DeviceProtocol {
   readonly name = 'sparkplug';
   readonly filters: readonly string[] = ['spBv1.0/#'];
@@ -65,7 +77,8 @@ export class SparkplugProtocol implements DeviceProtocol {
     const place = findPlace(topic);
     if (place === undefined) return unknownTopic;
     if (isRetained !== true) return runSteps(this.#read(client, place, payload), place.origin.device);
-    // Sparkplug forbids retained births and deaths, because they cannot be put in order. An edge node that lives answers with a birth.
+    // Sparkplug forbids retained births and deaths, because they cannot be ordered. Ignore the payload and request a
+    // rebirth, which an edge node that is alive will send.
     const node = place.origin.via ?? place.origin.device;
     const all = this.#clients.get(client);
     if (all !== undefined && all.bytes + edgeBytes > birthBytesMax) return payloadFault(birthsFullText);
@@ -73,7 +86,7 @@ export class SparkplugProtocol implements DeviceProtocol {
     return edge.births.has(node.id) ? [] : this.#askForRebirth(edge, node);
   }
 
-  /** Only a birth brings a device online. */
+  /** A subscription identifies no device: only a birth brings a device online. */
   findCommandTarget(): undefined {
     return undefined;
   }
@@ -119,7 +132,7 @@ export class SparkplugProtocol implements DeviceProtocol {
     return type === 'DDEATH' ? first : yield* this.#readValues(edge, place, message, [...first]);
   }
 
-  /** `waiting` goes before the first report. */
+  /** Decodes the metrics into reports. The items in `waiting` are emitted before the first report. */
   *#readValues(edge: Edge, { type, origin }: Place, message: WireMessage, waiting: DecodedItem[]): Steps<Decoded> {
     const birth = edge.births.get(origin.device.id);
     const sentAt = message.integer(payloadFields.timestamp) ?? 0;
@@ -161,7 +174,7 @@ export class SparkplugProtocol implements DeviceProtocol {
     return this.#command(node, writeMetric({ name: 'Node Control/Rebirth', type: dataTypes.boolean }, true) ?? []);
   }
 
-  /** An edge node reports only changes, so a command has no certain reply. */
+  /** Encodes a command. No reply is expected, because an edge node reports only the values that change. */
   #command({ product, id }: DeviceRef, metrics: readonly number[]): EncodedCommand {
     const time = writeField(payloadFields.timestamp, BigInt(Math.floor(this.#clock.wallMs())));
     const topic = `spBv1.0/${product}/${id.includes('/') ? 'DCMD' : 'NCMD'}/${id}`;
@@ -170,6 +183,7 @@ export class SparkplugProtocol implements DeviceProtocol {
 }
 
 const rebirthPauseMs = 5000;
+/** Estimated memory of one `Edge`, without its births. */
 const edgeBytes = 600;
 const birthBytesMax = 64 * 1024 * 1024;
 const birthsFullText = 'the births of this connection take more than 64 MiB';
@@ -204,7 +218,10 @@ function changeBirths(edge: Edge, { type, origin }: Place, birth: Birth | undefi
   return [{ kind: 'online', ...origin }];
 }
 
-/** The will of an earlier connection can come after the next birth. */
+/**
+ * Handles an NDEATH. It is ignored if its `bdSeq` does not match, because the will of an earlier connection can arrive
+ * after the next birth.
+ */
 function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
   if (bdSeq !== undefined && edge.bdSeq !== undefined && bdSeq !== edge.bdSeq) return [];
   forget(edge, edge.births.keys());
@@ -213,7 +230,10 @@ function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
   return { kind: 'offline', ...origin };
 }
 
-/** A birth is complete before its device is online, because a kept command then needs its types. */
+/**
+ * Reads the birth and `bdSeq` of a birth or death message. The whole birth is read before the device goes online,
+ * because a queued command then needs its metric types.
+ */
 function* readAnnouncement(type: string, message: WireMessage): Steps<{ birth?: Birth | undefined; bdSeq?: unknown }> {
   const birth = type.endsWith('BIRTH') ? new Birth() : undefined;
   let bdSeq: unknown;
@@ -241,7 +261,10 @@ function reserve(all: Edges, bytes: number): void {
   all.bytes += bytes;
 }
 
-/** The STATE message of Sparkplug 3.0, for edge nodes that have this id as their primary host. Throws `invalid-options`. */
+/**
+ * Creates the STATE message of Sparkplug 3.0, for edge nodes that have this id as their primary host. Throws
+ * `invalid-options`.
+ */
 function createHostState(hostId: string): HostState {
   if (!/^[^/+#\p{Cc}]{1,128}$/u.test(hostId)) {
     throw optionError('protocol', 'give a host id without /, + and #, as in sparkplug:plant', hostId);

@@ -20,14 +20,17 @@ function orderToAttributes({ title, version, size, sha256 }: FirmwareFacts): Bod
   };
 }
 
-/** The shared attributes of a device: its settings, its desired values and its open update. The later ones count. */
+/**
+ * Returns the shared attributes of a device: its settings, its desired values and its pending firmware update. Later
+ * ones override earlier ones.
+ */
 export function toSharedAttributes({ settings, wanted, firmware }: DirectoryAnswer = {}): Body {
   return { ...settings, ...wanted?.values, ...(firmware && orderToAttributes(firmware)) };
 }
 
-/** The requests of devices for the chunks of their firmware. */
+/** Decodes the requests of devices for firmware chunks. */
 export class FirmwareMessages {
-  /** A device need name the size of its chunks only once for each request id. */
+  /** Last request id and chunk size of each client. A device needs to send the size only once for each request id. */
   readonly #sizes = new WeakMap<DeviceClient, { readonly id: string; readonly size: number }>();
 
   decode({ topic, payload, response }: TransportMessage, client: DeviceClient, device: DeviceRef): Decoded {
@@ -40,7 +43,7 @@ export class FirmwareMessages {
     const last = this.#sizes.get(client);
     const size = Number(text) || (last?.id === id ? last.size : 0);
     this.#sizes.set(client, { id, size });
-    // Such a chunk lies behind the end of every file.
+    // A clamped offset is past the end of any file.
     const offset = Math.min(size * Number(chunk), Number.MAX_SAFE_INTEGER);
     const asks = { kind: 'firmware-part', offset, length: size || undefined } as const;
     const answerTopic = `v2/fw/response/${id}/chunk/${Number(chunk)}`;
@@ -63,7 +66,7 @@ function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
-/** ThingsBoard sends both without a look at the subscriptions. */
+/** Builds the response with a chunk or an error. ThingsBoard sends both regardless of the client's subscriptions. */
 function toAnswer(topic: string, { part, error }: DirectoryAnswer = {}): Decoded {
   const message = { qos: 0, headers: {}, isAnswer: true, isPushed: true } as const;
   if (error !== undefined) {

@@ -6,13 +6,13 @@ import { isName, payloadFault, withFaults } from '../payloads.js';
 import { toSharedAttributes } from './firmware-messages.js';
 import { type Body, findKeys, findReports, pickKeys, reportsMax } from './thingsboard-payloads.js';
 
-/** The product of devices for which nobody names one. */
+/** Product of the devices that do not specify one. */
 export const usualProduct = 'thingsboard';
 
-/** The levels before each topic of a gateway. */
+/** Prefix of all topics of the gateway API. */
 export const gatewayBase = 'v1/gateway/';
 
-/** A message to the client that has asked. */
+/** Creates a JSON response to the client that sent the request. */
 export function answerWith(topic: string, value: unknown): DecodedItem {
   return { kind: 'send', message: { topic, payload: textToBytes(JSON.stringify(value)), qos: 1, headers: {} } };
 }
@@ -20,7 +20,7 @@ export function answerWith(topic: string, value: unknown): DecodedItem {
 const childrenMax = 1000;
 const namesRule = `a message of a gateway names up to ${childrenMax} devices, with 1 to 128 characters each`;
 
-/** The gateway API of ThingsBoard. Its payloads name the children. */
+/** Decodes the gateway API of ThingsBoard, whose payloads name the child devices. */
 export class GatewayMessages {
   readonly #children: ChildProducts;
 
@@ -28,7 +28,7 @@ export class GatewayMessages {
     this.#children = new ChildProducts(clock);
   }
 
-  /** `what` is the topic behind `v1/gateway/`. */
+  /** `what` is the part of the topic after `v1/gateway/`. */
   decode(client: DeviceClient, via: DeviceRef, what: string, body: unknown): Decoded {
     const [readOne, readEach] = [ofOneChild.get(what), ofEachChild.get(what)];
     if (readOne === undefined && readEach === undefined) return payloadFault(`the gateway API has no topic ${what}`);
@@ -40,7 +40,7 @@ export class GatewayMessages {
       const items: DecodedItem[] = [];
       const faults = ids.length < named.length ? [namesRule] : [];
       for (const id of ids) {
-        // As in ThingsBoard, the type counts only for a device that is not known yet.
+        // As in ThingsBoard, the type applies only to a device that is not known yet.
         const type =
           what === 'connect' && isName(body['type']) && body['type'] !== 'default' ? body['type'] : undefined;
         const device = { product: findProduct(id) ?? type ?? usualProduct, id };
@@ -56,6 +56,7 @@ export class GatewayMessages {
 
 type Read<Value> = (origin: DeviceOrigin, value: Value) => readonly DecodedItem[] | undefined;
 
+/** Readers of the topics whose payload names one child in its `device` field. */
 const ofOneChild = new Map<string, Read<Body>>([
   ['connect', (origin) => [{ kind: 'online', ...origin }]],
   ['disconnect', (origin) => [{ kind: 'offline', ...origin }]],
@@ -63,6 +64,7 @@ const ofOneChild = new Map<string, Read<Body>>([
   ['attributes/request', readRequest],
 ]);
 
+/** Readers of the topics whose payload has one key for each child. */
 const ofEachChild = new Map<string, Read<unknown>>([
   ['telemetry', findReports],
   [

@@ -6,10 +6,10 @@ import { isName, payloadFault } from '../payloads.js';
 import { usualProduct } from './gateway-messages.js';
 import { findLooseJson } from './thingsboard-payloads.js';
 
-/** A client without a login sends it, so it is small. */
+/** Maximum size of a provisioning request. It is small, because unauthenticated clients send it. */
 const requestBytesMax = 8192;
 
-/** Reads a request for a token. The key names the product. */
+/** Decodes a request for an access token. The key identifies the product. */
 export function decodeProvision(payload: Uint8Array): Decoded {
   const body = payload.length > requestBytesMax ? undefined : findLooseJson(payload);
   if (!isRecord(body)) {
@@ -20,7 +20,7 @@ export function decodeProvision(payload: Uint8Array): Decoded {
   if (typeof key !== 'string' || typeof secret !== 'string' || (id !== undefined && !isName(id))) {
     return payloadFault('give provisionDeviceKey, provisionDeviceSecret, and a deviceName of up to 128 characters');
   }
-  // A token that the device chooses could be that of another device, and would lock out both.
+  // A token chosen by the device could equal that of another device, which would lock out both.
   if (credentialsType !== 'ACCESS_TOKEN' || token !== '') {
     return toResponse({
       error: { code: 'invalid-value', message: 'this server gives only access tokens that it has chosen' },

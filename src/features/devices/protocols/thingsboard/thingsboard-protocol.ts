@@ -31,7 +31,10 @@ import {
   type TopicForm,
 } from './thingsboard-topics.js';
 
-/** The device API and the gateway API of ThingsBoard, with JSON. All devices have the same topics, so the user of a client is its device. */
+/**
+ * The device API and the gateway API of ThingsBoard, with JSON payloads. All devices use the same topics, so the user
+ * name of a client identifies its device.
+ */
 export class ThingsBoardProtocol implements DeviceProtocol {
   readonly name = 'thingsboard';
   readonly filters: readonly string[] = ['v1/devices/me/#', 'v1/gateway/#', 'v2/t/#', 'v2/a/#', 'v2/r/#'];
@@ -42,7 +45,10 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   readonly isJson = true;
   readonly #gateways: GatewayMessages;
   readonly #firmware = new FirmwareMessages();
-  /** A client gets each kind of message in the form in which it has subscribed. */
+  /**
+   * Topic form (long or short) in which each client subscribed to each kind of message. Messages to the client use that
+   * form.
+   */
   readonly #forms = new WeakMap<DeviceClient, Partial<Record<keyof TopicForm, TopicForm>>>();
 
   constructor(clock: { wallMs(): number }) {
@@ -56,7 +62,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const { topic, payload, response } = message;
     if (!isThingsBoardTopic(topic) || client.hasOtherTopics === true) return unknownTopic;
-    // The key names a product of the operator.
+    // Tenants cannot provision here, because the key identifies a product of the operator.
     if (topic === provisionTopic) return client.tenant === undefined ? decodeProvision(payload) : unknownTopic;
     const device = findDevice(client);
     if (device === undefined) return payloadFault('a device of ThingsBoard gives its access token as the user name');
@@ -110,7 +116,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
       }
       return toCommand(this.#topicOf(client, 'rpcResponse') + String(id), output);
     }
-    // Firmware reads the id as an integer of 32 bits.
+    // Device firmware parses the id as a 32-bit integer.
     const id = sequence % 2 ** 31;
     const request = { method: name, params: input ?? {} };
     if (via !== undefined) return toCommand(`${gatewayBase}rpc`, { device: device.id, data: { id, ...request } }, id);
@@ -139,11 +145,15 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     if (method !== 'getSessionLimits') {
       return { kind: 'event', device, event: 'rpc', data: { id: Number(id), method, params: params ?? null } };
     }
-    // The clients of ThingsBoard send nothing until this is answered. After an error they use their own defaults.
+    // ThingsBoard clients send nothing until they get a response to this call. After an error they use their own
+    // defaults.
     return answerWith(this.#topicOf(client, 'rpcResponse', form) + id, { error: 'this server names no limits' });
   }
 
-  /** Shared attributes are the settings, the desired values and the update of the device, and client attributes are its latest values. */
+  /**
+   * Handles an attribute request. Shared attributes are the settings, desired values and firmware update of the device.
+   * Client attributes are its latest values.
+   */
   #onAsk(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, body: Body): Decoded {
     const [clientKeys, sharedKeys] = [findKeys(body['clientKeys']), findKeys(body['sharedKeys'])];
     const unnamed = (clientKeys ?? sharedKeys) === undefined ? undefined : [];
@@ -170,7 +180,7 @@ const unknownTopic: DeviceFault = {
   why: 'it is not a topic of ThingsBoard, such as v1/devices/me/telemetry',
 };
 
-/** Firmware expects the status 200, not 204. */
+/** Empty response to an HTTP or CoAP request. Device firmware expects the status 200, not 204. */
 const accepted: DecodedItem = { kind: 'send', message: { topic: '', payload: emptyBytes, qos: 0, headers: {} } };
 
 function findDevice({ user = '' }: DeviceClient): DeviceRef | undefined {

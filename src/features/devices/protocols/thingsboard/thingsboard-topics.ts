@@ -2,7 +2,9 @@ import { textToBytes } from '../../../../base/text.js';
 import type { DeviceRequest, RequestRoute } from '../../api/device.js';
 import { downloadTopic } from './firmware-messages.js';
 
-/** The topics of one form of the device API. Those that end with a slash get the id of a request. */
+/**
+ * The topics of one form (long or short) of the device API. The request id is appended to those that end with a slash.
+ */
 export interface TopicForm {
   readonly telemetry: string;
   readonly attributes: string;
@@ -12,14 +14,14 @@ export interface TopicForm {
   readonly rpcResponse: string;
 }
 
-/** What a topic of the device API is for. */
+/** A parsed topic of the device API. */
 export interface DeviceTopic {
   readonly what: keyof TopicForm;
   readonly form: TopicForm;
   readonly id: string;
 }
 
-/** A device without a token asks for one on this topic. */
+/** Topic on which a device requests its access token. */
 export const provisionTopic = '/provision/request';
 
 const me = 'v1/devices/me';
@@ -62,14 +64,14 @@ export function isThingsBoardTopic(topic: string): boolean {
   );
 }
 
-/** Reads a topic of the device API, or a filter with a wildcard for the id. */
+/** Parses a topic of the device API, or a filter with a wildcard for the id. */
 export function findDeviceTopic(topic: string): DeviceTopic | undefined {
   const [, start = topic, id = ''] = /^(.*\/)(-?\d{1,16}|[+#])$/.exec(topic) ?? [];
   const found = byStart.get(start);
   return found === undefined || (id === '' && start.endsWith('/')) ? undefined : { ...found, id };
 }
 
-/** The HTTP and CoAP API has the token in its paths, and otherwise says the same as the topics. */
+/** Maps a request of the HTTP and CoAP API to the equivalent MQTT topic. The access token is part of the path. */
 export function findThingsBoardRoute(request: DeviceRequest): RequestRoute | undefined {
   const { path, method } = request;
   if (path === 'api/v1/provision' && method === 'send') return { topic: provisionTopic, isEnrolling: true };
@@ -93,7 +95,7 @@ function toRoute(token: string, what: string, { method, findQuery }: DeviceReque
   return { ...route, topic, waitMs: Number(findQuery('timeout') ?? 0) || Infinity };
 }
 
-/** Without a size the device gets the whole file. */
+/** Routes a firmware download. Without a `size`, the device gets the whole file. */
 function toDownload(findQuery: DeviceRequest['findQuery']): RequestRoute {
   const [title, version] = [findQuery('title'), findQuery('version')];
   const payloadAt = (offset: number, length: number): Uint8Array =>
