@@ -10,7 +10,7 @@ type Count = (filter: DeviceFilter) => Promise<Readonly<Record<DeviceState, numb
 
 const pauseMsMin = 500;
 
-/** The argument of `device want`. Throws `invalid-value`. */
+/** Validates the `values` argument of `device want`. Throws `invalid-value`. */
 export function toValues(given: unknown): Values {
   if (hasFields(given)) return given;
   throw new ClusterError('invalid-value', `give the desired values as a JSON object, such as '{"limit":80}'`);
@@ -22,7 +22,7 @@ export function unlistedToLine(property: string): string {
   return `warning: no product has the property ${name}, so no device with a model gets it; remove it with {${name}:null}`;
 }
 
-/** Shows progress until no online device of a target is pending. Rejects if one has refused, or if the time is over. */
+/** Shows progress until no online device of a target is pending. Rejects if a device has refused, or on timeout. */
 export async function awaitSync(work: GuestWork, target: string, waitMs: number, count: Count): Promise<void> {
   const { terminal } = work;
   const { clock } = terminal;
@@ -34,7 +34,7 @@ export async function awaitSync(work: GuestWork, target: string, waitMs: number,
   };
   for (let shown = ''; ;) {
     const begunMs = clock.now();
-    // In this order, a device that ends its write meanwhile is not missed.
+    // Count in this order, so that a device whose write finishes in between is not missed.
     const [pending, refused, synced] = [
       await countAll('pending'),
       await countAll('refused'),
@@ -58,7 +58,7 @@ export async function awaitSync(work: GuestWork, target: string, waitMs: number,
     }
     if (text !== shown) terminal.note(text);
     shown = text;
-    // A count reads all records, so it must leave most of the time to the writes.
+    // A count reads all records, so pause long enough to leave most of the time to the writes.
     await work.pause(Math.min(endMs - clock.now(), Math.max(pauseMsMin, 3 * (clock.now() - begunMs))));
   }
 }

@@ -16,7 +16,7 @@ import { hasValues, noWish, optionsOf, type Wish } from './machine/wish.js';
 import { hasProperty } from './wish-checks.js';
 import { isRemoved, type WishRows } from './wish-table.js';
 
-/** A wish that applies to a device. */
+/** Desired values that apply to a device: its own, or those of one of its labels or of its product. */
 interface Layer {
   readonly wish: Wish;
   readonly isOfLabel: boolean;
@@ -25,15 +25,22 @@ interface Layer {
 const labelsMax = 16;
 const cachedMax = 256;
 
-/** This node's copy of the wishes for products and labels, and what follows from them for a device. They stay encoded, which takes far less memory. */
+/**
+ * This node's cache of the desired values of products and labels. It merges them with a device's own desired values
+ * into the `Goal` of that device. The rows stay encoded, which takes far less memory.
+ */
 export class KnownWishes {
   readonly #products: DirectoryContext['products'];
   readonly #throttle: TurnBudget;
   readonly #wire: DirectoryWire;
-  /** With the removed ones. */
+  /** Encoded rows by target, including tombstones. */
   #rows: ReadonlyMap<string, Uint8Array> = new Map();
+  /** Targets in `#rows` that are not tombstones. */
   readonly #wanting = new Set<string>();
-  /** Devices with the same product and labels share one goal. */
+  /**
+   * Cache of goals. Devices with the same product and labels share one goal, unless they have desired values of their
+   * own.
+   */
   readonly #goals = new Map<string, { readonly product: Product | undefined; readonly goal: Goal | undefined }>();
 
   constructor({ products, throttle }: Pick<DirectoryContext, 'products' | 'throttle'>, wire: DirectoryWire) {
@@ -42,7 +49,10 @@ export class KnownWishes {
     this.#wire = wire;
   }
 
-  /** Returns the tenants whose wishes have changed. `undefined` stands for the operator. */
+  /**
+   * Replaces all rows. Returns the tenants whose desired values have changed, where `undefined` stands for the
+   * operator.
+   */
   replace(rows: ReadonlyMap<string, Uint8Array>): ReadonlySet<string | undefined> {
     const tenants = new Set<string | undefined>();
     for (const target of this.#wanting) {
@@ -60,13 +70,13 @@ export class KnownWishes {
     return tenants;
   }
 
-  /** Also a removed one. */
+  /** Returns the desired values of a target, which may be a tombstone. */
   find(target: string): Wish {
     const bytes = this.#rows.get(target);
     return bytes === undefined ? noWish : this.#wire.decode(bytes);
   }
 
-  /** The wishes that are missing in these rows, or older there. */
+  /** Returns the cached rows that are missing from `rows`, or are older there. */
   listNewerThan(rows: WishRows): WishRows {
     const others = new Map(rows);
     return [...this.#rows].filter(([target, bytes]) => {
@@ -76,7 +86,7 @@ export class KnownWishes {
     });
   }
 
-  /** Sorted by target. */
+  /** Lists the selected targets that have desired values, sorted by target. */
   list(isAsked: (target: string) => boolean): readonly WantedValues[] {
     return [...this.#wanting]
       .filter(isAsked)
@@ -84,7 +94,7 @@ export class KnownWishes {
       .map((target) => Object.assign({ target }, this.find(target)));
   }
 
-  /** `undefined` if nothing is wanted of the device. It runs for each write of a record. */
+  /** Returns the goal of a device, or `undefined` if it has no desired values. Runs for each write of a record. */
   findGoal(name: string, { entry, wish }: DeviceRecord): Goal | undefined {
     const targets = this.#wanting.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
     const own = hasValues(wish) ? wish : undefined;
@@ -96,7 +106,8 @@ export class KnownWishes {
     if (cached !== undefined && cached.product === product) return cached.goal;
     const labels = targets.filter(isLabelSelector);
     const used = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
-    // The wishes can be far larger than the record, by which the caller has weighed this device.
+    // Charge for decoding the rows. They can be far larger than the record, from which the caller estimated the cost of
+    // this device.
     this.#throttle.spend(used.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice);
     const layers = [
       ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),
@@ -109,20 +120,20 @@ export class KnownWishes {
     return goal;
   }
 
-  /** The strongest first: the labels by their names, then the product. */
+  /** Lists the targets that apply to a device in order of precedence: its labels by name, then its product. */
   #listTargets(name: string, labels: Readonly<Record<string, string>>): readonly string[] {
     const tenant = findTenant(name);
     const ofLabels = Object.keys(labels)
       .toSorted()
       .map((label) => toClusterName(tenant, `${label}=${labels[label]}`))
-      // The name of a label can look like that of a tenant's label.
+      // Check with `selects`, because a label's name can look like the name of a tenant's label.
       .filter((target) => this.#wanting.has(target) && isLabelSelector(target) && selects(target, name, labels));
     const ofProduct = `${name.slice(0, name.indexOf('/'))}/*`;
     return this.#wanting.has(ofProduct) ? [...ofLabels, ofProduct] : ofLabels;
   }
 }
 
-/** For each property, the first layer that has it counts. */
+/** Merges the layers into a goal. For each property, the first layer that has it wins. */
 function joinLayers(
   layers: readonly Layer[],
   product: Product | undefined,
@@ -160,7 +171,9 @@ function lacksProperty(product: Product | undefined, name: string): boolean {
   return product?.model.properties !== undefined && !hasProperty(product, name);
 }
 
-/** The model converts a value as it converts the reports that it is compared with. */
+/**
+ * Validates a desired value. The model converts it in the same way as the reported values with which it is compared.
+ */
 function checkValue(product: Product | undefined, name: string, value: unknown): { value: unknown } | { why: string } {
   const checked = product?.checkCommand('write', { [name]: value });
   if (checked?.isRefused === true) return { why: checked.why ?? name };

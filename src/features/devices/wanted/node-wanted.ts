@@ -24,14 +24,17 @@ import {
 import { WishTable } from './wish-table.js';
 import { deviceMetrics } from '../device-metrics.js';
 
-/** See `wantedCode`. */
+/** Entry point of the lazily loaded desired-state code (`wantedCode`). */
 export function extend(host: FeatureHost): (parts: WantedParts) => RunningWanted {
   return (parts) => new NodeWanted(host, parts);
 }
 
 const restoredAtOnce = 64;
 
-/** Desired state on one node: it takes changes, follows the table of wishes, and looks after its share of the devices. */
+/**
+ * Desired state on one node. It applies changes, keeps its cache in sync with the table of products and labels
+ * (`WishTable`), and reconciles the devices whose records this node owns (`WantedRecords`).
+ */
 class NodeWanted implements RunningWanted {
   readonly known: Promise<void>;
   readonly #parts: WantedParts;
@@ -42,8 +45,9 @@ class NodeWanted implements RunningWanted {
   readonly #rounds: Rounds;
   readonly #metrics: CounterMetrics;
   readonly #inTurn = createSerializer();
-  /** A reading that has not begun yet. It serves all who ask until then. */
+  /** A queued read of the table that has not started yet. All callers of `refresh` share it until it starts. */
   #nextReading: Promise<void> | undefined;
+  /** Digest of the table at the last read. The owner sends no rows while it still matches. */
   #digest: number | undefined;
   #onKnown: () => void = () => undefined;
 
@@ -119,18 +123,22 @@ class NodeWanted implements RunningWanted {
     const { owner, deps } = this.#parts;
     if (kind === 'device') return owner.call(name, 'want', change);
     const result = await this.#table.call(name, 'change', { ...change, known: this.#wishes.find(name) });
-    // The caller may count the pending devices next. The owner of the table tells a node that does not answer now.
+    // Refresh all nodes now, because the caller may count the pending devices next. The owner of the table later
+    // notifies any node that does not respond.
     await deps.holders.refreshWishes();
     return result;
   }
 
-  /** A device without an entry is forgotten after some days offline, and its wish would go with it. */
+  /**
+   * Creates a directory entry for a device that has connected but has none. Otherwise it would be deleted after some
+   * days offline, along with its desired values.
+   */
   async #register(name: string): Promise<void> {
     const { entry, claim } = (await this.#parts.owner.call(name, 'get', {})).record;
     if (entry === undefined && claim !== undefined) await this.#parts.put(name);
   }
 
-  /** Runs at the owner of the device's record. */
+  /** Changes the desired values of one device. Runs on the owner of the device's record. */
   async #changeOwned(name: string, change: WishChange): Promise<{ readonly wish: Wish; readonly isChanged: boolean }> {
     const { context, owner, deps } = this.#parts;
     const before = owner.records.read(name);
@@ -138,7 +146,7 @@ class NodeWanted implements RunningWanted {
       throw new ClusterError('not-found', `the cluster knows no device ${name}; add it with scalebus device put`);
     }
     const present = before.wish ?? noWish;
-    // A merge drops a wish that is older than a removal.
+    // The timestamp must not precede the last removal of the device, or a merge would drop the values.
     const wish = changeWish(present, change, Math.max(context.clock.wallMs(), (before.removed ?? 0) / 1000));
     if (wish === present) return { wish, isChanged: false };
     checkSize(wish.values);
@@ -156,7 +164,8 @@ class NodeWanted implements RunningWanted {
   async #read(): Promise<void> {
     const { digest, isPartial, rows } = await this.#table.call('table', 'read', this.#digest);
     if (rows === undefined) return;
-    // Both replicas of the table are lost, or in the other half of the cluster. Each node that has read it is a further copy.
+    // A partial table means that both of its replicas are lost, or are on the other side of a partition. Restore it
+    // from this node's cache.
     const lost = isPartial ? this.#wishes.listNewerThan(rows) : [];
     for (let at = 0; at < lost.length; at += restoredAtOnce) {
       await this.#table.call('table', 'restore', lost.slice(at, at + restoredAtOnce));
@@ -164,7 +173,7 @@ class NodeWanted implements RunningWanted {
     const tenants = this.#wishes.replace(new Map([...rows, ...lost]));
     this.#digest = digest;
     const { records } = this.#parts.owner;
-    // Before the first reading no record was reviewed, because each would have seemed to have no goal.
+    // No record was reviewed before the first read, because each would have seemed to have no goal.
     if (records.reviewer === undefined) this.#records.walkAll();
     else this.#records.walkTenants(tenants);
     records.reviewer = this.#records;

@@ -3,27 +3,30 @@ import { endsInTime } from '../../../base/time/waiting.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
 
-/** The placement role that has the wishes for products and labels. A cluster that has never wanted anything does not have it. */
+/**
+ * Placement role that stores the desired values of products and labels. It does not exist in a cluster that has never
+ * used desired state.
+ */
 export const wishRole = 'wanted-state';
 
 /** Desired state on a node that has loaded it. */
 export interface RunningWanted {
-  /** Resolves when the wishes were read for the first time. It never rejects. */
+  /** Resolves when the desired values have been read for the first time. Never rejects. */
   readonly known: Promise<void>;
   want(target: unknown, values: unknown, options: WantOptions): Promise<WantedValues>;
   unwant(target: unknown): Promise<boolean>;
-  /** Without a target, those of the products and labels of this tenant. */
+  /** Lists the desired values of a target or, without a target, of all products and labels of the tenant. */
   list(target: unknown, tenant: string | undefined): Promise<readonly WantedValues[]>;
-  /** Reads the wishes again. */
+  /** Reads the desired values of products and labels again. */
   refresh(): Promise<void>;
   onMembersChanged(): void;
   stop(): void;
 }
 
-/** Questions wait this long after a start for the wishes. */
+/** Maximum time after a start for which queries wait for the first read of the desired values. */
 const startMs = 5000;
 
-/** Loads desired state when this node or another one first uses it. */
+/** Loads the desired-state code lazily, when this node or another one first uses it. */
 export class WantedGate {
   readonly #context: DirectoryContext;
   readonly #load: () => Promise<() => RunningWanted>;
@@ -38,17 +41,19 @@ export class WantedGate {
     this.#load = load;
   }
 
-  /** False while the cluster has never wanted anything. */
+  /** False as long as the cluster has never used desired state. */
   get isOpen(): boolean {
     return this.#opening !== undefined;
   }
 
-  /** The cluster has wishes, and this node has not read them yet. */
+  /** Whether the cluster uses desired state, but this node has not read the desired values yet. */
   get isBehind(): boolean {
     return this.isOpen && !this.#isKnown;
   }
 
-  /** While it is there, an answer about devices should wait for it. It never rejects. */
+  /**
+   * Defined until the first read has finished or timed out. Queries about devices should wait for it. Never rejects.
+   */
   get starting(): Promise<unknown> | undefined {
     return this.#starting;
   }
@@ -81,7 +86,7 @@ export class WantedGate {
   }
 }
 
-/** The error of a question that needs the wishes before a node has read them. */
+/** Creates the error for a query that needs the desired values before this node has read them. */
 export function wishesOutOfReach(): ClusterError {
   return new ClusterError('unavailable', 'the desired values are out of reach at the moment');
 }

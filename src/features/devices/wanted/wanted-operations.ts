@@ -17,7 +17,7 @@ import { count, service } from '../operation-inputs.js';
 import { toClusterScope } from '../tenant-calls.js';
 
 type Wanting = WantOptions & { readonly target: string; readonly values: Readonly<Record<string, unknown>> };
-/** `tenant` says whose products and labels are listed. */
+/** Input of the list operation. `tenant` selects whose products and labels are listed. */
 type Asking = Scoped<{ readonly target?: string; readonly tenant?: string }>;
 
 const want = { ...defineWire(service, 'want', call<Scoped<Wanting>, WantedValues>(idempotent)), findAble };
@@ -37,7 +37,7 @@ const options = {
   ),
 };
 
-/** What people and tools can ask about desired state. */
+/** Management operations on desired state. */
 export const wantedOperations = [
   defineOperation({
     right: ['manage', 'devices'],

@@ -13,7 +13,10 @@ import { type PlannedWrite, reviewSync } from './machine/device-sync.js';
 import { DueNames } from './machine/due-names.js';
 import { type Reviewed, WantedWriter } from './wanted-writer.js';
 
-/** What one node holds in memory, however many devices are pending. */
+/**
+ * Bounds on the memory that one node uses, however many devices are pending. `lateMs` is the delay before a slot is
+ * scanned again for the devices that did not fit.
+ */
 export const wantedLimits = { writesMax: 512, readyMax: 8192, waitingMax: 50_000, lateMs: 300_000 };
 
 const walksMax = 16;
@@ -21,8 +24,17 @@ const retryMs = 5000;
 const noValues: ReadonlyMap<string, unknown> = new Map();
 
 /**
- * Keeps the devices whose records this node owns at their goals. Each write of a record passes here, and a walk through the records follows each
- * change of the wishes. A device that is in sync or away has no timer and no entry.
+ * Reconciles the devices whose records this node owns with their desired values.
+ *
+ * `OwnedRecords` passes each record through `revise` before writing it, which updates the record's sync state and
+ * schedules a write to the device if one is needed. When desired values or products change, or a slot is loaded, a
+ * *walk* scans the slot and revises its records.
+ *
+ * A device that needs a write waits in `#due`, and is in `#writing` during the attempt. Invariants:
+ * - At most one attempt runs for each device, and at most one walk for each slot.
+ * - A device that is in sync or offline has no timer and no entry.
+ * - Memory is bounded by `wantedLimits`. The records are the source of truth, so a device that does not fit into `#due`
+ *   is found again by a later walk.
  */
 export class WantedRecords implements RecordReviewer {
   readonly #context: DirectoryContext;
@@ -31,18 +43,25 @@ export class WantedRecords implements RecordReviewer {
   readonly #writer: WantedWriter;
   readonly #due = new DueNames(wantedLimits);
   readonly #writing = new Set<string>();
-  /** Slots that need a walk as soon as there is capacity, each with the first change that it lacks. With 0, the walk reviews all records. */
+  /**
+   * Slots that wait for a walk, each with the number of the first change that it has not seen. With 0, the walk reviews
+   * all records.
+   */
   readonly #toWalk = new Map<number, number>();
-  /** The number of the last change of each tenant's wishes. `undefined` stands for the operator. */
+  /** Number of the last change to each tenant's desired values. `undefined` stands for the operator. */
   readonly #lastChanges = new Map<string | undefined, number>();
+  /** Counter that numbers the changes of desired values, starting at 1. */
   #changes = 0;
-  /** Slots whose stored states may be behind, each with the first change that no walk has begun to store. */
+  /**
+   * Slots whose stored sync states may be outdated, each with the number of the first change for which no walk has
+   * started.
+   */
   readonly #stale = new Map<number, number>();
-  /** The count of changes of the products at the last walk that they have caused. */
+  /** Value of `products.changes` at the last `walkAll`. */
   #modelChanges: number;
-  /** True for a slot that was stale when its walk began. */
+  /** Slots with a running walk. The value is true if the slot was stale when the walk began. */
   readonly #walking = new Map<number, boolean>();
-  /** Slots with devices that `#due` had no capacity for, or whose walk has failed. */
+  /** Slots to walk when `#lateAlarm` fires: they have devices that did not fit into `#due`, or their walk failed. */
   readonly #late = new Set<number>();
   readonly #alarm: Alarm;
   readonly #lateAlarm: Alarm;
@@ -61,7 +80,7 @@ export class WantedRecords implements RecordReviewer {
     });
   }
 
-  /** The devices that this node has in memory for their writes. */
+  /** Number of devices that wait for a write or are being written to. */
   get size(): number {
     return this.#due.size + this.#writing.size;
   }
@@ -95,13 +114,16 @@ export class WantedRecords implements RecordReviewer {
     this.#walkSoon(slot);
   }
 
-  /** Reviews all records if a product has changed, because its model has a part in each goal. */
+  /** Reviews all records if a product has changed, because each goal depends on the product's model. */
   followModels(): void {
     const { changes } = this.#context.products;
     if (changes !== this.#modelChanges) this.walkAll();
   }
 
-  /** The wishes of these tenants have changed. The records of the others are not read, so that one tenant cannot keep the nodes busy with them. */
+  /**
+   * Reviews the records of the tenants whose desired values have changed. Other records are not read, so that one
+   * tenant cannot keep the nodes busy with them.
+   */
   walkTenants(tenants: ReadonlySet<string | undefined>): void {
     this.#changes += 1;
     for (const tenant of tenants) this.#lastChanges.set(tenant, this.#changes);
@@ -112,7 +134,7 @@ export class WantedRecords implements RecordReviewer {
     this.#alarm.set(0);
   }
 
-  /** Any goal may have changed. */
+  /** Reviews all records that this node owns. */
   walkAll(): void {
     this.#modelChanges = this.#context.products.changes;
     for (const slot of this.#records.role.owned()) this.onLoaded(slot);
@@ -124,7 +146,10 @@ export class WantedRecords implements RecordReviewer {
     this.#lateAlarm.stop();
   }
 
-  /** With `isAsked`, a device without a record gets the values of its product too: its first question can come before the update about its connection. */
+  /**
+   * Computes the goal, sync state and next write of a device. With `isAsked`, a device without a record also gets the
+   * values of its product, because its first request can arrive before the update about its connection.
+   */
   #review(name: string, record: DeviceRecord, isAsked = false): Reviewed {
     const goal = isAsked || isKnown(record) ? this.#wishes.findGoal(name, record) : undefined;
     const { claim, sync } = record;
@@ -140,7 +165,7 @@ export class WantedRecords implements RecordReviewer {
   }
 
   #plan(name: string, write: Pick<PlannedWrite, 'dueMs'> | undefined): void {
-    // The end of the attempt plans the next one.
+    // The running attempt schedules the next one when it ends.
     if (this.#writing.has(name)) return;
     if (write === undefined) return this.#due.delete(name);
     const nowMs = this.#context.clock.wallMs();
@@ -176,7 +201,7 @@ export class WantedRecords implements RecordReviewer {
       if (this.#walking.size >= walksMax || !this.#due.hasCapacity) break;
       if (!this.#walking.has(slot)) void this.#walk(slot, change);
     }
-    // The two clocks differ by fractions of a millisecond.
+    // Wait at least 1 ms, because the wall clock and the monotonic clock differ by fractions of a millisecond.
     this.#wake(Math.max(1, this.#due.nextMs - nowMs));
   }
 
@@ -216,7 +241,9 @@ export class WantedRecords implements RecordReviewer {
     this.#alarm.set(0);
   }
 
-  /** Takes as many names as one turn has capacity for, and stores the states that have changed with one write. */
+  /**
+   * Removes as many names as fit into one event loop turn, and stores their changed sync states with a single write.
+   */
   async #reviewSome(names: string[]): Promise<void> {
     const records = this.#records;
     const taken: string[] = [];

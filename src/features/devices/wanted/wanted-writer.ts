@@ -11,18 +11,15 @@ import type { Claim } from '../machine/presence.js';
 import { beginWrite, endWrite, type Goal, type Review, type WriteEnd } from './machine/device-sync.js';
 import { optionsOf, type Values } from './machine/wish.js';
 
-/** A review with the goal that it is about. */
+/** A review together with the goal on which it is based. */
 export type Reviewed = Review & { readonly goal: Goal | undefined };
 
 const answerMs = 10_000;
-/**
- * In the budget of the directory, updating a record and sending a command each count as one usual device. No measurement is recorded for them; they
- * date from commit a0120e27f.
- */
+/** Costs in the directory's work budget: updating a record and sending a command each count as one typical device. */
 const recordCost = 1;
 const commandCost = 1;
 
-/** Makes one attempt to bring a device to its goal, from the owner of its record. */
+/** Writes the desired values to a device, one attempt at a time. Runs on the owner of the device's record. */
 export class WantedWriter {
   readonly #context: DirectoryContext;
   readonly #owner: DirectoryOwner;
@@ -56,7 +53,7 @@ export class WantedWriter {
       return;
     }
     const begun = beginWrite(sync, claim.session, clock.wallMs(), random);
-    // An owner that has lost the slot fails here, and so sends no old values.
+    // Store the attempt first: an owner that has lost the slot fails here, and so never sends outdated values.
     await records.write([{ name, before, after: { ...before, sync: begun } }]);
     count('wanted-written');
     const outcome = await this.#sendAll(name, claim, write.values);
@@ -72,7 +69,10 @@ export class WantedWriter {
     if (ended !== present.sync) await records.write([{ name, before: present, after: { ...present, sync: ended } }]);
   }
 
-  /** Values can wait at the node of the device for longer than a pause. Without them, a device that has reported in time would get the write again. */
+  /**
+   * Before a retry, fetches the values that the device's node has not forwarded yet. They can be buffered for longer
+   * than the backoff, and a device that has reported in time would get the write again.
+   */
   async #fetchValues(name: string): Promise<void> {
     const { records } = this.#owner;
     const record = records.read(name);
@@ -83,12 +83,15 @@ export class WantedWriter {
       .catch((error: unknown) => reportRetry(this.#context, error));
     if (unsent === undefined || unsent.values.length === 0) return;
     await this.#context.throttle.awaitTurn(recordCost + records.weigh(name));
-    // With another connection, the name may belong to another device by now.
+    // Apply the values only if the connection is unchanged. Otherwise the name may belong to another device by now.
     const update = { name, claim: undefined, activity: { values: unsent.values, log: [] } };
     if (records.read(name).claim?.session === claim.session) await this.#owner.tell([update]);
   }
 
-  /** Some protocols write only one property at a time, and one wrong value must not hold back the others. */
+  /**
+   * Sends all values in one write, and one by one if that is invalid. Some protocols write only one property at a time,
+   * and one invalid value must not block the others.
+   */
   async #sendAll(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
     if ((await this.#context.hold.isUpdating?.(name)) === true) return failure('overloaded', 'it updates its firmware');
     const whole = await this.#send(name, claim, values);
@@ -104,7 +107,7 @@ export class WantedWriter {
   }
 
   async #send(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
-    // The code of a protocol may change its input, and many devices share these values.
+    // Pass a deep copy, because a protocol may modify its input, and many devices share these values.
     const input: unknown = JSON.parse(JSON.stringify(values));
     const note = beginNote(this.#context, name, { name: 'write', input: values, node: this.#context.self.name });
     const outcome = await this.#sender.send(name, claim, {

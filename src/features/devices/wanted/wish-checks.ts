@@ -11,7 +11,10 @@ import { isSmall } from '../directory/activity.js';
 import { findName, nameToRef } from '../directory/device-name.js';
 import type { Values, Wish, WishChange } from './machine/wish.js';
 
-/** What a wish is for. `name` is written as in the right `devices`. */
+/**
+ * The device, product or label to which desired values apply. `name` has the same syntax as in the `devices`
+ * permission.
+ */
 export interface Target {
   readonly kind: 'device' | 'product' | 'label';
   readonly name: string;
@@ -21,7 +24,7 @@ const propertiesMax = 64;
 const labelLengthMax = 256;
 const optionNames: ReadonlySet<string> = new Set(['tolerance', 'confirm']);
 
-/** Throws `invalid-value`. */
+/** Parses a target. Throws `invalid-value`. */
 export function toTarget(given: unknown): Target {
   if (typeof given === 'string' && given.length <= labelLengthMax && isLabelSelector(given) && !given.endsWith('=')) {
     return { kind: 'label', name: given };
@@ -32,31 +35,34 @@ export function toTarget(given: unknown): Target {
   throw new ClusterError('invalid-value', text);
 }
 
-/** Throws `invalid-value` if the product or the label of a tenant reads as a name in the cluster. No resource can have such a name. */
+/**
+ * Throws `invalid-value` if a tenant's product or label itself begins with a tenant prefix. No resource can have such a
+ * name.
+ */
 export function checkOwnName({ kind, name }: Target): void {
   if (kind === 'device' || findTenant(toOwnName(name)) === undefined) return;
   throw new ClusterError('invalid-value', 'give a product or a label that does not begin with tenant--');
 }
 
-/** Checks what a caller gave. Throws `invalid-value`, `invalid-options` or `too-large`. */
+/** Validates the values and options of a caller. Throws `invalid-value`, `invalid-options` or `too-large`. */
 export function toChange(values: unknown, options: WantOptions): WishChange & { readonly values: Values } {
   checkOptionNames(options, optionNames, 'want');
   const { tolerance = 0, confirm = 'report' } = options;
   checkNumber('tolerance', tolerance, 0, 1e15);
   checkWord('confirm', confirm, new Set(['report', 'delivery']));
-  // A change may remove each property and set as many others.
+  // Allow twice the limit, because one change may remove all properties and set as many others.
   if (hasFields(values)) checkSize(values, 2 * propertiesMax);
   if (!hasFields(values) || Object.keys(values).length === 0) {
     throw new ClusterError('invalid-value', 'give the desired values as an object, such as {"limit":80}');
   }
   const fault = findJsonFault(values);
   if (fault !== undefined) throw new ClusterError('invalid-value', `values.${fault.path}: ${fault.why}`);
-  // What JSON loses, such as `undefined`, no device could report.
+  // Drop whatever JSON cannot represent, such as `undefined`, because no device could report it.
   const plain: unknown = JSON.parse(JSON.stringify(values));
   return { values: hasFields(plain) ? plain : {}, tolerance, confirm };
 }
 
-/** Throws `too-large`. The limits are within those of the latest values, with which the wanted ones are compared. */
+/** Throws `too-large`. The limits are within those of the latest values, with which the desired values are compared. */
 export function checkSize(values: Wish['values'], countMax: number = propertiesMax): void {
   const names = Object.keys(values);
   if (names.length <= countMax && names.every(({ length }) => length <= 256) && isSmall('', values)) return;
@@ -64,7 +70,10 @@ export function checkSize(values: Wish['values'], countMax: number = propertiesM
   throw new ClusterError('too-large', text);
 }
 
-/** Throws `invalid-value` if the model refuses a value. A label can have devices of any product, so one model that takes the value is enough. */
+/**
+ * Throws `invalid-value` if the model refuses a value. Devices of any product can have a label, so for a label one
+ * model that accepts the value is enough.
+ */
 export function checkByModels({ kind, name }: Target, values: Values, products: Products): void {
   const own = kind === 'label' ? undefined : products.find(nameToRef(name).product);
   const all = kind === 'label' ? listBeside(name, products) : [];
@@ -81,19 +90,22 @@ export function checkByModels({ kind, name }: Target, values: Values, products: 
   }
 }
 
-/** The properties for a label that no model has. They are no error, because a device without a model gets them. */
+/**
+ * Lists the properties set for a label that no model defines. They are not an error, because a device without a model
+ * gets them.
+ */
 export function listUnlisted({ kind, name }: Target, values: Values, products: Products): readonly string[] {
   const all = kind === 'label' ? listBeside(name, products) : [];
   if (all.every(({ model }) => model.properties === undefined)) return [];
   return Object.keys(values).filter((one) => values[one] !== null && !all.some((product) => hasProperty(product, one)));
 }
 
-/** The products whose devices can have a label. */
+/** Lists the products of the tenant to which a label belongs. */
 function listBeside(label: string, products: Products): readonly Product[] {
   return products.all().filter(({ model }) => findTenant(model.name) === findTenant(label));
 }
 
-/** Says whether the model of a product lists a property. */
+/** Whether the model of a product lists a property. */
 export function hasProperty({ model }: Product, property: string): boolean {
   return Object.hasOwn(model.properties ?? {}, property);
 }

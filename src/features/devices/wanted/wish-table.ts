@@ -13,25 +13,27 @@ import { changeWish, hasValues, noWish, type Wish, type WishChange } from './mac
 import { wishRole } from './wanted-gate.js';
 import { checkSize } from './wish-checks.js';
 
-/** Encoded wishes with their targets. */
+/** Rows of the table: a target and its encoded desired values. */
 export type WishRows = readonly (readonly [target: string, wish: Uint8Array])[];
 
 type KnownChange = WishChange & { readonly known: Wish };
 
-/** The calls to the owner of the table: the input and the answer of each. */
+/** The calls to the owner of the table, each with its input and its result. */
 interface TableCalls {
-  /** `known` is the caller's copy of the wish, for an owner that has begun without it. */
+  /**
+   * Changes one target. `known` is the caller's cached value, in case the owner started without the previous records.
+   */
   readonly change: [KnownChange, { readonly wish: Wish; readonly isChanged: boolean }];
-  /** There are no rows if the table still has the given digest. */
+  /** Reads all rows. They are omitted if the table still has the given digest. */
   readonly read: [
     number | undefined,
     { readonly digest: number; readonly isPartial: boolean; readonly rows?: WishRows },
   ];
-  /** A node has these wishes, and the owner has begun without them. */
+  /** Restores rows from a node's cache to an owner that started without them. */
   readonly restore: [WishRows, undefined];
 }
 
-/** The answer of a call, and the records that it changes. */
+/** The result of a call, and the records that it changes. */
 interface Handled<Kind extends keyof TableCalls> extends Pick<CallResult, 'others'> {
   readonly answer: TableCalls[Kind][1];
 }
@@ -39,19 +41,29 @@ interface Handled<Kind extends keyof TableCalls> extends Pick<CallResult, 'other
 const ofOperator = { targets: 2000, bytes: 256 * 1024 };
 const ofTenant = { targets: 200, bytes: 64 * 1024 };
 const tenantsBytesMax = 4 * 1024 * 1024;
-/** Removed wishes that are remembered, of the operator and of each tenant. */
+/** Maximum number of tombstones, for the operator and for each tenant. */
 const removedMax = 200;
-/** A longer wish has values. */
+/** Maximum encoded size of a tombstone. Anything larger has values, and needs no decoding. */
 const removedBytesMax = 40;
 
-/** The wishes for products and labels. They are the records of a role with one slot, which only nodes that know desired state join. */
+/**
+ * Replicated table of the desired values of products and labels. The rows are the records of a placement role with one
+ * slot, which only nodes that support desired state join.
+ *
+ * Every node caches the whole table (`KnownWishes`), and the owner notifies all nodes after a change. Conflicts are
+ * resolved for each target by last write wins on `changedMs`. Removing values leaves a tombstone for a while, so that a
+ * merge does not bring them back. If the owner started without the previous records (`isPartial`), the nodes restore
+ * them from their caches.
+ */
 export class WishTable {
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
   readonly #role: PlacedRole;
-  /** Tells the nodes about a change, in case its caller dies before it has done that. */
+  /** Notifies the nodes of a change, in case the caller that made it dies before doing so. */
   readonly #rounds: Rounds;
+  /** False while some node may not have been notified of the last change. */
   #isTold = true;
+  /** Cached hash of all rows, or `undefined` after a change. */
   #digest: number | undefined;
   readonly #handlers: {
     readonly [Kind in keyof TableCalls]: (key: string, input: TableCalls[Kind][0]) => Handled<Kind>;
@@ -76,7 +88,7 @@ export class WishTable {
     });
   }
 
-  /** Calls the owner of the table. Rejects like a call of placement. */
+  /** Calls the owner of the table. Rejects like `placement.call`. */
   async call<Kind extends keyof TableCalls>(
     key: string,
     kind: Kind,
@@ -91,7 +103,10 @@ export class WishTable {
     this.#rounds.stop();
   }
 
-  /** It never waits. When several nodes join at once, the first write can need a new term, and that waits for the running handlers. */
+  /**
+   * Handles a call synchronously, and returns its writes instead of awaiting them. When several nodes join
+   * concurrently, the first write can need a new term, which waits for the running handlers.
+   */
   #handle({ key, body }: OwnedCall): CallResult {
     const { wire } = this.#deps;
     const { answer, others } = this.#dispatch(
@@ -149,7 +164,7 @@ export class WishTable {
     this.#isTold = false;
   }
 
-  /** Throws `overloaded` or `disk-full`. A wish that does not grow always has capacity. */
+  /** Throws `overloaded` or `disk-full`. A row that does not grow is always accepted. */
   #checkCapacity(target: string, bytes: number): void {
     const tenant = findTenant(target);
     const present = this.#role.read(target);
@@ -174,7 +189,7 @@ export class WishTable {
     if (fault !== undefined) throw fault;
   }
 
-  /** The removed wishes beside a target that are too old or too many. */
+  /** Lists the other tombstones of the target's tenant that are too old or exceed `removedMax`. */
   #listForgotten(target: string): readonly string[] {
     const tenant = findTenant(target);
     const oldMs = cautiousMs(this.#context.clock) - 1000 * forgetS;
@@ -199,7 +214,7 @@ export class WishTable {
   }
 }
 
-/** Says whether an encoded wish has no values. */
+/** Whether an encoded row is a tombstone, which has no values. */
 export function isRemoved(bytes: Uint8Array, wire: DirectoryWire): boolean {
   return bytes.length <= removedBytesMax && !hasValues(wire.decode<Wish>(bytes));
 }

@@ -8,7 +8,7 @@ import type { DeviceBehavior, DevicePlan, Moment, SimulatedEvent, SimulatedFailu
 import { DeviceUpdate, findOrder, type UpdateEffects, type UpdateProgress } from './device-update.js';
 import { DeviceValues, type Outcome } from './device-values.js';
 
-/** What makes one device differ from the others. */
+/** Settings that differ between the devices of a simulation. */
 export interface DeviceTraits {
   readonly id: string;
   readonly password: string | undefined;
@@ -17,11 +17,11 @@ export interface DeviceTraits {
   readonly behavior?: DeviceBehavior | undefined;
 }
 
-/** What the driver does for a device. No effect calls the machine before it returns. */
+/** I/O that the driver performs for a device. No effect calls back into the machine synchronously. */
 export interface DeviceEffects extends Pick<UpdateEffects, 'fetch' | 'endFetch'> {
-  /** Connects, logs in and subscribes. It leads to `connected` or `lost`. */
+  /** Connects, logs in and subscribes. The driver then calls `connected` or `lost`. */
   connect(password: string | undefined, filters: readonly string[]): void;
-  /** Ends the connection after its last messages. No `lost` follows. */
+  /** Closes the connection after sending the queued messages. The driver does not call `lost` afterwards. */
   disconnect(): void;
   subscribe(filter: string): void;
   /** When the broker has acknowledged a message with a `mark`, the driver calls `confirmed`. */
@@ -30,34 +30,57 @@ export interface DeviceEffects extends Pick<UpdateEffects, 'fetch' | 'endFetch'>
 }
 
 const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
-/** The pauses begin again only after a connection that has lasted this long. So two clients with one name do not push each other out all the time. */
+/**
+ * The backoff is reset only after a connection has lasted this long, so that two clients with the same name do not
+ * evict each other in a tight loop.
+ */
 const steadyMs = 10_000;
 const provisionAnswerMs = 30_000;
 const restartMs = 200;
 const failureText = 'simulated failure';
 
-/** One simulated device that speaks the JSON protocol. The driver calls `tick` at `nextMs`. */
+/**
+ * State machine of one simulated device that speaks the JSON protocol. `DeviceDriver` feeds it connection events and
+ * messages, performs its effects, and calls `tick` at `nextMs`.
+ *
+ * States:
+ * - `waiting`: disconnected until `#dueMs`. This is the initial state, and follows every disconnect.
+ * - `connecting`: waits for `connected` or `lost`.
+ * - `provisioning`: logged in with the product secret and waits for a password, with which it then reconnects.
+ * - `online`: sends reports and events, and runs commands.
+ *
+ * A firmware update (`DeviceUpdate`) runs independently of these states and survives reconnects. At most one is active:
+ * a new order replaces it, and a repeated order does not restart it.
+ */
 export class DeviceMachine {
   /** `product/id`. */
   readonly name: string;
   readonly values: DeviceValues;
   readonly #plan: DevicePlan;
   readonly #traits: DeviceTraits;
-  /** Times have numbers of their own, so that a lost connection does not change the values. */
+  /**
+   * Random source for timing. It is separate from that of the values, so that a lost connection does not change the
+   * values.
+   */
   readonly #random: Random;
   readonly #effects: DeviceEffects;
   #state: 'waiting' | 'connecting' | 'provisioning' | 'online' = 'waiting';
   #password: string | undefined;
+  /** Whether the next login uses the product secret instead of `#password`. */
   #usesSecret: boolean;
+  /** Number of consecutive connection failures, which determines the backoff. */
   #failures = 0;
   #onlineSinceMs = Infinity;
-  /** The end of the pause, the deadline of provisioning, or the next report. */
+  /** Next deadline of the current state: the end of the backoff, the provisioning timeout, or the next report. */
   #dueMs: number;
+  /** Time of the next event. Infinite unless the device is online and its model has events. */
   #eventMs = Infinity;
+  /** Whether this connection has subscribed to file chunks. */
   #hearsParts = false;
   #update: DeviceUpdate | undefined;
-  /** The last progress, until the broker has acknowledged it. */
+  /** Last update progress, until the broker acknowledges it. It is resent after a reconnect. */
   #unconfirmed: UpdateProgress | undefined;
+  /** Failure of the last update. It is resent if the same order arrives again. */
   #failure: UpdateProgress | undefined;
 
   constructor(plan: DevicePlan, traits: DeviceTraits, at: Moment, effects: DeviceEffects) {
@@ -76,7 +99,7 @@ export class DeviceMachine {
     return this.#state === 'online';
   }
 
-  /** The driver gives it the bytes of a download by HTTP. */
+  /** The current or last firmware update. The driver passes the bytes of an HTTP download to it. */
   get update(): DeviceUpdate | undefined {
     return this.#update;
   }
@@ -94,13 +117,13 @@ export class DeviceMachine {
     else if (this.#state === 'provisioning') this.#giveUp(nowMs, 'provisioning got no answer');
     else {
       const { everyMs } = this.#plan;
-      // Reports that a busy process has missed are not made up for.
+      // Skip the reports that were missed while the process was busy.
       this.#dueMs += everyMs * (Math.floor((nowMs - this.#dueMs) / everyMs) + 1);
       this.#report(at, false);
     }
   }
 
-  /** The broker has accepted the login and the filters. */
+  /** Called when the broker has accepted the login and the subscriptions. */
   connected(at: Moment): void {
     const { nowMs } = at;
     if (this.#usesSecret) {
@@ -111,7 +134,7 @@ export class DeviceMachine {
     const { everyMs, eventEveryMs, product } = this.#plan;
     this.#state = 'online';
     this.#onlineSinceMs = nowMs;
-    // Devices that connect together do not report together.
+    // Add jitter, so that devices that connect together do not report together.
     this.#dueMs = nowMs + everyMs * (1 - drawUnit(this.#random));
     if (product.events !== undefined) this.#eventMs = nowMs + eventEveryMs * (1 - drawUnit(this.#random));
     this.#effects.tell({ kind: 'online' });
@@ -120,10 +143,11 @@ export class DeviceMachine {
     return this.#update?.resume(nowMs);
   }
 
-  /** The connection has failed or ended. */
+  /** Called when the connection has failed or closed. */
   lost(nowMs: number, why: string, isLoginRefused = false): void {
     if (nowMs - this.#onlineSinceMs >= steadyMs) this.#failures = 0;
-    // The cluster may have forgotten the device. If it has not, it refuses the secret, and the password is retried.
+    // The cluster may have forgotten the device, so try provisioning. If it still knows the device, it refuses the
+    // secret, and the password is retried.
     if (isLoginRefused && this.#plan.productSecret !== undefined && this.#password !== undefined) {
       this.#usesSecret = !this.#usesSecret;
     }
@@ -136,7 +160,7 @@ export class DeviceMachine {
     if (mark === this.#unconfirmed) this.#unconfirmed = undefined;
   }
 
-  /** A message from the broker. The payload is valid only during the call. */
+  /** Handles a message from the broker. The payload is valid only during the call. */
   receive(at: Moment, topic: string, payload: Uint8Array): void {
     if (!topic.startsWith(`${this.name}/`)) return;
     const [kind, name = '', offset] = topic.slice(this.name.length + 1).split('/');
@@ -259,7 +283,7 @@ export class DeviceMachine {
 
   #askPart(part: object): boolean {
     if (this.#state !== 'online') return false;
-    // Only now, because a gateway of an earlier release refuses this filter.
+    // Subscribe only when needed, because a gateway of an earlier release refuses this filter.
     if (!this.#hearsParts) this.#effects.subscribe(`${this.name}/answer/#`);
     this.#hearsParts = true;
     this.#say('ask/file', part);
@@ -280,7 +304,7 @@ export class DeviceMachine {
     this.#effects.tell({ kind: 'event' });
   }
 
-  /** The cluster waits for a full report, so that one is acknowledged. */
+  /** Sends a report. A full report uses QoS 1, because the cluster waits for it. */
   #report(at: Moment, isFull: boolean): void {
     const json = JSON.stringify(this.values.measure(at, isFull));
     this.#effects.publish(`${this.name}/report`, json, isFull ? 1 : this.#plan.qos);
@@ -298,7 +322,7 @@ function findJson(payload: Uint8Array): unknown {
   try {
     return JSON.parse(bytesToText(payload));
   } catch {
-    // Without an id there is nothing to reply to.
+    // Malformed JSON has no id to reply to.
     return undefined;
   }
 }

@@ -1,9 +1,12 @@
 import type { ProductModel } from '../../api/product.js';
 
-/** What a device of the failing share fails at: `update` does not install, `write` and `command` get an error as reply. */
+/**
+ * An operation that fails on the failing devices: `update` does not install, and `write` and `command` reply with an
+ * error.
+ */
 export type SimulatedFailure = 'update' | 'write' | 'command';
 
-/** Code of a program for one simulated device. */
+/** Custom behavior of one simulated device. */
 export interface DeviceBehavior {
   /** Called before each report, with the time since the last call. The result replaces the values with these names. If it throws, all devices stop. */
   measure?(elapsedMs: number): Readonly<Record<string, unknown>>;
@@ -15,21 +18,21 @@ export interface DeviceBehavior {
 export type SimulatedEvent =
   | { readonly kind: 'online' | 'offline' | 'report' | 'event' | 'command' | 'write' | 'refusal' }
   | { readonly kind: 'provisioned'; readonly password: string }
-  /** `isRepeated`: the device has had an order with this id before. */
+  /** `isRepeated` is true if the device's previous order had the same id. */
   | { readonly kind: 'order'; readonly id: string; readonly isRepeated: boolean }
-  /** Each update that has begun ends once. `replaced`: another order has come. */
+  /** Each update that has begun ends exactly once. `replaced` means that another order superseded it. */
   | { readonly kind: 'updating' | 'updated' | 'replaced'; readonly id: string }
   | { readonly kind: 'update-failed'; readonly id: string; readonly why: string }
-  /** It could not connect, or has lost its connection. */
+  /** The device could not connect, or has lost its connection. */
   | { readonly kind: 'problem'; readonly why: string };
 
-/** A SHA-256 of bytes that come in pieces. */
+/** An incremental SHA-256 hash. */
 export interface RunningHash {
   update(bytes: Uint8Array): unknown;
   digest(encoding: 'hex'): string;
 }
 
-/** What all devices of a simulation share. */
+/** Settings that all devices of a simulation share. */
 export interface DevicePlan {
   readonly product: ProductModel;
   readonly productSecret?: string | undefined;
@@ -44,13 +47,13 @@ export interface DevicePlan {
   readonly createHash: () => RunningHash;
 }
 
-/** A time on both clocks. */
+/** An instant on both the monotonic clock and the wall clock. */
 export interface Moment {
   readonly nowMs: number;
   readonly wallMs: number;
 }
 
-/** Says whether a name can be one level of a topic in the JSON protocol. */
+/** Whether a name can be one level of a topic in the JSON protocol. */
 export function isTopicLevel(name: string): boolean {
   return /^[^/+#\p{Cc}\p{Cs}]+$/u.test(name) && name.length <= 64;
 }

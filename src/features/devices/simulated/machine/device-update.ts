@@ -9,24 +9,27 @@ export type UpdateProgress =
   | { readonly id: string; readonly state: 'downloading' | 'installing'; readonly percent?: number }
   | { readonly id: string; readonly state: 'failed'; readonly error: string };
 
-/** What an update needs of its device. */
+/** Actions that the device performs for an update. */
 export interface UpdateEffects {
   progress(progress: UpdateProgress): void;
-  /** Asks for a part by MQTT. Returns false if the device is not online. */
+  /** Requests a chunk over MQTT. Returns false if the device is not online. */
   askPart(part: { readonly ticket: string; readonly offset: number; readonly length: number }): boolean;
-  /** Begins a download by HTTP, in place of the one before. It leads to calls of `receive`, and to `interrupt` unless all bytes come. */
+  /**
+   * Starts an HTTP download, replacing the previous one. The driver then calls `receive`, and `interrupt` if the
+   * download ends early.
+   */
   fetch(url: string, offset: number): void;
   endFetch(): void;
   installed(nowMs: number): void;
 }
 
-/** Failures of a download in a row, without a new byte between them. */
+/** Number of consecutive download failures without progress at which the update fails. */
 const attemptsMax = 8;
 const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
 const partAnswerMs = 15_000;
 const percentStep = 25;
 
-/** The order in the input of the command `firmware`, if it is one. */
+/** Parses the input of the `firmware` command. Returns `undefined` if it is not a valid order. */
 export function findOrder(input: unknown): FirmwareOrder | undefined {
   const [id, title, version, size, sha256, url, ticket] = orderFields.map((name) => readField(input, name));
   if (typeof id !== 'string' || typeof version !== 'string' || typeof sha256 !== 'string') return undefined;
@@ -37,9 +40,12 @@ export function findOrder(input: unknown): FirmwareOrder | undefined {
 
 const orderFields = ['id', 'title', 'version', 'size', 'sha256', 'url', 'ticket'];
 
-/** One update of a simulated device: it downloads, checks and installs. The driver calls `tick` at `nextMs`. */
+/**
+ * One firmware update of a simulated device: it downloads the file, verifies its hash and installs it. `DeviceMachine`
+ * calls `tick` at `nextMs`.
+ */
 export class DeviceUpdate {
-  /** A repeated order may bring a newer address and ticket. */
+  /** The order. It is mutable, because a repeated order may carry a newer URL and `ticket`. */
   order: FirmwareOrder;
   nextMs = Infinity;
   readonly #plan: DevicePlan;
@@ -75,7 +81,7 @@ export class DeviceUpdate {
     return this.order.size === 0 ? this.#check(nowMs) : this.#ask(nowMs);
   }
 
-  /** Bytes of the file. Those that it has already are skipped. */
+  /** Handles downloaded bytes. Bytes that were already received are skipped. */
   receive(nowMs: number, offset: number, bytes: Uint8Array): void {
     const { id, size } = this.order;
     const end = offset + bytes.length;
@@ -91,7 +97,7 @@ export class DeviceUpdate {
     return this.#url === undefined ? this.#ask(nowMs) : undefined;
   }
 
-  /** The download has failed. It goes on after a pause, from where it was. */
+  /** Handles a failed download. It resumes at the same offset after a backoff. */
   interrupt(nowMs: number, why: string): void {
     if (this.#state !== 'downloading') return;
     this.#failures += 1;
@@ -100,7 +106,9 @@ export class DeviceUpdate {
     this.nextMs = nowMs + retryDelayMs(backoff, this.#failures - 1, this.#random);
   }
 
-  /** The device has a new connection, and the old one may have lost a part. */
+  /**
+   * Called after a reconnect. Requests the current chunk again, because it may have been lost with the old connection.
+   */
   resume(nowMs: number): void {
     if (this.#state === 'downloading' && this.#url === undefined) this.#ask(nowMs);
   }

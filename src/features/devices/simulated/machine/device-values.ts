@@ -9,19 +9,19 @@ export type Outcome = { readonly output?: unknown } | { readonly error: string }
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** A product without properties is not checked, and its devices report this. */
+/** Properties that devices report if their product defines none. The reports of such a product are not validated. */
 const usualProperties: Readonly<Record<string, ValueModel>> = { temperature: { type: 'number' } };
 
-/** Without a model, commands could write any number of names. */
+/** Maximum number of values. Without a model, commands could write any number of names. */
 const valuesMax = 1000;
 
-/** The properties of one simulated device, and its answers to commands. */
+/** The property values of one simulated device, and its replies to commands. */
 export class DeviceValues {
   readonly #plan: DevicePlan;
   readonly #random: Random;
   readonly #behavior: DeviceBehavior | undefined;
   readonly #values = new Map<string, unknown>();
-  /** These do not drift: they were written, or the program measures them. */
+  /** Properties that do not drift, because they were written or come from `behavior.measure`. */
   #fixed: Set<string> | undefined;
   #measuredMs: number;
 
@@ -50,7 +50,10 @@ export class DeviceValues {
     this.#values.set(this.#plan.firmwareProperty, version);
   }
 
-  /** The next report. Only a full one has a version that the model does not list. Throws `handler-failed`. */
+  /**
+   * Produces the next report. If the model does not list the version property, only a full report includes it. Throws
+   * `handler-failed`.
+   */
   measure({ nowMs, wallMs }: Moment, isFull: boolean): Fields {
     const { firmwareProperty } = this.#plan;
     const source = { random: this.#random, wallMs };
@@ -68,7 +71,7 @@ export class DeviceValues {
     return Object.fromEntries(report);
   }
 
-  /** One of the events of the model. */
+  /** Generates a random event of the model. */
   findEvent(wallMs: number): { readonly name: string; readonly data: unknown } | undefined {
     const random = this.#random;
     const events = Object.entries(this.#plan.product.events ?? {});
@@ -97,7 +100,7 @@ export class DeviceValues {
     return { output: input };
   }
 
-  /** Any other command. */
+  /** Runs a command other than `read` and `write`. */
   run(name: string, input: unknown, wallMs: number): Outcome {
     if (this.#behavior?.command !== undefined) {
       try {

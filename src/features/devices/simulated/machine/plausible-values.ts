@@ -1,20 +1,21 @@
 import { drawUnit, findRandom, type Random } from '../../../../base/random.js';
 import type { ValueModel } from '../../api/product.js';
 
-/** What values are made from. */
+/** Inputs for generating values. */
 export interface ValueSource {
   readonly random: Random;
   readonly wallMs: number;
 }
 
+/** The range in which a simulated number moves. */
 interface Band {
   readonly low: number;
   readonly high: number;
-  /** It is a counter, which never falls. */
+  /** Whether the value is a counter, which never decreases. */
   readonly grows: boolean;
 }
 
-/** Usual values, by a word in the name or by the unit. The first row that fits counts. */
+/** Typical ranges, selected by the unit or else by a word in the name. The first matching row wins. */
 const usualBands: readonly (readonly [name: RegExp, unit: RegExp, low: number, high: number, grows?: true])[] = [
   [/energy|total|count$|counter|uptime/i, /^k?Wh$/i, 100, 10_000, true],
   [/humid/i, /^%RH$/i, 35, 65],
@@ -33,18 +34,18 @@ const usualBands: readonly (readonly [name: RegExp, unit: RegExp, low: number, h
   [/^(lon|lng|longitude)$/i, /^$/, 11.5, 11.6],
 ];
 
-/** A switch or a choice changes in one of this many reports. */
+/** A boolean or enum changes on average once in this many reports. */
 const reportsPerChange = 20;
-/** A number moves by at most this part of its band in one report. */
+/** Maximum change of a number in one report, as a fraction of its range. */
 const stepShare = 0.03;
-/** A model can nest lists deeply. Below this depth a list has one item, so that the value stays small. */
+/** Nesting depth from which a list has only one item, so that deeply nested models still yield small values. */
 const wideDepthMax = 2;
-/** Without it, the width of a band could be infinite. */
+/** Bound on the limits of a range, so that its width is finite. */
 const numberMax = 1e300;
 
 const bands = new WeakMap<ValueModel, Map<string, Band>>();
 
-/** A value that the model accepts. It is `undefined` if the model accepts none. */
+/** Generates a random value that the model accepts, or `undefined` if it accepts none. */
 export function drawValue(name: string, model: ValueModel, source: ValueSource, depth = 0): unknown {
   const { type, oneOf, items, lengthMax = Infinity } = model;
   const { random } = source;
@@ -67,7 +68,10 @@ export function drawValue(name: string, model: ValueModel, source: ValueSource, 
   return findNumber(band.low + (band.high - band.low) * drawUnit(random), band, model);
 }
 
-/** The value of the next report. Numbers move a little, and switches seldom. Texts and what only commands set stay. */
+/**
+ * Returns the value for the next report. Numbers move a little, and booleans and enums change rarely. Strings and
+ * writable properties stay the same.
+ */
 export function driftValue(name: string, model: ValueModel, value: unknown, source: ValueSource): unknown {
   const { type } = model;
   const { random } = source;
@@ -91,7 +95,7 @@ export function driftValue(name: string, model: ValueModel, value: unknown, sour
   );
 }
 
-/** Says whether the model accepts a text, a number or a switch as it is. */
+/** Whether the model accepts a string, number or boolean without conversion. */
 export function acceptsPlain(model: ValueModel, value: string | number | boolean): boolean {
   const { type, min = -Infinity, max = Infinity, lengthMax = Infinity, oneOf } = model;
   if (oneOf?.includes(value) === false) return false;
@@ -129,7 +133,7 @@ function findNumber(
   if (least > most) return undefined;
   const needed = Math.max(grows ? 2 : 0, Math.min(12, 2 - Math.floor(Math.log10(high - low))));
   const rounded = Number(wanted.toFixed(isWhole ? 0 : needed));
-  // The sum turns -0 into 0.
+  // Adding 0 turns -0 into 0.
   return Math.min(most, Math.max(least, rounded)) + 0;
 }
 

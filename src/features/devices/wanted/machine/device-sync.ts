@@ -4,58 +4,61 @@ import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import type { WantedState } from '../../api/wanted-state.js';
 import { isReached, optionsOf, type Values, type Wish } from './wish.js';
 
-/** What all wishes together want of one device. */
+/** The effective desired values of one device, merged from its own, those of its labels and those of its product. */
 export interface Goal extends Pick<Wish, 'values' | 'options'> {
-  /** Differs when anything else here differs. Never 0. */
+  /** Hash of the other fields. Never 0. */
   readonly digest: number;
-  /** Why some desired values are left out. */
+  /** Reason why some desired values were omitted. */
   readonly fault?: string | undefined;
 }
 
-/** How far a device is on its way to its goal. It is stored in its record, so the next owner goes on with the same pauses. */
+/**
+ * Progress of a device towards its goal. It is stored in the device's record, so that the next owner continues with the
+ * same backoff.
+ */
 export interface Sync {
   readonly version: number;
-  /** That of the goal; 0 if nothing is wanted any more. */
+  /** Digest of the goal, or 0 if the device no longer has desired values. */
   readonly digest: number;
   readonly state?: WantedState | undefined;
-  /** The writes of this version that were sent, or may have been. */
+  /** Number of writes of this version that were sent, or may have been. */
   readonly tries?: number | undefined;
-  /** The last attempts in a row that could not be sent. */
+  /** Number of consecutive attempts that could not be sent. */
   readonly misses?: number | undefined;
-  /** When the last attempt began, and on which connection. */
+  /** Start time of the last attempt. `session` is the connection that it used. */
   readonly triedMs?: number | undefined;
   readonly session?: number | undefined;
-  /** The end of the pause after it. */
+  /** End of the backoff after the last attempt. */
   readonly dueMs?: number | undefined;
-  /** What the device or its protocol has said against the last write. */
+  /** Reason for which the device or its protocol refused the last write. */
   readonly refusal?: string | undefined;
-  /** The connection on which a write has last succeeded. Only for values that count by their delivery. */
+  /** Connection on which a write last succeeded. Set only for values with `confirm: 'delivery'`. */
   readonly deliveredTo?: number | undefined;
 }
 
-/** What is known about a device. */
+/** Current information about a device, from which `reviewSync` decides. */
 export interface Facts {
   readonly goal: Goal | undefined;
   readonly reported: ReadonlyMap<string, unknown>;
-  /** Its connection, if it has one. */
+  /** The device's connection, if it has one. */
   readonly session: number | undefined;
   readonly isOnline: boolean;
   readonly nowMs: number;
 }
 
-/** A write, and its earliest time. */
+/** A write, and the earliest time at which to send it. */
 export interface PlannedWrite {
   readonly values: Values;
   readonly dueMs: number;
 }
 
-/** `sync` is the given object if nothing has changed. */
+/** Result of `reviewSync`. `sync` is the same object as the stored one if nothing has changed. */
 export interface Review {
   readonly sync: Sync | undefined;
   readonly write?: PlannedWrite;
 }
 
-/** How a write has ended. `unknown`: it may have arrived. */
+/** Result of a write. With `unknown`, it may or may not have arrived. */
 export type WriteEnd =
   | { readonly kind: 'taken'; readonly countsAsDelivery: boolean }
   | { readonly kind: 'refused'; readonly why: string }
@@ -63,15 +66,27 @@ export type WriteEnd =
 
 const pauseMsMax = 3_600_000;
 const afterWrite: Backoff = { backoffMs: 10_000, backoffMaxMs: pauseMsMax };
-/** A device often reports before it subscribes to its commands. */
+/**
+ * Backoff after a write that could not be sent. It starts short, because a device often reports before it subscribes to
+ * its commands.
+ */
 const afterMiss: Backoff = { backoffMs: 500, backoffMaxMs: pauseMsMax };
-/** A device that leaves its values sooner than this after a write keeps its pauses, because something works against us. */
+/**
+ * Time after a write from which a new divergence resets the backoff. If a device diverges sooner, something else is
+ * probably changing its values.
+ */
 const calmMs = 600_000;
-/** A device may restart because of the write. After this many tries, a new connection gets a write only once in `restartsMs`. */
+/**
+ * Number of tries for which a new connection gets a write immediately. After that it gets one only once per
+ * `restartsMs`, because the write may be what restarts the device.
+ */
 const promptTriesMax = 3;
 const restartsMs = 60_000;
 
-/** Finds the state of a device, and what to send it. A review of its own result changes nothing. */
+/**
+ * Computes the sync state of a device, and the write to send to it. Idempotent: reviewing its own result changes
+ * nothing.
+ */
 export function reviewSync(stored: Sync | undefined, facts: Facts): Review {
   const { goal, nowMs } = facts;
   if (goal === undefined) {
@@ -84,7 +99,10 @@ export function reviewSync(stored: Sync | undefined, facts: Facts): Review {
   return { sync, write: { values: Object.fromEntries(differing), dueMs: findDueMs(sync, facts) } };
 }
 
-/** A write is about to be sent. It counts as a try from now on, because its node may die before the end. */
+/**
+ * Records that a write is about to be sent. It counts as a try immediately, because this node may die before the write
+ * ends.
+ */
 export function beginWrite(sync: Sync, session: number, nowMs: number, random: Pick<Random, 'below'>): Sync {
   const { tries = 0 } = sync;
   return withoutUndefined({
@@ -97,7 +115,10 @@ export function beginWrite(sync: Sync, session: number, nowMs: number, random: P
   });
 }
 
-/** Notes the end of the write that has made `begun`. Returns `sync` itself if that changes nothing, as after a change of the goal. */
+/**
+ * Records the result of the write for which `beginWrite` returned `begun`. Returns `sync` itself if nothing changes,
+ * such as when the goal has changed meanwhile.
+ */
 export function endWrite(
   sync: Sync,
   begun: Sync,
@@ -116,18 +137,22 @@ export function endWrite(
   return { ...sync, tries: tries - 1, misses: misses + 1, dueMs };
 }
 
-/** Of two halves of the cluster, the later version stays. */
+/** Merges two sync states after a partition. The higher version wins. */
 export function mergeSyncs(one: Sync | undefined, other: Sync | undefined): Sync | undefined {
   return (other?.version ?? 0) > (one?.version ?? 0) ? other : one;
 }
 
-/** Seconds keep the version growing when a record is lost, and fit into 32 bits. */
+/**
+ * Starts a new version. It is at least the time in seconds, so it keeps growing even if the record is lost, and fits
+ * into 32 bits.
+ */
 function beginVersion(stored: Sync | undefined, digest: number, nowMs: number): Sync {
   return { version: Math.max((stored?.version ?? 0) + 1, Math.floor(nowMs / 1000)), digest };
 }
 
 function listDiffering({ deliveredTo }: Sync, goal: Goal, { reported, session }: Facts): [string, unknown][] {
-  // A device that says nothing about a value may have lost it with its connection.
+  // A delivery counts only for its connection, because a device that never reports a value may lose it when it
+  // reconnects.
   const isDelivered = deliveredTo !== undefined && deliveredTo === (session ?? deliveredTo);
   return Object.entries(goal.values).filter(([name, value]) => {
     const options = optionsOf(goal, name);
@@ -144,7 +169,7 @@ function withState(sync: Sync, { fault }: Goal, differs: boolean, nowMs: number)
 }
 
 function findDueMs({ tries = 0, triedMs = 0, dueMs = 0, session }: Sync, facts: Facts): number {
-  // The clock of an earlier owner was far ahead.
+  // Ignore a due time that comes from an earlier owner whose clock was far ahead.
   if (dueMs > facts.nowMs + 2 * pauseMsMax) return 0;
   if (session === facts.session) return dueMs;
   return tries < promptTriesMax ? 0 : Math.min(dueMs, triedMs + restartsMs);

@@ -5,34 +5,38 @@ interface Waiting {
   readonly dueMs: number;
 }
 
-/** The devices that wait for a write, each with its time. It holds a limited number; the caller finds the others again in their records. */
+/**
+ * Bounded queue of the devices that wait for a write, each with its due time. The caller finds the devices that do not
+ * fit by scanning their records again.
+ */
 export class DueNames {
   readonly #limits: { readonly readyMax: number; readonly waitingMax: number };
+  /** Names that were already due when they were added. */
   readonly #ready = new Set<string>();
   readonly #waiting = new Map<string, Waiting>();
-  /** It also has items that were replaced or deleted. */
+  /** Orders `#waiting` by due time. It also holds stale items, which were replaced or deleted. */
   readonly #queue = new TimerQueue<Waiting>();
 
   constructor(limits: { readonly readyMax: number; readonly waitingMax: number }) {
     this.#limits = limits;
   }
 
-  /** The entries that take memory. */
+  /** Number of entries in memory, including stale ones. */
   get size(): number {
     return this.#ready.size + this.#queue.size;
   }
 
-  /** There is capacity for many more that are due at once. */
+  /** Whether there is room for many more names that are already due. */
   get hasCapacity(): boolean {
     return this.#ready.size <= this.#limits.readyMax / 2;
   }
 
-  /** No waiting name is due before this time. It is infinite if none waits. */
+  /** Lower bound on the due time of the names that are not yet ready. Infinite if there are none. */
   get nextMs(): number {
     return this.#queue.nextMs;
   }
 
-  /** Replaces the time of a name. Returns false if there is no capacity for it. */
+  /** Sets or replaces the due time of a name. Returns false if the queue is full. */
   set(name: string, dueMs: number, nowMs: number): boolean {
     const isDue = dueMs <= nowMs;
     if (isDue ? this.#ready.has(name) : this.#waiting.get(name)?.dueMs === dueMs) return true;
@@ -54,7 +58,10 @@ export class DueNames {
     }
   }
 
-  /** Removes a name that is due. A first write comes before a repetition, so that devices which never answer delay no others. */
+  /**
+   * Removes and returns a name that is due. First writes come before retries, so that devices that never reply do not
+   * delay the others.
+   */
   take(nowMs: number): string | undefined {
     for (const name of this.#ready) if (this.#ready.delete(name)) return name;
     for (let one = this.#queue.take(nowMs); one !== undefined; one = this.#queue.take(nowMs)) {
