@@ -2,13 +2,17 @@ import { type FailureClass, isFailover, isOverload } from '../../base/failures.j
 import { retry } from '../../base/time/retry.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 
-/** Longer than the change of a leader after a stop or a crash, and shorter than the deadline of a call. */
+/**
+ * Time for which a request is retried. It is longer than a leader failover after a stop or crash, and shorter than the
+ * deadline of a call.
+ */
 const takeOverMs = 3000;
 const askAgainMs = 50;
 
 /**
- * Passes an idempotent request of an edge to the leader of a stream. It retries through a failover, a lost link or an overload, because an error
- * ends the edge's channel: the edge pauses, asks for its position and sends its records again.
+ * Forwards an idempotent request of an edge to the leader of a stream. It retries through a failover, a lost link or an
+ * overload, because an error closes the edge's channel: the edge would back off, request its position and resend its
+ * records.
  */
 export function askLeader<T>(
   streams: NodeStreams,

@@ -2,7 +2,10 @@ import type { Clock } from '../../base/clock.js';
 import { RateLimit } from '../../base/time/rate-limit.js';
 import { sleep } from '../../base/time/waiting.js';
 
-/** Limits how many bytes leave in a second, over everything that shares it. A part that is larger than a second's share goes whole, and the next ones wait for it. */
+/**
+ * Limits the bytes per second of all senders that share it. A chunk larger than one second's budget is sent whole, and
+ * delays the following ones.
+ */
 export class ByteThrottle {
   readonly #clock: Clock;
   readonly #limit: RateLimit;
@@ -12,7 +15,7 @@ export class ByteThrottle {
     this.#limit = new RateLimit(bytesPerSecond, 0);
   }
 
-  /** Resolves when these bytes may leave. Calls are served in order. */
+  /** Resolves when these bytes may be sent. Calls are served in order. */
   take(bytes: number): Promise<void> {
     const now = this.#clock.now();
     const waitMs = this.#limit.waitMs(now);

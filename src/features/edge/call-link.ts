@@ -8,32 +8,35 @@ import type { Principal } from '../../cluster/access/principal.js';
 import { isSystemService } from '../../cluster/access/system-names.js';
 import type { EdgeQuotas } from './limits/edge-quotas.js';
 
-/** What a call link needs. */
 export interface CallLinkParts {
   readonly rpc: RpcApi;
-  /** At a hub: the edge. An edge trusts its hub. */
+  /** The edge's principal, on the hub side. It is undefined on the edge side, because an edge trusts its hub. */
   readonly principal: Principal | undefined;
-  /** At a hub. */
+  /** Quotas of the edge. Set only on the hub side. */
   readonly quotas?: EdgeQuotas | undefined;
-  /** Makes a service of the other side a service of this cluster, until the returned function is called. */
+  /** Registers a service of the other side in this cluster. Returns a function that unregisters it. */
   readonly register: (service: ServiceDescription, calls: MadeCalls) => Unlisten;
   readonly send: (message: CallMessage) => void;
 }
 
 /** A service of the other side that can be called here. */
 interface RegisteredService {
+  /** JSON of the service description, used to detect changes. */
   readonly text: string;
   readonly unregister: Unlisten;
 }
 
-/** One side of the link between an edge and its hub that carries calls. Each side shows the services of the other to its cluster. */
+/**
+ * One side of the link that carries calls between an edge and its hub. Each side exposes the services of the other to
+ * its own cluster.
+ */
 export class CallLink {
   readonly #parts: CallLinkParts;
   readonly #made: MadeCalls;
   readonly #served: ServedCalls;
   readonly #registered = new Map<string, RegisteredService>();
   readonly #unlisten: Unlisten;
-  /** The services as the other side knows them. */
+  /** JSON of the service list that was last sent to the other side. */
   #offered = '[]';
   #isStopped = false;
 
@@ -53,11 +56,11 @@ export class CallLink {
     this.#offer();
   }
 
-  /** Handles a message of the other side. */
+  /** Handles a message from the other side. */
   receive(message: CallMessage): void {
     switch (message.kind) {
       case 'services':
-        // Messages that had arrived are still read, and nobody would remove these services again.
+        // Buffered messages are still read after `stop`, and nothing would unregister these services.
         if (!this.#isStopped) this.#update(message.services);
         break;
       case 'call':
@@ -89,7 +92,10 @@ export class CallLink {
     return this.#parts.principal?.allows(right, service) ?? !isSystemService(service);
   }
 
-  /** Says which services the other side may call, if that has changed. What comes from another link is not passed on. */
+  /**
+   * Sends the list of services that the other side may call, if it has changed. Services that come from an edge link
+   * are not passed on.
+   */
   #offer(): void {
     const services = new Map<string, ServiceDescription>();
     for (const instance of this.#parts.rpc.instances()) {

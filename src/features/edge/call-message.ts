@@ -1,18 +1,18 @@
 import type { ServiceDescription } from '../../cluster/rpc/api.js';
 import type { Refusal } from './refusal.js';
 
-/** What one side of an edge link sends to the other about calls. */
+/** A message of the protocol that carries calls over an edge link. */
 export type CallMessage =
-  /** The services of this side that the other one may call: all of them, after each change. */
+  /** The full list of this side's services that the other side may call. It is resent after each change. */
   | { readonly kind: 'services'; readonly services: readonly ServiceDescription[] }
   | CallRequest
   | { readonly kind: 'answer'; readonly id: number; readonly value: unknown }
   | { readonly kind: 'item'; readonly id: number; readonly value: unknown }
   /** The last item was sent. */
   | { readonly kind: 'end'; readonly id: number }
-  /** The caller takes more items. */
+  /** The caller accepts `count` more items. */
   | { readonly kind: 'credit'; readonly id: number; readonly count: number }
-  /** The caller wants no answer any more. */
+  /** The caller no longer needs a response. */
   | { readonly kind: 'cancel'; readonly id: number }
   | Refusal;
 
@@ -25,6 +25,6 @@ export interface CallRequest {
   readonly input: unknown;
   readonly headers: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
-  /** Items that the caller takes at first; 0 for a call with one answer. */
+  /** Initial number of items that the caller accepts; 0 for a call with a single response. */
   readonly credit: number;
 }

@@ -1,16 +1,16 @@
 import { CreditedQueue } from '../../cluster/rpc/credited-queue.js';
 import type { PushQueue } from '../../base/collections/push-queue.js';
 
-/** The side of a link that sends. */
+/** The sending side of a link. */
 export interface Outbox<Message extends {}> {
   readonly queue: PushQueue<Message>;
-  /** Is called once, when the reader has left or has got the end. */
+  /** Called once, when the reader has stopped or has reached the end. */
   readonly close: () => void;
 }
 
 /**
- * Like a generator that calls `open` and yields the queue. But a waiting generator keeps its last item, which can take an eighth of the heap,
- * and a link lives for days.
+ * Works like a generator that calls `open` and yields the items of the queue. A real generator would retain its last
+ * item while suspended, which can take an eighth of the heap, and a link lives for days.
  */
 export function sendMessages<Message extends {}>(
   open: () => Outbox<Message>,
@@ -44,8 +44,10 @@ export function sendMessages<Message extends {}>(
 }
 
 /**
- * Like `for await`, which also keeps its last item while it waits. A hub handles a message in the step that has read it. Promise callbacks would run
- * after the time slice of the link is counted, so nothing would slow down an edge whose events cause much work.
+ * Works like `for await`, but does not retain the last item while it waits.
+ *
+ * On a hub, each message is handled synchronously when it is read. Promise callbacks would run after the link's time
+ * slice has been accounted, so nothing would throttle an edge whose events cause much work.
  */
 export async function receiveMessages<Message>(
   messages: AsyncIterable<Message>,

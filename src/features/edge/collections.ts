@@ -15,7 +15,6 @@ import type { HubPort } from './hub-port.js';
 import type { SourcePaths } from './source-paths.js';
 import type { StoppageParts } from './stoppage.js';
 
-/** What the collecting streams of a node need. */
 export interface CollectionsParts extends StoppageParts {
   readonly streams: NodeStreams;
   readonly local: LocalStreams;
@@ -24,7 +23,7 @@ export interface CollectionsParts extends StoppageParts {
   readonly clock: Clock;
 }
 
-/** A source with the stream that collects it. */
+/** A source stream, and the stream (`target`) that collects its records. */
 interface Collection {
   readonly target: string;
   readonly stream: string;
@@ -32,10 +31,15 @@ interface Collection {
   readonly topics: readonly string[] | undefined;
 }
 
-/** Chunks of a hub that may be on their way: 4 MiB, so that a long way does not slow the transfer down. */
+/**
+ * Maximum number of chunks in flight from the hub. That is 4 MiB, so that high latency does not slow the transfer down.
+ */
 const hubChunksAhead = 16;
 
-/** Lets the streams of this node collect from other streams of the cluster and of the hub. What edges have is sent by them. */
+/**
+ * Runs a `Follower` for each source that a stream on this node collects from, in this cluster or at the hub. Sources on
+ * edges are not handled here, because edges push their records.
+ */
 export class Collections {
   readonly #parts: CollectionsParts;
   readonly #followers = new Map<string, Follower>();
@@ -53,14 +57,17 @@ export class Collections {
     this.#followers.clear();
   }
 
-  /** The sources of a stream that are not collected until a person acts. */
+  /** Lists the sources of a stream that are stopped until an operator intervenes. */
   stoppedSourcesOf(stream: string): NonNullable<StreamInfo['stoppedSources']> {
     return [...this.#followers.values()].flatMap(({ target, source, stopped: reason }) => {
       return target === stream && reason !== undefined ? [{ source, reason }] : [];
     });
   }
 
-  /** Begins what was defined, and ends what was removed. The rest retries if it waits for its source. */
+  /**
+   * Starts followers for new sources, and stops those of removed ones. Followers that are backing off retry
+   * immediately.
+   */
   #update(): void {
     const wanted = new Map(this.#collections().map((one) => [JSON.stringify(one), one]));
     for (const [key, follower] of this.#followers) {
@@ -100,7 +107,7 @@ export class Collections {
     return new Follower({ source, target, local, clock, logger, concerns });
   }
 
-  /** Another leader may have defined the other half of a circle meanwhile. */
+  /** Checks for cycles again, because another leader may have defined the other half of one meanwhile. */
   async #checkPath(target: string): Promise<void> {
     await this.#parts.paths.check(target, this.#parts.local.definitionOf(target));
   }

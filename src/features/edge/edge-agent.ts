@@ -11,9 +11,8 @@ import { EdgeMetrics } from './edge-metrics.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 import { describeLag, Upstream } from './upstream.js';
 
-/** What an agent needs. */
 export interface EdgeAgentParts extends StoppageParts {
-  /** Connects to the first hub that answers. */
+  /** Connects to the first hub node that responds. */
   readonly dial: () => Promise<HubConnection>;
   readonly streams: OwnStreams;
   readonly memory: StoredPlan;
@@ -23,44 +22,63 @@ export interface EdgeAgentParts extends StoppageParts {
   readonly compressor: Compressor;
 }
 
-/** First and longest pause between two tries to reach a hub. */
+/** Backoff between attempts to reach the hub. */
 const redial: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
-/** A try that fails and its pause last at most this time together. Each silent address takes 5 s of it, so more than three take longer. */
+/**
+ * Maximum duration of a failed attempt plus its backoff. Each unresponsive address takes 5 s of it, so an attempt with
+ * more than three exceeds it.
+ */
 const roundMs = 15_000;
 /**
- * The pause after a connection that has worked. Its node may only have stopped, and another one takes the records at once. The pause grows while
- * connections end early, so that a fleet does not overload a hub that answers and then fails.
+ * Backoff after losing a connection that worked. It starts short, because the hub node may simply have stopped, and
+ * another one can accept the records immediately. It grows while connections end early, so that a fleet does not
+ * overload a hub that responds and then fails.
  */
 const redialSoon: Backoff = { backoffMs: 100, backoffMaxMs: redial.backoffMaxMs };
-/** A connection that has worked for this time lets the pauses begin again with the shortest one. */
+/** A connection that has worked for this long resets the backoff. */
 const steadyMs = 5000;
-/** How often positions are remembered. A lost one only costs a question to the hub. */
+/** Interval at which positions are persisted. A lost position only costs one request to the hub. */
 const saveMs = 5000;
 /**
- * A hub that has just started, or that lost its disk, may define its streams only now. So what it does not collect is kept until its answer has
- * stayed the same for this time of one connection. Then the retention of the edge may delete it.
+ * Time for which the hub's plan must stay unchanged on one connection before retention may delete what the hub does not
+ * collect. A hub that has just started, or has lost its disk, may define its streams late.
  */
 const decideMs = 120_000;
-/** How often metrics are updated. */
+/** Interval at which metrics are updated. */
 const showMs = 1000;
 
-/** Keeps this edge connected with its hub, and sends the streams that the hub collects. */
+/**
+ * Keeps this edge node connected to its hub, and sends the streams that the hub collects.
+ *
+ * The agent loops through three steps: dial, plan, and back off when the connection is lost. To *plan*, it offers its
+ * streams, and the hub responds with those that it collects, again after each change. Each of them gets an `Upstream`,
+ * which transfers the records. When the local streams change, the agent plans again on the same connection.
+ *
+ * Invariants:
+ * - There is at most one connection at a time.
+ * - Records that the hub may still need are held against retention, also while the hub is unreachable. The plan and its
+ *   positions are persisted, so this holds across restarts.
+ * - A stream that the hub does not collect is released only after the plan has been stable for `decideMs`.
+ */
 export class EdgeAgent {
   readonly #parts: EdgeAgentParts;
+  /** Transfers by `keyOf`. They outlive connections. */
   readonly #upstreams = new Map<string, Upstream>();
   #hub: HubConnection | undefined;
-  /** What this edge offered last. */
+  /** Streams last offered on the current connection. */
   #offered: readonly OfferedStream[] | undefined;
-  /** What the hub has decided about. */
+  /** Offered streams for which the hub's plan is final (see `decideMs`). */
   #answered: readonly OfferedStream[] = [];
-  /** Aborted when the streams of this edge have changed. */
+  /** Aborted when the streams of this edge change, which starts a new plan. */
   #planning: AbortController | undefined;
+  /** Number of dial attempts scheduled since the hub last responded. */
   #tries = 0;
-  /** How many answered connections were lost since one has lasted. */
+  /** Number of working connections lost since one last reached `steadyMs`. */
   #losses = 0;
-  /** When the hub first answered on this connection. */
+  /** Time of the hub's first response on this connection. */
   #workingSinceMs: number | undefined;
   #isStopped = false;
+  /** Whether the last save failed, so that only the first failure is logged. */
   #isSaveFailing = false;
   #cancelDial: CancelTimer = () => undefined;
   #cancelSave: CancelTimer = () => undefined;
@@ -68,7 +86,7 @@ export class EdgeAgent {
   #cancelDecision: CancelTimer = () => undefined;
   readonly #metrics: EdgeMetrics;
   readonly #stoppage: Stoppage;
-  /** Since when no hub answers, by the wall clock. */
+  /** Wall-clock time since which the hub has been unreachable, or `undefined` while it responds. */
   #awaySinceMs: number | undefined;
   #unlisten: Unlisten = () => undefined;
 
@@ -79,7 +97,7 @@ export class EdgeAgent {
     this.#awaySinceMs = parts.clock.wallMs();
   }
 
-  /** How much of a stream the hub has not stored, for each stream of the hub that collects it. */
+  /** Returns the lag of a stream, for each stream of the hub that collects it. */
   async infoOf(stream: string): Promise<readonly UpstreamInfo[]> {
     const infos = await this.#lagsOf(stream);
     const stopped = this.#stoppage.reason;
@@ -98,7 +116,7 @@ export class EdgeAgent {
 
   start(): void {
     const { memory, streams } = this.#parts;
-    // Before any retention runs, so that nothing is deleted that the hub has not.
+    // Restore the transfers before retention runs, so that no record is deleted that the hub has not stored.
     for (const { wanted, log, position } of memory.load()) {
       if (streams.find(wanted.stream)?.log === log) this.#add(wanted, position);
     }
@@ -123,7 +141,7 @@ export class EdgeAgent {
     this.#hub?.close();
   }
 
-  /** A stream that is opened again needs a new transfer, which the next plan begins. */
+  /** Ends the transfers of closed streams. A reopened stream needs a new transfer, which the next plan starts. */
   #endClosed(): void {
     for (const [key, { wanted }] of this.#upstreams) {
       if (this.#parts.streams.find(wanted.stream) !== undefined) continue;
@@ -133,7 +151,7 @@ export class EdgeAgent {
     }
   }
 
-  /** What the edge has is said once for each plan. */
+  /** Restarts the plan if the streams have changed, because the offer is sent only once for each plan. */
   async #checkOffered(): Promise<void> {
     const hub = this.#hub;
     if (hub === undefined || this.#offered === undefined) return;
@@ -167,14 +185,17 @@ export class EdgeAgent {
     this.#redial(clock.now() - fromMs);
   }
 
-  /** Offers the streams and follows the answers. Resolves with true when there is something else to offer; the connection stays then. */
+  /**
+   * Offers the streams and applies the hub's responses. Resolves with true if the offer has changed, in which case the
+   * connection stays open.
+   */
   async #plan(hub: HubConnection): Promise<boolean> {
     this.#cancelDecision();
     this.#planning = new AbortController();
     const { signal } = this.#planning;
     const offered = await this.#parts.streams.offered();
     this.#offered = offered;
-    // Streams may have come while their paths were looked up.
+    // Streams may have been added while `offered` looked up their sources.
     void this.#checkOffered();
     try {
       for await (const wanted of hub.plan(offered, signal)) {
@@ -191,7 +212,7 @@ export class EdgeAgent {
     return signal.aborted && !this.#isStopped;
   }
 
-  /** What the hub does not want by then may be deleted. */
+  /** Schedules the release of the streams that the hub does not collect. A new plan cancels it. */
   #decideLater(offered: readonly OfferedStream[], wanted: readonly WantedStream[]): void {
     const { clock, streams } = this.#parts;
     const keys = new Set(wanted.map(keyOf));
@@ -211,7 +232,7 @@ export class EdgeAgent {
     this.#workingSinceMs = undefined;
     if (sinceMs !== undefined && clock.now() - sinceMs >= steadyMs) this.#losses = 0;
     const hasWorked = sinceMs !== undefined;
-    // The pause is limited before the random factor shortens it. Otherwise all edges would take the same pause.
+    // Cap the backoff before jitter is applied. Capping afterwards would give all edges the same delay.
     const backoffMaxMs = Math.min(redial.backoffMaxMs, Math.max(0, roundMs - triedMs));
     const pause = hasWorked
       ? retryDelayMs(redialSoon, this.#losses, random)
@@ -221,7 +242,7 @@ export class EdgeAgent {
     this.#cancelDial = clock.setTimer(after(clock.now(), pause), () => void this.#connect());
   }
 
-  /** The hub says what it collects: streams begin, go on or end. */
+  /** Applies a plan of the hub: starts, resumes or disconnects the transfers. */
   #follow(hub: HubConnection, wanted: readonly WantedStream[]): void {
     const keys = new Set(wanted.map(keyOf));
     for (const [key, upstream] of this.#upstreams) {
@@ -233,13 +254,13 @@ export class EdgeAgent {
       if (known?.isConnectedTo(hub) === true) continue;
       (known ?? this.#add(one, 1))?.connect(hub, one);
     }
-    // Their transfers keep what is needed.
+    // Release the initial holds of the collected streams. Their transfers now hold the records that they need.
     const names = new Set(wanted.map(({ stream }) => stream));
     this.#parts.streams.answered((this.#offered ?? []).filter(({ stream }) => names.has(stream)));
     this.#save();
   }
 
-  /** Nothing is kept for this transfer any more. */
+  /** Ends a transfer and releases the records that it holds. */
   #end(key: string): void {
     const upstream = this.#upstreams.get(key);
     upstream?.disconnect();
@@ -282,13 +303,13 @@ export class EdgeAgent {
       const awayMs = this.#awaySinceMs === undefined ? 0 : Math.max(1, clock.wallMs() - this.#awaySinceMs);
       this.#metrics.show(awayMs, infos);
     } catch (error) {
-      // A stream was closed meanwhile, or the disk has a fault.
+      // A stream was closed meanwhile, or the disk failed.
       logger.debug('the metrics of an edge are late', { error });
     }
     if (!this.#isStopped) this.#showLater();
   }
 
-  /** What the disk does not take now is stored in a later period. */
+  /** Persists the plan and the positions. A failed write is retried in the next period. */
   #save(): void {
     const { memory, logger } = this.#parts;
     const states = Array.from(this.#upstreams.values(), ({ wanted, log, position }) => ({ wanted, log, position }));

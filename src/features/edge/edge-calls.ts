@@ -17,23 +17,26 @@ import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { EdgeQuotas } from './limits/edge-quotas.js';
 
-/** One side of the calls between an edge and its hub. */
+/** Dependencies of one side, edge or hub, of the call link. */
 export interface EdgeCallsParts {
   readonly rpc: RpcManager;
   readonly logger: Logger;
   /** The edge's account. */
   readonly edge: string;
-  /** The other side: the edge's account, or `hub`. */
+  /** Name of the other side: the edge's account, or `hub`. */
   readonly peer: string;
-  /** At a hub: the edge. */
+  /** The edge's principal. Set only on the hub side. */
   readonly principal?: Principal;
-  /** At a hub. */
+  /** Quotas of the edge. Set only on the hub side. */
   readonly quotas?: EdgeQuotas;
-  /** At a hub: what ends the channel of each edge. A new one replaces the old one, whose connection may be dead without a sign. */
+  /**
+   * On the hub side, the function that closes each edge's channel. A new channel replaces the old one, whose connection
+   * may be half-open.
+   */
   readonly running?: Map<string, () => void>;
 }
 
-/** Carries calls over a channel, from its beginning to its end. Yields the messages for the other side. */
+/** Carries calls over a channel for as long as it is open. Yields the messages for the other side. */
 export function carryCalls(messages: AsyncIterable<CallMessage>, parts: EdgeCallsParts): AsyncIterable<CallMessage> {
   return sendMessages(() => openCalls(messages, parts));
 }
@@ -58,7 +61,7 @@ function openCalls(
   };
   running?.get(edge)?.();
   running?.set(edge, end);
-  // The end of the other side's messages is the end of the link.
+  // The link ends when the other side's messages end.
   void receiveMessages(messages, (message) => link.receive(message)).then(
     () => queue.end(),
     (error: unknown) => queue.fail(ClusterError.from(error, 'link-lost')),
@@ -70,7 +73,7 @@ function openCalls(
   return { queue, close };
 }
 
-/** A method whose types only its program knows. */
+/** A method whose types are known only to the program that serves it. */
 type ForwardedMethod = MethodDefinition<MethodKind, unknown, unknown>;
 
 function registerService(
@@ -95,7 +98,7 @@ function registerService(
   return () => registration.stop();
 }
 
-/** Channels do not cross: their methods are missing on the other side. */
+/** Returns `undefined` for channel methods, which do not cross an edge link. */
 function toDefinition({ kind, idempotent, raw }: MethodDescription): ForwardedMethod | undefined {
   if (kind === 'call') return call<unknown, unknown>({ idempotent, raw });
   if (kind === 'stream') return stream<unknown>({ idempotent, raw });
@@ -116,7 +119,7 @@ function toEdgeCall(edge: string, input: unknown, context: CallContext): EdgeCal
   };
 }
 
-/** The edge's side of the calls between both, from their start to the end of the connection. The hub decides what crosses. */
+/** Runs the edge side of the call link until the connection ends. The hub decides which services cross. */
 export async function runCalls(
   client: ServiceClient<EdgeMethods>,
   parts: Pick<EdgeCallsParts, 'rpc' | 'logger' | 'edge'>,

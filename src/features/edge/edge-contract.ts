@@ -8,13 +8,13 @@ import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
 import type { FeedingStream } from './source-path.js';
 
-/** The first message of a hub on a live link: what crosses it, seen from the edge. */
+/** The hub's first message on a live link. It has the topic patterns that may cross, from the edge's point of view. */
 export interface LiveStart {
   readonly kind: 'start';
   readonly patterns: LivePatterns;
 }
 
-/** What an edge sends on the way of one log. The first message opens it. */
+/** A message from an edge on the channel that transfers one log. The first message is `open`. */
 export type ChannelMessage =
   | { readonly kind: 'open'; readonly stream: string; readonly log: string }
   | ({ readonly kind: 'part' } & SentPart);
@@ -24,43 +24,49 @@ export interface NamedStream {
   readonly stream: string;
 }
 
-/** The records of a stream of the hub: the id of its log, and the sequence that the next record gets. */
+/** The log of a source stream: its id, and the sequence of its next record. */
 export interface FoundLog {
   readonly log: string;
   readonly next: number;
-  /** Oldest first. Nodes with an earlier release do not say them. */
+  /** Generations of the log, oldest first. Nodes of an earlier release omit them. */
   readonly lives?: readonly Life[];
 }
 
-/** What an edge reads of a stream of the hub. */
+/** An edge's request to read a stream of the hub. */
 export interface FollowRequest extends NamedStream {
   readonly log: string;
   readonly from: number;
   readonly topics?: readonly string[];
 }
 
-/** Says that a stream of the edge has everything before a sequence. */
+/** Reports that a stream of the edge has stored all records before a sequence. */
 export interface FollowedPosition extends NamedStream {
   /** The stream of the edge. */
   readonly target: string;
   readonly before: number;
 }
 
-/** A question names its device as the edge does. The answer is `null` if the hub has nothing for that device, or may not tell the edge. */
+/**
+ * Device requests that an edge forwards to its hub. `device` is the device's name at the edge. The response is `null`
+ * if the hub has nothing for that device, or the edge has no permission for it.
+ */
 const deviceQuestions = {
   wanted: call<{ readonly device: string }, Awaited<ReturnType<DeviceServices['wanted']>> | null>({ idempotent: true }),
   firmware: call<{ readonly device: string }, FirmwareOrder | null>({ idempotent: true }),
 };
 
-/** The methods by which an edge uses its hub. */
+/** The methods that an edge calls on its hub. */
 export type EdgeMethods = typeof edgeContract.methods;
 
-/** The service of a hub for its edges. It is the only one that an account may call. */
+/** The service that a hub provides to its edges. It is the only system service that an account may call. */
 export const edgeContract = defineService('scalebus.edge', {
   version: '1.3.0',
   methods: {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
-    /** Whether this node of the hub has lost its registry: now, and after each change. Fails with `stopped` when the node begins to stop. */
+    /**
+     * Yields whether this hub node has lost its registry, initially and after each change. Fails with `stopped` when
+     * the node begins to stop.
+     */
     cutOff: stream<void, boolean>(),
     live: channel<LiveMessage, LiveMessage | LiveStart>(),
     calls: channel<CallMessage, CallMessage>(),
@@ -77,19 +83,22 @@ export const edgeContract = defineService('scalebus.edge', {
   },
 });
 
-/** The internal service of the nodes of an edge that have a link to the hub. Other nodes of the edge can have devices too. */
+/**
+ * Internal service of the edge nodes that have a link to the hub. It forwards device requests for the other nodes of
+ * the edge, which can have devices too.
+ */
 export const hubQuestionsContract = defineService('scalebus.edge-questions', {
   version: '1.0.0',
   methods: deviceQuestions,
 });
 
-/** The internal service of a hub's nodes, about the edges that are connected to each of them. */
+/** Internal service of each hub node, about the edges that are connected to it. */
 export const edgeOffersContract = defineService('scalebus.edge-offers', {
   version: '1.0.0',
   methods: {
-    /** What these edges have. */
+    /** Lists the streams that these edges offer. */
     list: call<void, readonly EdgeOffer[]>({ idempotent: true }),
-    /** Begins to close the silent links of the named edge. */
+    /** Starts closing the unresponsive links of the named edge. */
     checkLinks: call<string>({ idempotent: true }),
   },
 });

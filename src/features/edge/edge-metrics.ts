@@ -12,16 +12,16 @@ export const edgeMetrics = {
   ),
   oldest: declareGauge<'stream' | 'target'>('scalebus_edge_oldest_ms', 'Age of the oldest waiting record'),
   sentBytes: declareCounter('scalebus_edge_sent_bytes_total', 'Bytes that the hub has stored, as they were sent'),
-  /** Both the edge and the hub count them. */
+  /** Counted on both the edge and the hub. */
   dropped: declareCounter('scalebus_edge_dropped_total', 'Live events that did not cross an edge link'),
-  /** The account of the edge may not send them. */
+  /** Records that the edge's account has no permission to send. */
   refused: declareCounter('scalebus_edge_refused_total', 'Records of edges that this hub has left out'),
   lost: declareCounter('scalebus_edge_lost_total', 'Records that were lost before the hub had them'),
 };
 
 const ofStreams = [edgeMetrics.waiting, edgeMetrics.waitingBytes, edgeMetrics.oldest];
 
-/** Shows how far the hub is, for each stream and the stream of the hub that collects it. */
+/** Publishes the lag of the hub, for each local stream and the hub stream that collects it. */
 export class EdgeMetrics {
   readonly #metrics: Metrics;
   readonly #away: Gauge;

@@ -39,17 +39,25 @@ import { registry } from '../../state/registry/feature.js';
 import { type Preparation, withPreparation } from '../../cluster/rpc/serving/long-inputs.js';
 import { packMessage } from './pack-message.js';
 
-/** Streams that one edge may offer. */
+/** Maximum number of streams that one edge may offer. */
 const offeredMax = 10_000;
 
-/** What a hub plans the transfers of an edge with. */
+/** Dependencies for planning the transfers of an edge. */
 interface HubParts extends StoppageParts {
   readonly streams: NodeStreams;
   readonly paths: SourcePaths;
   readonly compressor: Compressor;
 }
 
-/** Serves the edges of this cluster. An edge may write only to streams that collect from it, and read only those that its account may follow. */
+/**
+ * Creates the hub's handlers for `edgeContract`. Every handler first checks that the caller's account may act as an
+ * edge. An edge may write only to streams that collect from it, and read only those that its account may follow.
+ *
+ * For streams, an edge calls `plan` to learn what the hub collects, `position` to learn where to resume, and `send` to
+ * transfer records. It copies streams of the hub with `find`, `follow` and `followed`. The channels `live`, `calls` and
+ * `devices` carry events, calls and device states. Any hub node can serve an edge, because requests are forwarded to
+ * the leader of each stream.
+ */
 export function edgeHandlers(
   host: FeatureHost<{ readonly access: Access }>,
   streams: NodeStreams,
@@ -69,10 +77,10 @@ export function edgeHandlers(
   const running = new Map<string, () => void>();
   const takeStates = takeEdgeStates(host);
   const store = createRecordIntake(host, streams, codec);
-  // Readers of records generate code, which a node may forbid.
+  // Decoding packed records needs code generation, which a node may forbid.
   const hasRecords = codec.createEncoder(new Set()).takesPacked === true;
   const pack: Preparation = (message) => packMessage(message, hasRecords);
-  // A change of an account makes a new principal, and ends the channels of the old one.
+  // Keyed by principal: changing an account creates a new principal, and closes the channels of the old one.
   const limits = new WeakMap<Principal, Pick<StorePartsDeps, 'capacity' | 'throttle'>>();
   return {
     plan: ({ offered }, context) => {
@@ -160,7 +168,10 @@ function followHandlers(
   };
 }
 
-/** Fails as soon as this node begins to stop. A hub without a registry has no strict streams, so each of its nodes can store by itself. */
+/**
+ * Implements `cutOff`. Fails as soon as this node begins to stop. A hub without a registry is never cut off: it has no
+ * strict streams, so each node can store records on its own.
+ */
 async function* watchCutOff(
   { isPresent, state$ }: Pick<Registry, 'state$'> & { readonly isPresent: boolean },
   stopAsked: CancelToken,
@@ -206,16 +217,16 @@ function requireFollow(edge: Principal, stream: string): void {
   throw new ClusterError('unauthorized', `edge ${edge.name} may not follow stream ${stream} of its hub: ${todo}`);
 }
 
-/** The records of a stream, wherever its leader is. */
+/** Fetches the log id, next sequence and generations of a stream from its leader. */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
   const { id: log, next, definition, lives } = await streams.hostOf(stream).sourceInfo(stream, singleAttempt);
-  // Without lives, the records that a merge moves would be left out.
+  // Without generations (`lives`), records that a merge moves would be skipped.
   const isCollectable = lives !== undefined || definition.copies !== 2 || definition.strict === true;
   if (log !== undefined && next !== undefined && isCollectable) return { log, next, ...(lives && { lives }) };
   throw new ClusterError('incompatible', `the leader of stream ${stream} has an older release: update it`);
 }
 
-/** Yields what the cluster collects from an edge, and again whenever that has changed. */
+/** Yields the streams that the cluster collects from an edge, initially and after each change. */
 async function* planFor(
   { streams, paths, logger, concerns, compressor }: HubParts,
   offered: readonly OfferedStream[],
@@ -229,7 +240,7 @@ async function* planFor(
   signal.addEventListener('abort', end, { once: true });
   const offer = { edge: caller, offered };
   paths.offers.add(offer);
-  // Only what the edge has from here can go in a circle.
+  // A cycle is possible only if the edge has records from this hub.
   const isFollowing = offered.some(({ from = [] }) => from.length > 0);
   let stoppages: Stoppage[] = [];
   const isSound = async ({ target }: WantedStream): Promise<boolean> => {
@@ -258,7 +269,7 @@ async function* planFor(
       if (text !== last) yield wanted;
       last = text;
       if ((await changes.next()).done === true) return undefined;
-      // All changes up to now are answered together.
+      // The next iteration covers all changes so far.
       changes.clear();
     }
   } finally {
@@ -269,14 +280,14 @@ async function* planFor(
   }
 }
 
-/** The patterns come from the definition of a stream of the edge, which cannot be longer. */
+/** Limits the size of the patterns. They come from the definition of an edge stream, which has the same limit. */
 function checkFollowedPatterns(patterns: readonly string[] = []): void {
   const { valueBytesMax: most } = tableLimits;
   if (patterns.length <= most && patterns.reduce((sum, { length }) => sum + length, 0) <= most) return;
   throw new ClusterError('too-large', `the patterns of a source may have ${most} characters`, { ran: false });
 }
 
-/** What all channels of one edge share. */
+/** Creates the limits that all channels of one edge share. */
 function createLimits(host: FeatureHost, edge: Principal): Pick<StorePartsDeps, 'capacity' | 'throttle'> {
   return { capacity: new EdgeCapacity(), throttle: createRecordThrottle(usageOf(host), edge, host.environment.clock) };
 }

@@ -8,7 +8,7 @@ import type { Log, LogHold } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { SourcePaths } from './source-paths.js';
 
-/** A stream that the hub collects, and up to where it has it. */
+/** A stream that the hub collects, and the position before which the hub has stored its records. */
 export interface SentStreamState {
   readonly wanted: WantedStream;
   /** The id of the stream's log. */
@@ -16,7 +16,7 @@ export interface SentStreamState {
   readonly position: number;
 }
 
-/** Lets the transfer to a hub read the streams that live on this node, but not those of files. */
+/** Gives `EdgeAgent` access to the streams that this node hosts, except file streams. */
 export class OwnStreams {
   readonly #streams: NodeStreams;
   readonly #local: LocalStreams;
@@ -45,17 +45,20 @@ export class OwnStreams {
     return stream && new SentStream(name, stream, this.#local);
   }
 
-  /** Streams of which the hub has not said yet whether it collects them. */
+  /** Lists the streams for which the hub has not yet decided whether it collects them. */
   undecided(): readonly string[] {
     return this.#names().filter((name) => this.#holds.has(this.#local.logOf(name).id));
   }
 
-  /** The hub has said what it collects of these: the rest of them may be deleted. */
+  /**
+   * Releases the initial holds of streams that the hub has decided on. Retention may then delete what no transfer
+   * holds.
+   */
   answered(offered: readonly OfferedStream[]): void {
     for (const { stream, log } of offered) if (this.#holds.release(log)) this.#local.sent(stream);
   }
 
-  /** Calls `see` when a stream comes or goes. */
+  /** Calls `see` when a stream is added or removed. */
   listen(see: () => void): Unlisten {
     return this.#streams.listen(see);
   }
@@ -66,8 +69,8 @@ export class OwnStreams {
 }
 
 /**
- * Keeps what the hub may still need, from the opening of a stream until the hub has said what it collects. Then the transfers hold what they
- * need, and the rest may go.
+ * Protects the records that the hub may still need from retention, from the time a stream opens until the hub has
+ * decided whether it collects it. After that, the transfers hold what they need.
  */
 export class FirstHolds {
   readonly #plan: StoredPlan;
@@ -79,7 +82,7 @@ export class FirstHolds {
 
   add(log: Log): void {
     const from = this.#plan.neededFrom(log.id);
-    // A log that has lost its end gives sequences before the stored position to new records.
+    // Clamp to the end of the log: if it has lost its tail, new records get sequences below the stored position.
     if (from !== undefined) this.#holds.set(log.id, log.hold(Math.min(from, log.next)));
   }
 
@@ -94,11 +97,12 @@ export class FirstHolds {
   }
 }
 
-/** Remembers in the node's state what the hub collects. */
+/** Persists in the node's state which streams the hub collects, and their positions. */
 export class StoredPlan {
   readonly #table: StateTable;
   /** Ids of the logs that the hub does not collect. */
   #unwanted: readonly string[];
+  /** Serialized form of the last save, used to skip writes that change nothing. */
   #last = '';
 
   constructor(table: StateTable) {
@@ -110,7 +114,10 @@ export class StoredPlan {
     return this.#read('plan').filter(isEntry);
   }
 
-  /** `offered` are the streams that the hub knows of; it does not want those that are not in `states`. Throws like `StateTable.put`. */
+  /**
+   * Stores the plan. `offered` are the streams that the hub has decided on: it does not collect those that are missing
+   * from `states`. Throws like `StateTable.put`.
+   */
   save(states: readonly SentStreamState[], offered: readonly OfferedStream[]): void {
     const wanted = new Set(states.map(({ log }) => log));
     const known = offered.length > 0 ? offered.map(({ log }) => log) : this.#unwanted;
@@ -122,7 +129,7 @@ export class StoredPlan {
     this.#last = plan + unwanted;
   }
 
-  /** The first record of a log that the hub may still need; `undefined` when it needs none. */
+  /** Returns the first sequence of a log that the hub may still need, or `undefined` if it needs none. */
   neededFrom(log: string): number | undefined {
     if (this.#unwanted.includes(log)) return undefined;
     const positions = this.load().flatMap((state) => (state.log === log ? [state.position] : []));

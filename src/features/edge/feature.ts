@@ -14,7 +14,7 @@ export const edge = defineFeature({
     extend(streamsExtension, () => import('./start.js')),
     extend(addedAnswers, () => import('./questions/hub-answers.js')),
   ],
-  // An edge must reach its hub, and the edges of a hub may call at once.
+  // Start eagerly, because an edge must reach its hub, and the edges of a hub may call immediately.
   onJoined: async (host: FeatureHost<EdgeHostOptions>) => {
     if (host.options.edge !== undefined || host.options.access.accounts.size > 0) await host.use(streams);
   },

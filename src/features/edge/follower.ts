@@ -8,22 +8,26 @@ import { agreeOnLives } from './legacy-position.js';
 import { aheadError, findPosition, lifeAt, readTransfers } from './life-transfers.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 
-/** A stream that another one collects. */
+/** A source stream from which another stream collects records. */
 export interface FollowedSource {
-  /** The source as a person reads it in a log line. */
+  /** Name of the source in log messages. */
   readonly text: string;
-  /** The id of its log, and the sequence that its next record gets. Rejects while its leader is away. */
+  /**
+   * Fetches the id of the source's log and the sequence of its next record. Rejects while its leader is unavailable.
+   */
   find(): Promise<FoundLog>;
-  /** Reads from a sequence on: first the past, then what comes. Fails unless this is still the newest life of the log. */
+  /**
+   * Reads the stored records from a sequence on, and then new ones. Fails unless `life` is still the newest generation
+   * of the log.
+   */
   read(life: string, from: number): ChunkSource;
-  /** Everything before this sequence is stored here: the source need not keep it for this target. */
+  /** Reports that the target has stored all records before this sequence, so the source need not retain them for it. */
   stored(before: number): Promise<void>;
 }
 
-/** What a follower needs. */
 export interface FollowerParts extends StoppageParts {
   readonly source: FollowedSource;
-  /** The stream of this node that collects. */
+  /** The local stream that collects the records. */
   readonly target: string;
   readonly local: LocalStreams;
   readonly clock: Clock;
@@ -32,18 +36,28 @@ export interface FollowerParts extends StoppageParts {
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 const sayAgainMs = 5000;
 
-/** Copies a stream into another one of this node, each record once and in order, for as long as both exist. */
+/**
+ * Copies a source stream into a stream of this node, each record once and in order, for as long as both exist.
+ *
+ * Each run finds the source's log, resumes from the position that the target has stored, and copies until an error
+ * occurs. The follower then backs off and runs again. At most one run is active. It also reports its position to the
+ * source, which retains the records that were not copied yet.
+ */
 export class Follower {
   readonly #parts: FollowerParts;
   readonly #stoppage: Stoppage;
-  /** The life of which this stream has more than its source. The source would grow past that, and records would be left out. */
+  /**
+   * Set when the target has more records of a generation than the source has. That generation is refused from then on,
+   * because the source would grow past the position, and records would be skipped.
+   */
   #ahead: { readonly life: string; readonly error: ClusterError } | undefined;
   #reader: ChunkSource | undefined;
+  /** Number of runs since the last progress, which determines the backoff. */
   #pauses = 0;
   #isRunning = false;
   #isStopped = false;
   #hasWarned = false;
-  /** The position that the source has not heard of yet. */
+  /** Latest position that has not been sent to the source yet. */
   #unsaid: number | undefined;
   #isSaying = false;
   #cancelTimer: CancelTimer = () => undefined;
@@ -62,12 +76,12 @@ export class Follower {
     return this.#parts.source.text;
   }
 
-  /** Why nothing is copied until a person acts. */
+  /** Reason why copying is stopped until an operator intervenes. */
   get stopped(): string | undefined {
     return this.#stoppage.reason;
   }
 
-  /** Begins, or retries at once when the source may be back. */
+  /** Starts copying, or skips the backoff when the source may be back. */
   wake(): void {
     if (this.#isRunning || this.#isStopped) return;
     this.#cancelTimer();
@@ -142,14 +156,14 @@ export class Follower {
 
   async #refuseAhead(life: string, position: number): Promise<never> {
     const { source } = this.#parts;
-    // The other half of a partition may have brought newer records since the source was asked.
+    // Check again: the other side of a partition may have added newer records since the first request.
     const { next } = await source.find();
     if (position <= next) throw new ClusterError('conflict', `${source.text} has changed meanwhile`);
     this.#ahead = { life, error: aheadError(source.text, next, position) };
     throw this.#ahead.error;
   }
 
-  /** Tells the source how far this stream is: one message at a time, with the newest position. */
+  /** Reports the position to the source. One request is in flight at a time, and only the newest position is sent. */
   #say(position: number): void {
     this.#unsaid = position;
     this.#cancelSaying();
@@ -171,11 +185,11 @@ export class Follower {
     this.#isSaying = false;
   }
 
-  /** Until it hears the position, the source only keeps more. */
+  /** Retries a failed position report. It is not urgent, because the source only retains more records meanwhile. */
   #sayLater(position: number, error: unknown): void {
     const { source, target, clock, logger } = this.#parts;
     logger.debug('a source has not heard how far it is collected', { stream: target, source: source.text, error });
-    // Without a reader, the next one says where it begins: the source may be back with other records.
+    // Without a reader, the next run reports its own start position. The source may come back with different records.
     if (this.#isStopped || this.#reader === undefined) return;
     const newest = this.#unsaid ?? position;
     const pauseMs = retryPauseMs(clock, { budget: 'sources', pause: sayAgainMs }, error);

@@ -8,7 +8,6 @@ import { endsInTime, waitFor, within } from '../../base/time/waiting.js';
 import { dialMs, type HubLink, type HubPurpose } from './hub-link.js';
 import { watchSilence } from './watch-silence.js';
 
-/** What the choice needs. */
 export interface HubChoiceDeps {
   readonly open: (addresses: readonly string[], purpose: HubPurpose) => Promise<HubLink>;
   readonly clock: Clock;
@@ -16,14 +15,17 @@ export interface HubChoiceDeps {
   readonly logger: Logger;
 }
 
-/** An election of the registry ends within the first pause, so the edges of a hub do not all move for it. */
+/**
+ * Backoff between searches for another hub node. A registry election ends within the first delay, so it does not make
+ * all edges move.
+ */
 const searchPauses: Backoff = { backoffMs: 2000, backoffMaxMs: 15_000 };
-/** Time that the address of a silent link has to answer a new connection, on a fast way. */
+/** Time in which the address of a silent link must accept a new connection, on a fast network. */
 const promptMs = 500;
-/** For this time, an answer of that address says how slow the way is. */
+/** Time for which the last measured dial time is used as an estimate of the network's latency. */
 const rememberMs = 60_000;
 
-/** Why an edge leaves its node of the hub, and what it logs then. */
+/** Reasons for which an edge leaves its hub node, each with its log message. */
 const moves = {
   'cut-off': { level: 'warn', text: 'the node of the hub is partitioned from its cluster, so this edge moves on' },
   silent: { level: 'warn', text: 'the node of the hub does not answer, so this edge moves on' },
@@ -31,18 +33,21 @@ const moves = {
 } as const;
 type Reason = keyof typeof moves;
 
-/** The user of one link. */
+/** Callbacks of the code that uses a link. */
 export interface LinkUser {
   /** MUST abort when the link is closed. */
   readonly ended: AbortSignal;
   readonly leave: () => void;
-  /** Says whether another node of this edge has a link too. */
+  /** Whether another node of this edge also has a link. */
   readonly hasStandby: () => boolean;
-  /** Gets true when the link is silent and its address does not answer either, and false when one of them does. */
+  /**
+   * Called with true when the link is silent and its address does not accept a new connection either, and with false
+   * when one of them responds.
+   */
   readonly onDoubt: (isInDoubt: boolean) => void;
 }
 
-/** A search for a better node than `hub`. `leave` aborts `signal`. */
+/** A search for a node to replace `hub`. Calling `leave` aborts `signal`. */
 interface Search {
   readonly hub: string;
   readonly reason: Reason;
@@ -51,17 +56,24 @@ interface Search {
 }
 
 /**
- * Chooses the node of the hub that an edge talks to. A node that is partitioned from its cluster still answers the edge, but stores nothing in a
- * strict stream. The edge leaves it only for a node that is not partitioned, so that live events go on while the whole registry is down.
- * It also leaves a node that has fallen silent, long before the link would end by itself.
+ * Chooses the hub node to which an edge connects, and moves to another one when that node is no longer useful. There
+ * are three reasons to move:
+ * - `cut-off`: the node is partitioned from its cluster. It still responds to the edge, but cannot write to strict
+ *   streams.
+ * - `stopping`: the node has begun to stop.
+ * - `silent`: the node does not respond. This is detected long before the link would time out.
+ *
+ * The edge leaves only after it has found a working node. In particular, it leaves a partitioned node only for one that
+ * is not, so that live events continue while the whole registry is down.
  */
 export class HubChoice {
   readonly #addresses: readonly string[];
   readonly #deps: HubChoiceDeps;
+  /** Address that a search has found, for the next `open`. */
   #next: string | undefined;
-  /** The last address that was in doubt, until it answers. */
+  /** The last address that was suspected to be down, until it responds again. */
   #silent: string | undefined;
-  /** The last answer of the address of a silent link. */
+  /** Time and duration of the last successful dial to the address of a silent link. */
   #lastAnswer = { atMs: -Infinity, tookMs: 0 };
 
   constructor(addresses: readonly string[], deps: HubChoiceDeps) {
@@ -70,8 +82,8 @@ export class HubChoice {
   }
 
   /**
-   * Addresses are tried in order, so that the first one is used whenever it is there. One that a search has found goes first, once, and a
-   * silent one goes last.
+   * Opens a link. Addresses are tried in order, so that the first one is used whenever it is reachable. An address
+   * found by a search goes first, once, and a silent one goes last.
    */
   async open(): Promise<HubLink> {
     const rank = (address: string): number => (address === this.#next ? 0 : address === this.#silent ? 2 : 1);
@@ -82,7 +94,7 @@ export class HubChoice {
     return link;
   }
 
-  /** Calls `leave` when the node of this link is partitioned, stops or cannot be reached, and another one works. */
+  /** Calls `leave` when the node of this link is partitioned, stopping or unreachable, and another node works. */
   async watch({ client, address, hub, pulse }: HubLink, user: LinkUser): Promise<void> {
     const { logger, clock } = this.#deps;
     const { ended, leave } = user;
@@ -101,7 +113,7 @@ export class HubChoice {
     };
     onAbort(ended, watchSilence(clock, pulse, { isWanted: () => others.length > 0 || user.hasStandby(), onChange }));
     if (others.length === 0) return;
-    // Each other node has a search of its own, so that a silent one holds up no other.
+    // Run a separate search for each other node, so that an unresponsive one does not delay the rest.
     const search = (reason: Reason, signal: AbortSignal): void => {
       for (const other of others) {
         const find = async (): Promise<string | undefined> => ((await this.#hasRegistry(other)) ? other : undefined);
@@ -112,15 +124,18 @@ export class HubChoice {
     try {
       for await (const isCutOff of client.cutOff()) onCutOff(isCutOff);
     } catch (error) {
-      // Such a node soon refuses all records, but keeps the link for its whole `drain`.
+      // A stopping node soon refuses all records, but keeps the link open for its whole `drain`.
       if (readField(error, 'code') === 'stopped') search('stopping', ended);
-      // Otherwise the link has ended, which the agent reports, or the hub has a release without this method.
+      // Otherwise the link has ended, which the agent reports, or the hub runs a release without this method.
       else logger.debug('the hub does not say whether it is partitioned', { hub, error });
     }
     onCutOff(false);
   }
 
-  /** Says whether a node lets this edge in at an address. It needs no method of the hub, so it works with every release. */
+  /**
+   * Whether the node at an address accepts a connection from this edge. It calls no method, so it works with every
+   * release.
+   */
   answers(address: string): Promise<boolean> {
     return this.#ask(address, () => Promise.resolve(true));
   }
@@ -142,9 +157,12 @@ export class HubChoice {
   }
 
   /**
-   * Finds an address that answers while that of a silent link does not. Silence alone is no reason to move: a link is also silent behind a
-   * large part on a slow way, and an edge that moved each time would never finish it. So new connections are compared. The own address is
-   * dialed before and after the others, so that neither one lost packet nor the end of a cut of all ways decides.
+   * Finds another address that responds while the address of a silent link does not.
+   *
+   * Silence alone is no reason to move: a link is also silent while a large chunk crosses a slow network, and an edge
+   * that moved each time would never finish sending it. So this compares new connections. The link's own address is
+   * dialed before and after the others, so that neither a single lost packet nor the end of a total outage causes a
+   * move.
    */
   async #findWay(own: string, signal: AbortSignal, doubt: (isInDoubt: boolean) => void): Promise<string | undefined> {
     const { clock } = this.#deps;
@@ -168,7 +186,7 @@ export class HubChoice {
     return other === undefined || (await isInTime(clock.now() - askedMs)) ? undefined : other;
   }
 
-  /** Dials all addresses at once, and resolves with the first that answers. */
+  /** Dials all addresses concurrently, and resolves with the first that responds. */
   #findAnswering(addresses: readonly string[]): Promise<string | undefined> {
     return new Promise((resolve, reject) => {
       const dials = addresses.map(async (address) => ((await this.answers(address)) ? resolve(address) : undefined));
@@ -183,7 +201,10 @@ export class HubChoice {
     });
   }
 
-  /** Asks over a short connection, which does not replace the link of this edge at that node. No answer counts as false. */
+  /**
+   * Runs a query over a short-lived connection, which does not replace this edge's link at that node. Returns false on
+   * any failure.
+   */
   async #ask(address: string, question: (link: HubLink) => Promise<boolean>): Promise<boolean> {
     const { open, logger } = this.#deps;
     try {
@@ -204,7 +225,10 @@ export class HubChoice {
   }
 }
 
-/** Returns a function that ends the running work, and starts it again if it gets true. The signal of the work also aborts with `ended`. */
+/**
+ * Returns a function that aborts the running task and, if called with true, starts a new one. The task's signal also
+ * aborts with `ended`.
+ */
 function createSwitch(ended: AbortSignal, start: (signal: AbortSignal) => void): (isOn: boolean) => void {
   let running: AbortController | undefined;
   onAbort(ended, () => running?.abort());

@@ -1,6 +1,6 @@
 import type { FeedingStream } from './source-path.js';
 
-/** One stream that an edge has. */
+/** A stream that an edge offers to its hub. */
 export interface OfferedStream {
   readonly stream: string;
   /** The id of its log. */
@@ -9,7 +9,7 @@ export interface OfferedStream {
   readonly from?: readonly FeedingStream[];
 }
 
-/** What one connected edge has. */
+/** The streams that one connected edge offers. */
 export interface EdgeOffer {
   readonly edge: string;
   readonly offered: readonly OfferedStream[];
@@ -18,28 +18,28 @@ export interface EdgeOffer {
 /** One stream of an edge that a stream of the hub collects. */
 export interface WantedStream {
   readonly stream: string;
-  /** The stream of the hub. */
+  /** The stream of the hub that collects it. */
   readonly target: string;
   readonly topics: readonly string[] | undefined;
   /** Compressors that the hub can read. @defaultValue none */
   readonly accepts?: readonly string[];
 }
 
-/** A part of a stream on its way to the hub. */
+/** A chunk of a stream that is sent to the hub. */
 export interface SentPart {
-  /** The hub must have everything before this sequence. */
+  /** The hub must already have all records before this sequence. */
   readonly from: number;
   readonly chunk: Uint8Array;
-  /** The compressor that the chunk was packed with. */
+  /** Name of the compressor with which the chunk was compressed. */
   readonly packed?: string;
 }
 
-/** Parts of one log on their way to one stream of the hub. They are stored in the order in which they were sent. */
+/** Sends the chunks of one log to one stream of the hub, which stores them in order. */
 export interface PartChannel {
   send(part: SentPart): void;
   /**
-   * Yields the position that the hub has reached, after each step: everything before it is as safe there as the stream's own records. Rejects
-   * when the connection is lost, and with `conflict` when the hub lacks records before a part.
+   * Yields the hub's position after each write. All records before it are as durable as the hub stream's own records.
+   * Rejects when the connection is lost, and with `conflict` when the hub is missing records before a chunk.
    */
   readonly positions: AsyncIterable<number>;
   close(): void;
@@ -47,13 +47,16 @@ export interface PartChannel {
 
 /** A connection from an edge to its hub. Every method rejects when the connection is lost. */
 export interface HubConnection {
-  /** The node of the hub. */
+  /** Name of the hub node. */
   readonly hub: string;
-  /** Says what the edge has, and yields what the hub wants, again after each change. Ends with the connection. */
+  /**
+   * Offers the edge's streams, and yields those that the hub collects, initially and after each change. Ends with the
+   * connection.
+   */
   plan(offered: readonly OfferedStream[], signal: AbortSignal): AsyncIterable<readonly WantedStream[]>;
-  /** The next sequence of one life of a log that the hub's stream has not. */
+  /** Returns the first sequence of a log generation that the hub's stream does not have yet. */
   position(target: string, life: string): Promise<number>;
-  /** Begins to send one life of a log. */
+  /** Opens a channel that sends one generation of a log. */
   open(wanted: WantedStream, life: string): PartChannel;
   close(): void;
 }

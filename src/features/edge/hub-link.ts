@@ -14,7 +14,7 @@ import { edgeContract, type EdgeMethods } from './edge-contract.js';
 import type { ResolvedEdgeOptions } from './options.js';
 import type { Pulse } from './watch-silence.js';
 
-/** A link of an edge to one node of its hub. Nothing crosses it by itself. */
+/** A link from an edge to one node of its hub. It carries only what its user sends through `client`. */
 export interface HubLink {
   readonly address: string;
   /** The name of the hub's node. */
@@ -24,13 +24,13 @@ export interface HubLink {
   close(): Promise<void>;
 }
 
-/** Only a `link` replaces the present one of this edge at a node. */
+/** Purpose of a connection. Only a `link` replaces this edge's current link at a node. */
 export type HubPurpose = HelloIntent['purpose'];
 
-/** Time that one address of a hub has to answer. */
+/** Timeout for connecting to one address of a hub. */
 export const dialMs = 5000;
 
-/** Connects to the first of the addresses in `hub` that answers. */
+/** Connects to the first address in `hub` that responds. */
 export async function openHubLink(
   host: FeatureHost,
   { hub, name, key }: Pick<ResolvedEdgeOptions, 'hub' | 'name' | 'key'>,

@@ -3,7 +3,7 @@ import { ClusterError } from '../../base/errors.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { EdgeMethods } from './edge-contract.js';
 
-/** The hub of this cluster, while there is a connection. */
+/** Holds the client of this cluster's hub while there is a connection. */
 export class HubPort {
   readonly #listeners = new Listeners<undefined>();
   #client: ServiceClient<EdgeMethods> | undefined;
@@ -19,12 +19,12 @@ export class HubPort {
     this.#listeners.tell(undefined);
   }
 
-  /** The connection of this client is lost. */
+  /** Called when the connection of this client is lost. */
   close(client: ServiceClient<EdgeMethods>): void {
     if (this.#client === client) this.#client = undefined;
   }
 
-  /** Calls `see` when there is a connection again. */
+  /** Calls `see` whenever a connection is established. */
   listen(see: () => void): Unlisten {
     return this.#listeners.add(see);
   }

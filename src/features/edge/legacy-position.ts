@@ -1,4 +1,4 @@
-/** For sources and stored positions of release 23bcc59, whose logs have no lives. */
+/** Compatibility with sources and stored positions of release 23bcc59, whose logs have no generations (`lives`). */
 import { ClusterError } from '../../base/errors.js';
 import type { LocalStreams } from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
@@ -11,8 +11,11 @@ interface Parts {
 }
 
 /**
- * An earlier release counts the records of all lives under the id of the log. That position is taken over once, and is out of date from then on.
- * The stream remembers this as an origin without records.
+ * Migrates a stored position to generations. An earlier release counts the records of all generations under the id of
+ * the log. That position is converted once, and is obsolete from then on. The stream records the migration as a marker
+ * origin without records.
+ *
+ * Throws `incompatible` if the position was migrated, but the source is served by an earlier release.
  */
 export async function agreeOnLives({ source, target, local }: Parts, { log, next, lives }: FoundLog): Promise<void> {
   const mark = `${log} by lives`;

@@ -4,16 +4,18 @@ import type { PartChannel } from './hub-connection.js';
 import type { Packer } from './packer.js';
 import { SendWindow } from './send-window.js';
 
-/** What a sender needs. */
 export interface LifeSenderParts {
   readonly channel: PartChannel;
   readonly packer: Packer | undefined;
-  /** The hub has everything before the position, which completes parts of these bytes. If it throws, the sender fails. */
+  /**
+   * Called when the hub has stored all records before `position`. `bytes` is the size of the chunks that this
+   * acknowledges. If it throws, the sender fails.
+   */
   readonly onStored: (position: number, bytes: number) => void;
   readonly onFailure: () => void;
 }
 
-/** Sends the records of one life of a log over one channel, several parts at once. */
+/** Sends the records of one log generation over one channel, with several chunks in flight. */
 export class LifeSender {
   readonly life: string;
   readonly #parts: LifeSenderParts;
@@ -27,12 +29,12 @@ export class LifeSender {
     this.#receive().catch((error: unknown) => this.#fail(error));
   }
 
-  /** Why the channel has ended; `undefined` while it works, and after `close`. */
+  /** The error that ended the channel. It is `undefined` while the channel works, and after `close`. */
   get failure(): ClusterError | undefined {
     return this.#failure;
   }
 
-  /** Resolves when the transfer is on its way. Rejects when the channel has ended. */
+  /** Resolves when the transfer has been sent, not when it is stored. Rejects if the channel has ended. */
   async send(transfer: Transfer): Promise<void> {
     const { channel, packer } = this.#parts;
     const bytes = chunkToBytes(transfer);
@@ -42,7 +44,7 @@ export class LifeSender {
     channel.send({ from: transfer.from, ...part });
   }
 
-  /** Closes the channel when the hub has stored everything. Rejects when the channel ends before. */
+  /** Waits until the hub has stored everything, and closes the channel. Rejects if the channel ends first. */
   async finish(): Promise<void> {
     if (!(await this.#window.emptied())) throw this.#endError();
     this.close();
@@ -66,7 +68,7 @@ export class LifeSender {
   }
 
   #fail(error: unknown): void {
-    // Closing ends the channel with an error of its own.
+    // Ignore the error that closing the channel causes.
     if (this.#isClosed) return;
     this.#failure = ClusterError.from(error, 'link-lost');
     this.close();

@@ -5,36 +5,39 @@ import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
 import type { Chunk, ChunkSource, Life, Transfer } from '../../state/streams/api/engine.js';
 
 /**
- * The next sequence of a log that a stream lacks. `ask` says that for one life, and 1 for a life that the stream does not know. Lives are
- * transferred in order, so the newest one that it knows decides.
+ * Finds the first sequence of a source log that the target stream is missing. `ask` returns that for one generation, or
+ * 1 if the target does not know the generation. Generations are transferred in order, so the newest known one decides.
  */
 export async function findPosition(lives: readonly Life[], ask: (life: string) => Promise<number>): Promise<number> {
   let end = Number.POSITIVE_INFINITY;
   for (const { id, first } of lives.toReversed()) {
     const position = await ask(id);
-    // What the stream has beyond the end of a life came from another copy of the disk, or was lost at the source.
+    // Records beyond the end of a generation came from another copy of the source's disk, or were lost at the source.
     if (position !== 1) return Math.min(position, end);
     end = first;
   }
   return 1;
 }
 
-/** The sequence after the last record of a life; `Infinity` for the newest. */
+/** Returns the sequence after the last record of a generation, or `Infinity` for the newest. */
 export function endOfLife(lives: readonly Life[], id: string): number {
   return lives[lives.findIndex((life) => life.id === id) + 1]?.first ?? Number.POSITIVE_INFINITY;
 }
 
-/** The life that a sequence belongs to. The oldest also has what comes before it. */
+/** Returns the generation to which a sequence belongs. Sequences before the oldest generation belong to the oldest. */
 export function lifeAt(lives: readonly Life[], sequence: number): Life {
   return must(lives.findLast(({ first }) => first <= sequence) ?? lives[0], 'a life');
 }
 
-/** Tells a stream that it needs nothing of a life before a sequence. */
+/** Creates an empty transfer that advances the target's position in a generation to `next`. */
 export function skipTo(life: string, next: number): Transfer {
   return { log: life, from: 1, batches: [], next };
 }
 
-/** Yields what a source reads from a position on, each transfer under the id of the life that its records have. */
+/**
+ * Yields the chunks of a source from a position on as transfers. Chunks are split at generation boundaries, and each
+ * transfer has the id of its generation.
+ */
 export async function* readTransfers(
   source: ChunkSource,
   lives: readonly Life[],
@@ -58,7 +61,10 @@ export async function* readTransfers(
   return undefined;
 }
 
-/** The error for a stream that has records of its source that the source does not know. No later try can tell which records are new. */
+/**
+ * Creates the error for a target that has records that its source does not know. Retrying cannot determine which
+ * records are new.
+ */
 export function aheadError(source: string, next: number, position: number): ClusterError {
   const fact = `${source} was collected up to ${position}, and should be at ${next} at most`;
   return new ClusterError('damaged', `${fact}: it was set back or cloned, and gives sequences twice`);

@@ -6,49 +6,58 @@ import { bytesToText, textToBytes } from '../../base/text.js';
 import { waitFor } from '../../base/time/waiting.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 
-/** What a carrier needs. */
 export interface LiveCarrierParts {
   readonly self: string;
   readonly table: SharedTable;
-  /** Nodes with the same row share one account at one hub. */
+  /** Key of this node's row in `table`. Nodes that use the same account at the same hub have the same key. */
   readonly row: string;
-  /** Each carries one kind of traffic, until the signal is aborted or the hub ends it. */
+  /** One function for each kind of traffic. Each runs until the signal is aborted or the hub closes its channel. */
   readonly channels: readonly ((signal: AbortSignal) => Promise<void>)[];
-  /** Says whether the address of this connection answers a new one. */
+  /** Whether the address of this connection accepts a new connection. */
   readonly reachesHub: () => Promise<boolean>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** A connected node of the edge. The lowest place carries. */
+/** An edge node that is connected to the hub. The one with the lowest `place` is the carrier. */
 interface Candidate {
   readonly name: string;
   readonly place: number;
   readonly isInDoubt: boolean;
 }
 
-/** Pause before a channel that has ended is opened again, and between two tries to take over. */
+/** Delay before a closed channel is reopened, and between two takeover attempts. */
 const reopenMs = 2000;
-/** After a cut of all ways, the links recover one by one. A node that was in doubt itself gives the carrier this time. */
+/**
+ * Time for which a node whose own link was suspect waits before it takes over. After a total outage the links recover
+ * one by one, and that of the carrier may be next.
+ */
 const recoverMs = 12_000;
 
 /**
- * Every node of an edge cluster has its own connection to the hub, but an event or a command must cross only once. The node that has been
- * connected longest carries them. If its link is in doubt, the next node goes before it, provided that it reaches the hub itself. So nothing
- * changes while the way of all nodes is cut. One carrier lives as long as one connection.
+ * Elects the one node of an edge cluster that carries live traffic to and from the hub. Every node has its own
+ * connection, but an event or a command must cross only once. An instance lives as long as one connection.
+ *
+ * Each connected node publishes its place in a queue in a shared table, so the node that has been connected longest is
+ * the carrier. If the links of all nodes ahead are suspect, a node moves to the front, provided that it can reach the
+ * hub itself. Nothing changes while no node can reach the hub.
  */
 export class LiveCarrier {
   readonly #parts: LiveCarrierParts;
-  /** The place of this node in the queue. */
+  /** This node's position in the queue. Ties are broken by node name. */
   #place: number;
-  /** Exists while the link is in doubt. Earlier releases read only the row with the place. */
+  /**
+   * Key of a row that exists while the link is suspect. It is a separate row, because earlier releases read only the
+   * row with the place.
+   */
   readonly #doubtRow: string;
-  /** This node does not take over before this time. It is infinite while the link is in doubt. */
+  /** Earliest time at which this node may take over. Infinite while its link is suspect. */
   #readyAtMs = -Infinity;
   #isTakingOver = false;
   readonly #unlisten: Unlisten;
   readonly #stopped = new CancelSource();
   readonly #timers = new Set<CancelTimer>();
+  /** Aborts the channels. Defined while this node is the carrier. */
   #carrying: AbortController | undefined;
 
   constructor(parts: LiveCarrierParts) {
@@ -105,7 +114,7 @@ export class LiveCarrier {
     }
   }
 
-  /** Goes to the front of the queue if all nodes before this one are in doubt. */
+  /** Moves to the front of the queue if the links of all nodes ahead are suspect. */
   async #takeOver(): Promise<void> {
     const { table, row, clock, logger, reachesHub } = this.#parts;
     this.#isTakingOver = true;
@@ -130,7 +139,7 @@ export class LiveCarrier {
     const { clock, logger } = this.#parts;
     const error = await channel(signal).catch((cause: unknown) => cause);
     if (signal.aborted) return;
-    // If the whole connection was lost, this carrier is stopped before the time is over.
+    // If the whole connection was lost, this carrier is stopped before the timer fires.
     const cancel = clock.setTimer(after(clock.now(), reopenMs), () => {
       this.#timers.delete(cancel);
       logger.warn('events or calls did not cross to the hub; this edge retries', { error });

@@ -6,13 +6,16 @@ import type { EdgeMethods, LiveStart } from './edge-contract.js';
 import { ClusterError } from '../../base/errors.js';
 import { PushQueue } from '../../base/collections/push-queue.js';
 
-/** Messages that wait for a slow other side. Further events are dropped, because they are of the moment; streams keep what must arrive. */
+/**
+ * Maximum number of messages queued for a slow peer. Further events are dropped, because live events are best-effort;
+ * data that must arrive goes through streams.
+ */
 const waitingMax = 10_000;
 
-/** What each side of a live link takes from its node. */
+/** Dependencies that both sides of a live link get from their node. */
 type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf' | 'quotas' | 'adaptRequest'>;
 
-/** The edge's side of a live link, from its start to its end. */
+/** Runs the edge side of a live link until it ends. */
 export async function runLive(
   client: ServiceClient<EdgeMethods>,
   parts: LiveParts,
@@ -34,7 +37,7 @@ export async function runLive(
   }
 }
 
-/** The hub's side of a live link. The rights of the account say what crosses it. */
+/** Runs the hub side of a live link. The permissions of the edge's account determine what crosses it. */
 export function serveLive(
   messages: AsyncIterable<LiveMessage>,
   parts: LiveParts,
@@ -50,7 +53,7 @@ function openLive(
 ): Outbox<LiveMessage | LiveStart> {
   const { publish, subscribe, answer, request } = access.rightsOf(parts.edge);
   const queue = new PushQueue<LiveMessage | LiveStart>();
-  // An edge that does not read would never get to the error, so the link lets go of everything at once.
+  // Drop the queued messages immediately, because an edge that does not read would never reach the error behind them.
   const disconnect = parts.quotas?.connect((why) => {
     link.stop();
     queue.clear();
@@ -64,7 +67,7 @@ function openLive(
     send: (message) => queue.push(message),
     hasCapacity: () => queue.size < waitingMax,
   });
-  // The edge has gone: the end of its messages is the end of the link.
+  // The link ends when the edge's messages end.
   void receiveMessages(messages, (message) => link.receive(message)).then(
     () => queue.end(),
     () => queue.end(),

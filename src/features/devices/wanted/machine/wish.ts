@@ -2,26 +2,29 @@ import { withoutUndefined } from '../../../../base/option-checks.js';
 import { hasFields } from '../../../../base/value-paths.js';
 import type { WantOptions } from '../../api/wanted-state.js';
 
-/** Properties with their values. */
+/** Values by property name. */
 export type Values = Readonly<Record<string, unknown>>;
 
-/** The desired values of one device, product or label. One without values stays, so that an older one from a partition does not come back. */
+/**
+ * The desired values of one device, product or label. When all values are removed, it remains as a tombstone, so that
+ * older values do not come back after a partition.
+ */
 export interface Wish {
   readonly values: Values;
   readonly options?: Readonly<Record<string, WantOptions>>;
-  /** Grows with each change. */
+  /** Time of the last change. It strictly increases. */
   readonly changedMs: number;
 }
 
-/** One call of `want`. Without `values`, it removes all. */
+/** The change that one call of `want` makes. Without `values`, it removes all values. */
 export interface WishChange extends WantOptions {
   readonly values?: Values;
 }
 
-/** The wish of a target for which nothing was ever set. */
+/** Placeholder for a target that has never had desired values. */
 export const noWish: Wish = { values: {}, changedMs: 0 };
 
-/** Says whether a wish wants anything. */
+/** Whether `wish` exists and is not a tombstone. */
 export function hasValues(wish: Wish | undefined): wish is Wish {
   return wish !== undefined && Object.keys(wish.values).length > 0;
 }
@@ -53,7 +56,7 @@ export function changeWish(present: Wish, change: WishChange, nowMs: number): Wi
   return { ...next, changedMs: Math.max(present.changedMs + 1, Math.floor(nowMs)) };
 }
 
-/** Says whether a reported value is the wanted one. A reported object may have further fields. */
+/** Whether a reported value matches the desired one. A reported object may have additional fields. */
 export function isReached(wanted: unknown, reported: unknown, tolerance = 0): boolean {
   if (typeof wanted === 'number') {
     return isNear(wanted, typeof reported === 'bigint' ? Number(reported) : reported, tolerance);
@@ -68,8 +71,8 @@ export function isReached(wanted: unknown, reported: unknown, tolerance = 0): bo
 
 function isNear(wanted: number, reported: unknown, tolerance: number): boolean {
   if (typeof reported !== 'number') return false;
-  // 16.6 - 16.55 is a little more than 0.05.
+  // Allow for rounding: 16.6 - 16.55 is slightly more than 0.05.
   if (Math.abs(wanted - reported) <= tolerance * (1 + 1e-6)) return true;
-  // A device with floats of 32 bits reports 0.1 as 0.10000000149011612.
+  // A device with 32-bit floats reports 0.1 as 0.10000000149011612.
   return !Number.isInteger(wanted) && Math.fround(wanted) === reported;
 }
