@@ -14,7 +14,7 @@ import { SharedEvent } from '../../cluster/bus/event.js';
 import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.js';
 import { edgeMetrics } from './edge-metrics.js';
 
-/** What one side of a live link sends to the other. */
+/** A message of the protocol that carries events and requests over an edge link. */
 export type LiveMessage =
   | ({ readonly kind: 'event' } & LiveEvent)
   | { readonly kind: 'request'; readonly id: number; readonly timeoutMs: number; readonly event: LiveEvent }
@@ -23,62 +23,72 @@ export type LiveMessage =
 
 type LiveHeaders = Readonly<Record<string, string>>;
 
-/** An event that crosses. */
+/** An event or request that crosses the link. */
 export interface LiveEvent {
   readonly topic: string;
   readonly value: unknown;
   readonly headers: LiveHeaders;
-  /** Groups that have a member on the sending side. Their members on the other side do not get it. */
+  /** Groups that have a member on the sending side. Their members on the other side do not receive the event. */
   readonly groups: readonly string[];
 }
 
-/** The groups of this cluster that get the events, and the requests, of a topic. */
+/** The groups of this cluster that receive the events, and the requests, of a topic. */
 export interface TopicGroups {
   readonly subscribing: readonly string[];
   readonly responding: readonly string[];
 }
 
-/** What crosses a live link, seen from one side. */
+/** Topic patterns that may cross a live link, from the point of view of one side. */
 export interface LivePatterns {
-  /** Events of this side that the other one gets. */
+  /** Events that this side forwards to the other. */
   readonly sent: readonly string[];
-  /** Requests of this side that the other one answers. */
+  /** Requests that this side forwards to the other. */
   readonly asked: readonly string[];
-  /** Events that the other side may send. Edges of earlier releases check this list and the next one. */
+  /** Events that the other side may send. Edges of earlier releases enforce this list and `answered`. */
   readonly accepted: readonly string[];
   /** Requests that the other side may send. */
   readonly answered: readonly string[];
 }
 
-/** What a live link needs. */
 export interface LiveLinkParts {
   readonly bus: BusApi;
   readonly logger: Logger;
   /** The edge's account: the name of this link on both sides. */
   readonly edge: string;
   readonly patterns: LivePatterns;
-  /** At a hub: the edge. Its prefix stands before the topics of its events, and of the requests that it answers. An edge trusts its hub. */
+  /**
+   * The edge's principal, on the hub side. Its prefix is prepended to the topics of the edge's events, and of the
+   * requests to which it responds. It is undefined on the edge side, because an edge trusts its hub.
+   */
   readonly principal?: Principal;
-  /** At a hub. */
+  /** Quotas of the edge. Set only on the hub side. */
   readonly quotas?: EdgeQuotas;
-  /** At an edge. */
+  /** Adapts requests from the hub before they are passed on. Set only on the edge side. */
   readonly adaptRequest?: AdaptRequest;
   readonly groupsOf: (topic: string) => TopicGroups;
   readonly metrics: Metrics;
   readonly send: (message: LiveMessage) => void;
-  /** False while the other side is slow: events are dropped then, and counted. */
+  /** Returns false while the other side is too slow. Events are then dropped and counted, and requests fail. */
   readonly hasCapacity: () => boolean;
 }
 
-/** The longest time that the other side waits for an answer. The deadline of the requester usually comes first. */
+/** Maximum time for which the other side waits for a response. The deadline of the requester usually expires first. */
 const requestMs = 60_000;
 
-/** One side of the link between an edge and its hub that carries events and requests while it is up. Nothing is stored: that is what streams are for. */
+/**
+ * One side of the link that carries events and requests between an edge and its hub while they are connected. It stores
+ * nothing: data that must survive an outage goes through streams.
+ *
+ * The link subscribes to its patterns on the local bus and forwards what matches. It republishes what it receives, with
+ * the edge's name added to the `via` header. A message that already has this name there is never forwarded again, which
+ * prevents loops. The hub side also enforces the edge's permissions and quotas.
+ */
 export class LiveLink {
   readonly #dropped: Counter;
   readonly #parts: LiveLinkParts;
   readonly #prefix: string;
   readonly #subscriptions: readonly BusSubscription[];
+  /** Forwarded requests that wait for a response, by id. */
   readonly #asked = new Map<
     number,
     { readonly resolve: (value: unknown) => void; readonly reject: (error: ClusterError) => void }
@@ -105,7 +115,7 @@ export class LiveLink {
     this.#subscriptions = subscriptions;
   }
 
-  /** Handles a message of the other side. */
+  /** Handles a message from the other side. */
   receive(message: LiveMessage): void {
     if (message.kind === 'event') this.#publish(message);
     else if (message.kind === 'request') void this.#answer(message);
@@ -113,7 +123,7 @@ export class LiveLink {
       const asked = this.#asked.get(message.id);
       this.#asked.delete(message.id);
       if (message.kind !== 'answer') asked?.reject(refusalToError(message));
-      // The bus takes the note before it gives the answer to a program.
+      // Attach the encoded bytes to the value. The bus detaches them before it passes the response to a program.
       else asked?.resolve(withPackedPart(message.value, message.value, takePackedPart(message)));
     }
   }

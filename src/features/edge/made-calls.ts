@@ -9,15 +9,15 @@ export interface EdgeCall extends Pick<CallRequest, 'service' | 'method' | 'inpu
   readonly cancel: CancelToken;
 }
 
-/** Items of one call that may wait here. */
+/** Maximum number of buffered items of one call. */
 const itemsAhead = 64;
-/** Items that are asked for at once. */
+/** Number of items that one `credit` message requests. */
 const creditStep = itemsAhead / 2;
 
-/** What has come for a call. A value is in an array, because it may be `undefined`. */
+/** Queue of the values received for a call. Each is wrapped in an array, because it may be `undefined`. */
 type Values = PushQueue<readonly [unknown]>;
 
-/** The calls that this side has made over an edge link and that have not ended. */
+/** The outstanding calls that this side has made over an edge link. */
 export class MadeCalls {
   readonly #send: (message: CallMessage) => void;
   readonly #waiting = new Map<number, Values>();
@@ -28,18 +28,18 @@ export class MadeCalls {
     this.#send = send;
   }
 
-  /** Makes a call with one answer. */
+  /** Makes a call with a single response. */
   async call(call: EdgeCall): Promise<unknown> {
     for await (const value of this.#begin(call, 0)) return value;
     return undefined;
   }
 
-  /** Makes a call with many items. The other side sends no faster than they are read. */
+  /** Makes a streaming call. The other side sends no faster than the items are read. */
   stream(call: EdgeCall): AsyncGenerator<unknown, undefined> {
     return this.#begin(call, itemsAhead);
   }
 
-  /** Handles a message about one of these calls. Messages about calls that have ended are late, and ignored. */
+  /** Handles a message about one of these calls. Late messages about finished calls are ignored. */
   receive(message: Exclude<CallMessage, { readonly kind: 'services' | 'call' | 'credit' | 'cancel' }>): void {
     const values = this.#waiting.get(message.id);
     if (message.kind !== 'item') this.#waiting.delete(message.id);
@@ -48,7 +48,7 @@ export class MadeCalls {
     else values?.push([message.value]);
   }
 
-  /** Every call fails: the link is lost. */
+  /** Fails all calls with `link-lost`. */
   stop(): void {
     this.#isStopped = true;
     for (const values of this.#waiting.values()) values.fail(lostError());
@@ -73,7 +73,7 @@ export class MadeCalls {
       return undefined;
     } finally {
       unlisten();
-      // The other side does not know that this one ended it.
+      // If this side ended the call, notify the other side.
       if (this.#waiting.delete(id)) this.#send({ kind: 'cancel', id });
     }
   }

@@ -7,7 +7,7 @@ import { optionError } from '../../base/option-checks.js';
 
 /** The option `edge` of a node. */
 export const edgeFields = fields({
-  /** Addresses of nodes of the hub as `host:port`. The first that answers is used. */
+  /** Addresses of nodes of the hub as `host:port`. The first that responds is used. */
   hub: list(address(), {
     required: true,
     least: 1,
@@ -45,14 +45,14 @@ export const edgeFields = fields({
 /** Makes this node an edge of another cluster. For a whole cluster, pass the same options, with `name`, to each node with a data directory. */
 export interface EdgeOptions extends Given<typeof edgeFields> {}
 
-/** How a node reaches its hub. */
+/** The `edge` option with its defaults applied. */
 export interface ResolvedEdgeOptions extends Resolved<typeof edgeFields> {
   /** The name of the account. */
   readonly name: string;
   readonly key: Uint8Array;
 }
 
-/** Completes the option `edge` of the node with this name. */
+/** Resolves the `edge` option of the node with the given name. */
 export function resolveEdge(edge: Resolved<typeof edgeFields>, node: string, sources: KeySources): ResolvedEdgeOptions {
   const { name = node } = edge;
   if (name === hubName) throw optionError('edge.name', hubAdvice, name);

@@ -7,22 +7,23 @@ import { noteDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.js';
 
 /**
- * Encodes the value of a long message from an edge for the other nodes, edges and streams of the hub, each of which would do that in one step.
- * `takePackedPart` of the message gives the bytes, and codecs find them after a program has had the value.
+ * Pre-encodes the value of a large message from an edge, in time slices. Otherwise the hub would encode it without
+ * yielding for each of its other nodes, edges and streams. `takePackedPart` of the message returns the bytes, and
+ * codecs can still find them after the value has passed through a program.
  */
 export function* packMessage(message: unknown, hasRecords: boolean): Sliced<void> {
   const value = findValue(message);
   const packed = value === undefined ? undefined : yield* (hasRecords ? packInSlices : packPlainInSlices)(value);
   if (packed === undefined) return;
-  // The quota of the edge would encode the value again for its size.
+  // Record the size, so that the edge's quota check does not encode the value again.
   noteDecodedSize(value, packed.plainBytes);
   yield* rememberBytes(value, packed.bytes, false);
   withPackedPart(message, value, packed.bytes);
   yield;
-  // The quota weighs an open request too, and then finds the result.
+  // The quota check also needs the heap size of an open request. Compute it now, so that the result is cached.
   const kind = readField(message, 'kind');
   if (kind === 'call' || kind === 'request') toHeapBytes(kind === 'call' ? message : readField(message, 'event'));
-  // Sending copies the bytes, so it gets a turn of its own.
+  // Sending copies the bytes, so give it a turn of its own.
   yield;
 }
 

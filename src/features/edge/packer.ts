@@ -1,21 +1,21 @@
 import type { Clock } from '../../base/clock.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 
-/** Shorter chunks are sent as they are. */
+/** Chunks below this size are sent uncompressed. */
 const packedBytesMin = 512;
-/** A packed chunk must be this much shorter, or the work does not pay. */
+/** Maximum ratio of compressed to original size at which compression is worth it. */
 const shareMax = 0.9;
-/** Chunks that are sent as they are after one that was not worth it. */
+/** Number of chunks that are sent uncompressed after one that did not compress well. */
 const restChunks = 16;
-/** Above this rate the way to the hub is faster than packing. */
+/** Throughput above which the network to the hub is faster than compression. */
 const fastBytesPerMs = 16 * 1024;
 
-/** Decides which chunks are packed: those that get shorter, on a way that is slower than packing. */
+/** Compresses chunks adaptively: only while they compress well, and the network is slower than the compressor. */
 export class Packer {
   readonly #compressor: Compressor;
   readonly #clock: Clock;
   #rest = 0;
-  /** Bytes per millisecond that the hub has stored lately. */
+  /** Moving average of the bytes per millisecond that the hub has stored. */
   #rate = 0;
   #lastMs: number;
 
@@ -25,12 +25,12 @@ export class Packer {
     this.#lastMs = clock.now();
   }
 
-  /** The way was empty until now. */
+  /** Called when sending resumes on an idle channel, so that idle time does not lower the measured rate. */
   begin(): void {
     this.#lastMs = this.#clock.now();
   }
 
-  /** The hub has stored these bytes of those that were sent. */
+  /** Called when the hub has stored this many of the bytes that were sent. */
   stored(bytes: number): void {
     const nowMs = this.#clock.now();
     const rate = bytes / Math.max(0.1, nowMs - this.#lastMs);

@@ -16,14 +16,17 @@ import { type Screened, screenRecords } from './screen-records.js';
 import { checkSourceTopics } from './source-topics.js';
 import { edgeMetrics } from './edge-metrics.js';
 
-/** Who sends a transfer, and where it goes. */
+/** The sender and the destination of a transfer. */
 interface Delivery {
   readonly edge: Principal;
   readonly stream: string;
   readonly sources: readonly StreamSource[];
 }
 
-/** Returns what stores the allowed records of an edge, reports the others, and resolves with the position behind all of them. */
+/**
+ * Creates the function that stores a transfer of an edge. It stores the allowed records, reports the others, and
+ * resolves with the position after all of them.
+ */
 export function createRecordIntake(
   host: FeatureHost<object>,
   streams: NodeStreams,
@@ -42,10 +45,11 @@ export function createRecordIntake(
     const findSizeFault = (bytes: number): string | undefined => usageOf(host).findSizeRefusal(edge, bytes)?.why;
     const hasSizeMax = edge.quotas.messageBytesMax !== undefined;
     const work = screenRecords(given, edge, sources, hasSizeMax ? { ...decoders, findSizeFault } : decoders);
-    // Most transfers need one slice. They must not wait behind a long one.
+    // Run the first slice immediately. Most transfers need only one, and must not queue behind a long one.
     const first = work.next();
     const screened = first.done === true ? first.value : await slices.run(work);
-    // A refusal is final. A revoked principal refuses everything, and edges send what they have kept as soon as their hub starts.
+    // Refused records are dropped for good, so fail with a retryable error if the refusal may be wrong: a revoked
+    // principal refuses everything, and edges send their backlog before a starting hub has read the labels.
     if (edge.revoked.cancelled) throw new ClusterError('unavailable', `the account of edge ${edge.name} has changed`);
     if (screened.refused.count > 0 && lacksLabels) {
       await askForLabels(host);

@@ -7,12 +7,13 @@ import type { LogBatch } from '../../io/storage/log.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { cutBatch, type Transfer } from '../../state/streams/api/engine.js';
 
-/** Gives the parts of a transfer when they may be stored. */
+/** Splits a transfer, and yields each part when the rate limit allows it to be stored. */
 export type RecordThrottle = (transfer: Transfer) => AsyncIterable<Transfer>;
 
 /**
- * Slows all records of one edge down to its rate, and refuses none. A live event cannot wait, so records are taken in small steps that leave half of the
- * burst free. Returns nothing for an edge without a rate.
+ * Throttles all records of one edge to its rate quota, without refusing any. Live events share the quota and cannot
+ * wait, so records are taken in small steps that leave half of the burst free. Returns `undefined` for an edge without
+ * a rate quota.
  */
 export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): RecordThrottle | undefined {
   const perSecond = payer.quotas.messagesPerSecondMax;
@@ -31,7 +32,7 @@ export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): 
   };
 }
 
-/** Yields transfers that follow each other, each with the number of its records and gaps. */
+/** Splits a transfer into consecutive ones, each with the number of its records and gaps. */
 function* cutTransfer(transfer: Transfer, countMax: number): Generator<readonly [Transfer, number]> {
   let { from } = transfer;
   let batches: LogBatch[] = [];
@@ -51,7 +52,7 @@ function* cutTransfer(transfer: Transfer, countMax: number): Generator<readonly 
   yield [{ ...transfer, from, batches }, Math.max(1, count)];
 }
 
-/** `count` of a batch includes the records that were removed from it. */
+/** Counts by iterating, because the `count` of a batch includes the records that were removed from it. */
 function countRecords(batch: LogBatch): number {
   if (batch.kind === 'gap') return 1;
   const cursor = new RecordCursor();

@@ -1,21 +1,21 @@
 import { ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
 
-/** An error as it crosses the link between an edge and its hub. */
+/** Wire form of an error on the link between an edge and its hub. */
 export interface Refusal {
   readonly kind: 'refusal';
-  /** The number of the request or call that failed. */
+  /** Id of the request or call that failed. */
   readonly id: number;
   readonly code: string;
   readonly text: string;
 }
 
-/** Tells the other side why a request or call failed. */
+/** Converts an error to the message that reports it to the other side. */
 export function errorToRefusal(id: number, error: unknown): Refusal {
   const { code, message } = ClusterError.from(error, 'internal');
   return { kind: 'refusal', id, code, text: message };
 }
 
-/** Returns the error of the other side for the caller. */
+/** Converts a refusal from the other side to an error for the caller. */
 export function refusalToError({ code, text }: Refusal): ClusterError {
   return new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text));
 }

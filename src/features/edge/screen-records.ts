@@ -19,45 +19,57 @@ import {
   writeRecordHead,
 } from '../../state/streams/api/engine.js';
 
-/** A longer value is decoded in slices. The parts of a shorter one always fit. */
+/**
+ * Largest value that is decoded in one step. Larger ones are decoded in slices, with a heap limit that smaller ones
+ * cannot reach.
+ */
 const shortValueBytesMax = 65_536;
-/** What a log puts into one batch by itself. A reader takes a whole batch in one turn. */
+/**
+ * Maximum size of a batch, as a log itself would write it. Larger ones are split, because a reader handles a whole
+ * batch in one turn.
+ */
 const batchBytesMax = 262_144;
-/** The bytes that are screened between two pauses. */
+/** Number of bytes that are screened in one time slice. */
 const sliceBytes = 262_144;
 const verdictsMax = 10_000;
 
-/** How the values of records are tried. */
+/** Decoders with which the values of records are validated. */
 export interface ScreenDecoders {
-  /** The one that readers use. */
+  /** The decoder that readers of the stream use. */
   readonly short: ValueDecoder;
-  /** It refuses a value whose parts would take too much of the heap. */
+  /** Decoder for large values. It refuses a value that would take too much of the heap. */
   readonly long: LaneDecoder;
-  /** Says why the quotas of the edge allow no value of this size. */
+  /** Returns the reason why the edge's quotas do not allow a value of this size, if any. */
   readonly findSizeFault?: ((bytes: number) => string | undefined) | undefined;
 }
 
-/** Records that were left out for one reason. */
+/** Records that were dropped for one reason. */
 export interface LeftOut {
   count: number;
-  /** That of the first one. */
+  /** Topic of the first such record. */
   topic: string | undefined;
 }
 
-/** What a hub stores of a transfer. */
+/** Result of `screenRecords`. */
 export interface Screened {
-  /** It ends where the whole transfer does, so the edge goes on behind the records that are left out. */
+  /**
+   * The records to store. This ends at the same sequence as the original transfer, so the edge continues after the
+   * dropped records.
+   */
   readonly transfer: Transfer;
-  /** The edge may not send them. */
+  /** Records that the edge has no permission to send. */
   readonly refused: LeftOut;
-  /** Their values would fail or end a reader, or are above the quota. The transfer has a gap in their place. */
+  /**
+   * Records whose values would make a reader fail or crash, or exceed the quota. The transfer has gaps in their place.
+   */
   readonly unreadable: LeftOut;
-  /** Why the first of those cannot be read. */
+  /** Reason why the first record of `unreadable` cannot be read. */
   readonly fault: string | undefined;
 }
 
 /**
- * Leaves out the records that an edge may not send or that nobody could read, and the headers of the system. Throws `invalid-value` for a malformed batch.
+ * Filters a transfer from an edge before the hub stores it. Drops the records that the edge may not send or that no
+ * reader could decode, and strips system headers. Throws `invalid-value` for a malformed batch.
  */
 export function* screenRecords(
   transfer: Transfer,
@@ -93,8 +105,11 @@ class Screen {
   fault: string | undefined;
   readonly #edge: Principal;
   readonly #decoders: ScreenDecoders;
-  /** The patterns of the sources that do not begin with a wildcard. */
+  /**
+   * Patterns of the sources that do not begin with a wildcard. Their topics count as explicitly requested by the hub.
+   */
   readonly #named: readonly string[];
+  /** Cache of the permission check, by topic. */
   readonly #verdicts = new Map<string, boolean>();
   readonly #cursor = new RecordCursor();
   readonly #heads = new RecordHeadReader();
@@ -105,7 +120,10 @@ class Screen {
     this.#named = sources.flatMap(({ topics = [] }) => topics).filter((pattern) => !/^\/?[*+#{]/.test(pattern));
   }
 
-  /** Decodes each value once, because only that shows that every reader can. Returns why some cannot be read, by their sequences. */
+  /**
+   * Decodes each value once, because only that proves that readers can. Returns the errors by sequence, if there are
+   * any.
+   */
   *findFaults(batch: RecordBatch): Sliced<ReadonlyMap<number, string> | undefined> {
     let faults: Map<number, string> | undefined;
     const cursor = this.#cursor;
@@ -118,14 +136,14 @@ class Screen {
         continue;
       }
       const head = this.#heads.read(bytes, headersStart, valueStart);
-      // Readers take both for a gap, and decode nothing.
+      // Readers treat both cases as a gap, and do not decode the value.
       if (head === undefined || head.missed !== undefined) continue;
       try {
         if (valueEnd - valueStart > shortValueBytesMax) yield* this.#decodeLong(cursor.value);
         else this.#decoders.short.decode(bytes, valueStart, valueEnd);
       } catch (error) {
         (faults ??= new Map()).set(cursor.sequence, withoutCode(errorText(error)));
-        // An error takes as long as a hundred values.
+        // Yield more often, because an error costs as much as decoding a hundred values.
         if (faults.size % 256 === 0) yield;
       }
     }
@@ -134,13 +152,13 @@ class Screen {
 
   *#decodeLong(bytes: Uint8Array): Sliced<unknown> {
     const { short, long } = this.#decoders;
-    // Only links have this form, and readers refuse it by its first byte.
+    // This encoding is valid only on links. Use the readers' decoder, which refuses it by its first byte.
     if (bytes[0] === sharedByte) return short.decode(bytes, 0, bytes.length);
     const work = long.decodeInSlices?.(bytes);
     return work === undefined ? long.decode(bytes, 0, bytes.length) : yield* work;
   }
 
-  /** Most batches are, and need no copy. */
+  /** Whether all records are allowed and have no system headers. Most batches are clean, and need not be copied. */
   isClean(batch: RecordBatch): boolean {
     const cursor = this.#cursor;
     cursor.open(batch);
@@ -148,7 +166,10 @@ class Screen {
     return true;
   }
 
-  /** Adds one batch for each run of allowed records, because they keep their sequences. */
+  /**
+   * Rewrites a batch without its dropped records. Records keep their sequences, so each consecutive run becomes a batch
+   * of its own in `runs`.
+   */
   clean(batch: RecordBatch, faults: ReadonlyMap<number, string> | undefined, runs: LogBatch[]): void {
     const writer = new RecordWriter(batch.body.length);
     let next = batch.first;
@@ -179,11 +200,11 @@ class Screen {
   }
 
   #allows(topic: string): boolean {
-    // A record without a topic reports a gap.
+    // A record without a topic marks a gap.
     if (topic === '') return true;
     let verdict = this.#verdicts.get(topic);
     if (verdict === undefined) {
-      // Without its slash, a topic would make another prefix of the account's own.
+      // Require the leading slash. Without it, the topic would extend the account's prefix into a different one.
       verdict = topic.startsWith('/') && this.#edge.allows('record', { topic, isAskedFor: this.#isNamed(topic) });
       if (this.#verdicts.size >= verdictsMax) this.#verdicts.clear();
       this.#verdicts.set(topic, verdict);
@@ -191,7 +212,10 @@ class Screen {
     return verdict || (topic.startsWith('/alarm/') && this.#allowsAlarm(topic));
   }
 
-  /** The key of an alarm need not name its device. Then the value of the cursor's record does. */
+  /**
+   * Checks an alarm by the value of the current record. The key in an alarm's topic need not name its device, but the
+   * value does.
+   */
   #allowsAlarm(topic: string): boolean {
     const bytes = this.#cursor.value;
     if (bytes.length > shortValueBytesMax) return false;
@@ -199,7 +223,7 @@ class Screen {
     try {
       value = this.#decoders.short.decode(bytes, 0, bytes.length);
     } catch {
-      // It names no device, so it is reported as refused.
+      // An undecodable value names no device, so the record is refused.
       return false;
     }
     return this.#edge.allows('record', { topic, isAskedFor: false, value });
@@ -211,7 +235,10 @@ class Screen {
     return this.#named.some((pattern) => matchesPattern(pattern, segments));
   }
 
-  /** `undefined` if the head of the cursor's record can stay. Readers take one that cannot be read for damage. */
+  /**
+   * Returns the head of the current record without system headers, or `undefined` if it needs no change. An unreadable
+   * head is left as it is, because readers treat it as corruption.
+   */
   #findCleanedHead(): RecordHead | undefined {
     const { bytes, headersStart, valueStart } = this.#cursor;
     const head = this.#heads.read(bytes, headersStart, valueStart);

@@ -1,7 +1,9 @@
-/** Bytes that may be on their way to the hub: at 200 ms there and back, 20 MB/s. */
+/** Maximum number of bytes in flight to the hub. With a round trip of 200 ms, this allows 20 MB/s. */
 const windowBytes = 4 * 1024 * 1024;
 
-/** Limits the bytes that were sent and that the other side has not stored. One part always goes, whatever its size. */
+/**
+ * Limits the bytes that were sent but are not yet stored by the other side. An empty window admits a part of any size.
+ */
 export class SendWindow {
   readonly #parts: { readonly next: number; readonly bytes: number }[] = [];
   #bytes = 0;
@@ -12,7 +14,10 @@ export class SendWindow {
     return this.#parts.length === 0;
   }
 
-  /** Waits for capacity, and takes it for a part that ends before the sequence `next`. Resolves with false after `close`. One call at a time. */
+  /**
+   * Waits for capacity, and reserves it for a part that ends before the sequence `next`. Resolves with false after
+   * `close`. Calls must not overlap.
+   */
   async enter(next: number, bytes: number): Promise<boolean> {
     while (!this.#isClosed && this.#bytes > 0 && this.#bytes + bytes > windowBytes) {
       await this.#changed();
@@ -23,13 +28,13 @@ export class SendWindow {
     return true;
   }
 
-  /** Waits until every part is stored. Resolves with false after `close`. Not during a call of `enter`. */
+  /** Waits until every part is stored. Resolves with false after `close`. Must not overlap with `enter`. */
   async emptied(): Promise<boolean> {
     while (!this.#isClosed && !this.isEmpty) await this.#changed();
     return !this.#isClosed;
   }
 
-  /** Everything before a position is stored. Returns the bytes of the parts that this completes. */
+  /** Acknowledges all records before a position. Returns the size of the parts that this completes. */
   leave(position: number): number {
     let bytes = 0;
     for (let part = this.#parts[0]; part !== undefined && part.next <= position; part = this.#parts[0]) {

@@ -1,13 +1,13 @@
 import type { Log, LogHold } from '../../io/storage/log.js';
 import type { ChunkSource, HostedStream, Life, LocalStreams } from '../../state/streams/api/engine.js';
 
-/** When a record was appended, by the wall clock. */
+/** Wall-clock time at which a record was appended. */
 interface SentStreamTime {
   readonly sequence: number;
   readonly timeMs: number;
 }
 
-/** A stream of this edge, as the transfer to the hub reads it. */
+/** The view of a local stream that `Upstream` uses to send it to the hub. */
 export class SentStream {
   readonly log: string;
   readonly #name: string;
@@ -25,7 +25,7 @@ export class SentStream {
     this.log = this.#log.id;
   }
 
-  /** The sequence of the oldest record that is still there. */
+  /** Sequence of the oldest retained record. */
   get first(): number {
     return this.#log.first;
   }
@@ -35,23 +35,23 @@ export class SentStream {
     return this.#log.next;
   }
 
-  /** The lives of the log, oldest first. */
+  /** Generations of the log, oldest first. */
   lives(): readonly Life[] {
     return this.#stream.lives();
   }
 
-  /** About how many bytes the records from a sequence on take. */
+  /** Approximate size of the records from a sequence on. */
   bytesFrom(sequence: number): number {
     return this.#log.bytesFrom(sequence);
   }
 
-  /** When the first record from this sequence on was appended, by the wall clock; `undefined` when there is none. */
+  /** Returns the wall-clock append time of the first record at or after a sequence, or `undefined` if there is none. */
   async timeOf(sequence: number): Promise<number | undefined> {
     if (this.#known?.sequence !== sequence) this.#known = await findFirstTime(this.#log, sequence);
     return this.#known?.timeMs;
   }
 
-  /** Keeps the records from this sequence on, whatever the retention says. `undefined`: as the retention says. */
+  /** Protects the records from this sequence on from retention. `undefined` releases them. */
   keepFrom(sequence: number | undefined): void {
     if (sequence === undefined) {
       this.#hold?.release();
@@ -69,7 +69,7 @@ export class SentStream {
   }
 }
 
-/** When the first record from a sequence on was appended; `undefined` when there is none yet that can be read. */
+/** Finds the append time of the first record at or after a sequence. Returns `undefined` if none is readable yet. */
 async function findFirstTime(log: Log, sequence: number): Promise<SentStreamTime | undefined> {
   const reader = log.read(Math.max(sequence, log.first));
   try {

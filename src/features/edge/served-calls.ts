@@ -7,31 +7,30 @@ import { errorToRefusal } from './refusal.js';
 import { viaHeader, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import type { EdgeQuotas } from './limits/edge-quotas.js';
 
-/** Calls that are served for one link at the same time. More are refused as `overloaded`. */
+/** Maximum number of concurrent calls served for one link. Further ones are refused as `overloaded`. */
 const servedMax = 1000;
 
-/** What serving the calls of the other side needs. */
 export interface ServedCallsParts {
   readonly rpc: Pick<RpcApi, 'invoke' | 'invokeStream'>;
-  /** Says whether the other side may call a service of this one. */
+  /** Whether the other side may call a service of this side. */
   readonly isAllowed: (service: string) => boolean;
-  /** At a hub: the caller is an edge, which cannot set the headers of the system. */
+  /** True on the hub side: the caller is an edge, which may not set system headers. */
   readonly isForEdge: boolean;
-  /** At a hub: its account. */
+  /** The edge's account. Set only on the hub side. */
   readonly edge?: string | undefined;
-  /** At a hub. */
+  /** Quotas of the edge. Set only on the hub side. */
   readonly quotas?: EdgeQuotas | undefined;
   readonly send: (message: CallMessage) => void;
 }
 
-/** A call that runs, with the items that its caller still takes. */
+/** A running call. `credit` is the number of items that its caller still accepts. */
 interface RunningCall {
   readonly cancel: CancelSource;
   credit: number;
   wake: () => void;
 }
 
-/** The calls of the other side of an edge link that run here. */
+/** Serves the calls that the other side of an edge link makes. */
 export class ServedCalls {
   readonly #parts: ServedCallsParts;
   readonly #running = new Map<number, RunningCall>();
@@ -40,7 +39,7 @@ export class ServedCalls {
     this.#parts = parts;
   }
 
-  /** Runs a call. Never rejects: the caller gets the error. */
+  /** Runs a call. Never rejects: an error is sent to the caller. */
   async serve(request: CallRequest): Promise<void> {
     const { id, credit } = request;
     const running = { cancel: new CancelSource(), credit, wake: () => undefined };
@@ -59,7 +58,7 @@ export class ServedCalls {
     }
   }
 
-  /** The caller takes more items. */
+  /** Lets a streaming call send `count` more items. */
   addCredit(id: number, count: number): void {
     const running = this.#running.get(id);
     if (running === undefined) return;
@@ -98,7 +97,8 @@ export class ServedCalls {
     };
     if (credit === 0) {
       const answer = rpc.invoke(service, method, withPackedPart(input, input, packed), options);
-      // A link has encoded the input by now, and a handler of this node has not got it yet.
+      // Detach the encoded bytes again. A link has used them by now, and a local handler has not received the input
+      // yet.
       takePackedPart(input);
       send({ kind: 'answer', id, value: await answer });
       return;
@@ -117,7 +117,10 @@ export class ServedCalls {
   }
 }
 
-/** An edge puts its name at the end of `via`. The node of the handler counts by that name, so the hub makes sure of it. */
+/**
+ * Ensures that the `via` header ends with the edge's name. An edge should append it itself, but the handler's node
+ * accounts usage by that name, so the hub enforces it.
+ */
 function withEdge(headers: CallRequest['headers'], edge: string | undefined): CallRequest['headers'] {
   const crossed = headers[viaHeader]?.split(' ') ?? [];
   return edge === undefined || crossed.at(-1) === edge

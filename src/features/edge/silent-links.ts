@@ -3,12 +3,15 @@ import { nextTurn, waitFor } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { edgeOffersContract } from './edge-contract.js';
 
-/** A healthy link is quiet for up to three seconds. It gets one more second to answer. */
+/**
+ * Time without traffic after which a link counts as dead. A healthy link is quiet for up to three seconds, and gets one
+ * more to respond.
+ */
 const silentMs = 4000;
 
 /**
- * Tells all nodes of this hub that an edge carries its live events on a new connection. The one that carried them before may be dead without a
- * sign, and its node would go on passing calls and requests to it.
+ * Notifies all nodes of this hub that an edge carries its live traffic on a new connection. The previous connection may
+ * be half-open, and its node would keep routing calls and requests to it.
  */
 export async function announceCarrier(host: FeatureHost, edge: string): Promise<void> {
   const answers = await host.clusterParts.rpc.callAll(edgeOffersContract, 'checkLinks', edge, { timeoutMs: silentMs });
@@ -17,10 +20,13 @@ export async function announceCarrier(host: FeatureHost, edge: string): Promise<
   }
 }
 
-/** Closes the links of an edge to this node that do not answer. The others stay, because both halves of a split edge have a carrier. */
+/**
+ * Closes the links from an edge to this node that do not respond. The others stay, because each side of a partitioned
+ * edge has its own carrier.
+ */
 export function closeSilentLinks(host: FeatureHost, edge: string): void {
   for (const link of host.clusterParts.links.connectionsOf(edge)) {
-    // An RSocket client can have the same account. It is quiet for as long as its own keep-alive period says.
+    // Skip RSocket clients with the same account. They may be quiet for as long as their own keep-alive period.
     if (link.peer.role === 'guest') void closeIfSilent(host, link);
   }
 }
@@ -29,7 +35,7 @@ async function closeIfSilent({ environment: { clock }, stopAsked }: FeatureHost,
   const { receivedBytes, quietMs } = link;
   link.engine.keepAlive();
   if (await waitFor(clock, Math.max(0, silentMs - quietMs), (wake) => stopAsked.listen(wake))) return;
-  // If this process was blocked, the answer waits in the socket.
+  // If this process was blocked, the response may be waiting in the socket.
   await nextTurn(clock);
   if (link.receivedBytes === receivedBytes) link.close('silent');
 }

@@ -1,29 +1,29 @@
-/** A stream on the way of records from one stream to another. */
+/** Identifies a stream in this cluster, in one of its edges or in its hub. */
 export interface StreamPlace {
   readonly stream: string;
-  /** The edge that has it; `hub` for the hub of this cluster; `undefined` for this cluster. */
+  /** Name of the edge that has the stream, `hub` for the hub of this cluster, or `undefined` for this cluster. */
   readonly edge: string | undefined;
 }
 
-/** A source of a stream. `through` are the streams of the other cluster between both, the nearest first. */
+/** A source of a stream. `through` lists the intermediate streams in the other cluster, nearest first. */
 export interface FeedingStream extends StreamPlace {
   readonly through?: readonly string[];
 }
 
-/** Returns the streams that a stream collects. */
+/** Returns the direct sources of a stream. */
 export type FindFeeding = (place: StreamPlace) => readonly FeedingStream[] | Promise<readonly FeedingStream[]>;
 
-/** A stream whose records reach another one, with the way between both as a person reads it. */
+/** A stream whose records reach another one, with the path between them in readable form. */
 export interface FoundFeeding extends StreamPlace {
   readonly path: readonly string[];
 }
 
-/** Streams that are looked at. More than that is no sensible plan, and the answer stays quick. */
+/** Maximum number of streams that a search visits. No sensible setup has more, and the limit keeps the search fast. */
 const placesMax = 10_000;
 
 /**
- * Returns the streams for which `isWanted` is true and whose records reach `start`, across any number of others. Each stream is looked at
- * once, so loops elsewhere do no harm.
+ * Searches breadth-first for the streams that match `isWanted` and whose records reach `start`, directly or indirectly.
+ * Each stream is visited once, so cycles elsewhere are harmless.
  */
 export async function findFeeding(
   start: StreamPlace,
@@ -45,7 +45,7 @@ export async function findFeeding(
   return found;
 }
 
-/** A stream as messages name it. */
+/** Formats a stream for messages. */
 export function placeToText({ stream, edge }: StreamPlace): string {
   if (edge === undefined) return stream;
   return edge === 'hub' ? `${stream} of the hub` : `${stream} of edge ${edge}`;

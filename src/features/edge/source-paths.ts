@@ -14,12 +14,15 @@ import {
 import type { StreamDefinition } from '../../state/streams/api.js';
 import type { EdgeOffer } from './hub-connection.js';
 
-/** Time for questions about the paths of records. What does not answer is asked again before records are copied. */
+/**
+ * Timeout of the queries about the sources of streams. Whoever does not respond is queried again before records are
+ * copied.
+ */
 const pathMs = 3000;
 
-/** Knows which streams feed which others, here, at the edges and at the hub, so that no record travels in a circle. */
+/** Tracks which streams feed which others in this cluster, its edges and its hub, to prevent cycles. */
 export class SourcePaths {
-  /** What the edges have that are connected to this node. */
+  /** Offers of the edges that are connected to this node. */
   readonly offers = new Set<EdgeOffer>();
   readonly #host: FeatureHost;
   readonly #hub: HubPort;
@@ -32,8 +35,8 @@ export class SourcePaths {
   }
 
   /**
-   * Throws `invalid-options` if a stream would get its own records back, and names the path. An edge or a hub that is away is asked when it is
-   * back, before the first record is copied.
+   * Throws `invalid-options`, with the path, if a stream would collect its own records. An unreachable edge or hub is
+   * checked when it is back, before the first record is copied.
    */
   async check(stream: string, definition: StreamDefinition | undefined): Promise<void> {
     if (definition?.sources === undefined) return;
@@ -45,7 +48,7 @@ export class SourcePaths {
     throw new ClusterError('invalid-options', `stream ${stream} would collect its own records: ${path}`);
   }
 
-  /** For an edge that asks: its streams whose records reach a stream of this cluster. */
+  /** On a hub: lists the streams of an edge whose records reach a stream of this cluster. */
   async feedingOf(stream: string, edge: string): Promise<readonly FeedingStream[]> {
     const found = await findFeeding({ stream, edge: undefined }, await this.#finder({ asking: edge }), (place) => {
       return place.edge === edge;
@@ -53,7 +56,7 @@ export class SourcePaths {
     return found.map((one) => ({ stream: one.stream, edge: undefined, through: between(one) }));
   }
 
-  /** For the hub: those of its streams whose records reach a stream of this cluster. */
+  /** On an edge: lists the streams of the hub whose records reach a stream of this cluster. */
   async fromHub(stream: string): Promise<readonly FeedingStream[]> {
     if (this.#streams().definitionOf(stream)?.sources === undefined) return [];
     const found = await findFeeding({ stream, edge: undefined }, await this.#finder({}), isHub);
@@ -84,7 +87,7 @@ export class SourcePaths {
     };
   }
 
-  /** What the edges have that are connected to any node of this cluster. */
+  /** Collects the offers of the edges that are connected to any node of this cluster. */
   async #allOffers(): Promise<readonly EdgeOffer[]> {
     const { rpc } = this.#host.clusterParts;
     if (rpc.instances(edgeOffersContract).every(({ node }) => node === this.#host.name)) return [...this.offers];
@@ -92,12 +95,12 @@ export class SourcePaths {
     return answers.flatMap((answer) => (answer.kind === 'value' ? answer.value : []));
   }
 
-  /** Which streams of this cluster reach a stream of the hub. */
+  /** Fetches the streams of this cluster whose records reach a stream of the hub. */
   async #askHub(stream: string): Promise<readonly FeedingStream[]> {
     try {
       return await this.#hub.client.feeding({ stream }, { timeoutMs: pathMs });
     } catch (error) {
-      // There is no hub now, or it does not let this edge follow the stream: then no record comes from there.
+      // The hub is unreachable, or does not let this edge follow the stream. Either way, no record comes from there.
       if (error instanceof ClusterError) return [];
       throw error;
     }
@@ -108,7 +111,7 @@ function isHub({ edge }: StreamPlace): boolean {
   return edge === 'hub';
 }
 
-/** The streams between both ends of a path. */
+/** Returns the intermediate streams of a path. */
 function between({ path }: FoundFeeding): readonly string[] {
   return path.slice(1, -1);
 }

@@ -7,8 +7,9 @@ import type { Transfer } from '../../state/streams/api/engine.js';
 const knownMax = 10_000;
 
 /**
- * Throws `unauthorized` if an edge sends a record that none of its sources names, and `invalid-value` for a malformed batch. Nothing is stored then, so an
- * edge with an outdated plan loses nothing: it sends again by the new one.
+ * Throws `unauthorized` if an edge sends a record whose topic matches none of its sources, and `invalid-value` for a
+ * malformed batch. Nothing is stored in that case, so an edge with an outdated plan loses nothing: it resends according
+ * to the new plan.
  */
 export function checkSourceTopics({ batches }: Transfer, target: string, sources: readonly StreamSource[]): void {
   if (sources.some(({ topics }) => topics === undefined)) return;
@@ -23,7 +24,7 @@ export function checkSourceTopics({ batches }: Transfer, target: string, sources
     cursor.open(batch);
     while (cursor.move()) {
       const { topic } = cursor;
-      // A record without a topic reports a gap.
+      // A record without a topic marks a gap.
       if (topic === '' || known.has(topic)) continue;
       const segments = topicToSegments(topic);
       if (!patterns.some((pattern) => matchesPattern(pattern, segments))) {

@@ -26,7 +26,6 @@ import type { SourcePaths } from './source-paths.js';
 import type { ResolvedEdgeOptions } from './options.js';
 import { createGroupFinder } from './topic-groups.js';
 
-/** What the edge side of a node needs. */
 export interface EdgeDeps {
   readonly streams: NodeStreams;
   readonly plan: StoredPlan | undefined;
@@ -36,7 +35,7 @@ export interface EdgeDeps {
   readonly port: HubPort;
 }
 
-/** Begins to keep this node connected with its hub. */
+/** Starts the edge side of a node, which keeps it connected to its hub. */
 export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAgent {
   const { streams, plan, holds, paths } = deps;
   const { local } = streams;
@@ -131,13 +130,13 @@ async function dialHub(
   };
 }
 
-/** What is sent, and how fast. */
+/** The log that a channel sends, and its bandwidth limit. */
 interface Way {
   readonly log: string;
   readonly throttle: ByteThrottle | undefined;
 }
 
-/** Passes messages on no faster than the limit allows. */
+/** Passes messages on no faster than the throttle allows. */
 async function* throttledMessages(
   messages: AsyncIterable<ChannelMessage>,
   throttle: ByteThrottle,
@@ -148,7 +147,7 @@ async function* throttledMessages(
   }
 }
 
-/** Begins to send a log to a hub, with many parts on their way at once. The channel keeps their order. */
+/** Opens a channel that sends a log to the hub. Many parts can be in flight, and the channel keeps their order. */
 function openChannel(client: ServiceClient<EdgeMethods>, stream: string, { log, throttle }: Way): PartChannel {
   const messages = new PushQueue<ChannelMessage>();
   messages.push({ kind: 'open', stream, log });

@@ -17,7 +17,7 @@ import { SourcePaths } from './source-paths.js';
 import { startEdge } from './start-edge.js';
 import { followLabels } from '../devices/api/follow-labels.js';
 
-/** The options of the node that edges and hubs read. */
+/** The node options that edges and hubs read. */
 export interface EdgeHostOptions {
   readonly access: Access;
   readonly edge: ResolvedEdgeOptions | undefined;
@@ -69,7 +69,10 @@ async function describeTransfers(
   return { ...(upstream.length > 0 && { upstream }), ...(stoppedSources.length > 0 && { stoppedSources }) };
 }
 
-/** Serves edges from the first account on. An edge whose account changes must connect again, so that it gets its new rights. */
+/**
+ * Starts serving edges once the first account exists. When an account changes, its links are closed, so that the edge
+ * reconnects with its new permissions.
+ */
 function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHost, serve: () => void): void {
   let isServing = access.accounts.size > 0;
   if (isServing) serve();

@@ -2,7 +2,7 @@ import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Concerns } from '../../host/concerns.js';
 
-/** What a stoppage is reported to. */
+/** Destinations to which a stoppage is reported. */
 export interface StoppageParts {
   readonly concerns: Concerns;
   readonly logger: Logger;
@@ -12,7 +12,7 @@ const changeDefinition = 'Change the definition that the message names. The tran
 const leaveOut = 'A record cannot be stored. Change the topics of the source so that they leave it out.';
 const update = 'Update the nodes of both sides to one release. The transfer then resumes automatically.';
 
-/** The errors that do not pass by themselves, with what a person can do. */
+/** Remedies for the errors that need an operator. All other errors count as transient. */
 const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   unauthorized:
     'Correct the key or the certificate of the edge, or its account at the hub. The transfer then resumes automatically.',
@@ -25,7 +25,10 @@ const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   damaged: 'Save the records of the source that were not collected. Then remove the source and define it again.',
 };
 
-/** Shows an operator and the program that a transfer needs a person. Its owner goes on trying, so that it notices the repair. */
+/**
+ * Reports, as a warning and in the log, that a transfer is stopped until an operator intervenes. Its owner keeps
+ * retrying, so that it notices the fix.
+ */
 export class Stoppage {
   readonly #subject: string;
   readonly #parts: StoppageParts;
@@ -37,12 +40,12 @@ export class Stoppage {
     this.#parts = parts;
   }
 
-  /** Why the transfer has stopped; `undefined` while it works, or waits for something that comes back by itself. */
+  /** Reason why the transfer has stopped. It is `undefined` while the transfer works, or has only transient errors. */
   get reason(): string | undefined {
     return this.#reason;
   }
 
-  /** Returns false for an error that passes by itself, and reports every other one. */
+  /** Reports an error that needs an operator, and returns true. Returns false for a transient error. */
   report(error: unknown): boolean {
     const { code, message } = ClusterError.from(error, 'internal');
     const remedy = remedies[code];
@@ -55,7 +58,7 @@ export class Stoppage {
     return true;
   }
 
-  /** The transfer works again, or is not wanted any more. */
+  /** Clears the warning, because the transfer works again or was removed. */
   end(): void {
     this.#reason = undefined;
     this.#clear();

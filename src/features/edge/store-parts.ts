@@ -7,37 +7,42 @@ import type { RecordThrottle } from './record-throttle.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { PushQueue } from '../../base/collections/push-queue.js';
 
-/** Bytes of one chunk after it was unpacked: the largest record and its head. */
+/** Maximum size of a decompressed chunk: the largest record plus its head. */
 const chunkBytesMax = 17 * 1024 * 1024;
-/** Batches of one chunk, and its records. An edge reads 256 KiB at a time, which hold a third of that at most. */
+/**
+ * Maximum number of batches, and of records, in one chunk. An edge reads 256 KiB at a time, which holds at most a third
+ * of that.
+ */
 const itemsMax = 65_536;
-/** What a part and a batch count as beside their bytes, because a few bytes can make one. */
+/** Overhead that is counted for each part and batch, because a few bytes on the wire can create one. */
 const objectBytes = 64;
-/** The heap that a batch takes. A record becomes one if its neighbours are left out. */
+/** Estimated heap size of a batch. A record becomes a batch of its own if its neighbours are dropped. */
 const itemHeapBytes = 256;
-/** Bytes of one channel that wait for the disk of the hub. The edge sends no more until they are stored. */
+/** Maximum number of bytes of one channel that wait to be stored. Above it, the hub stops reading the channel. */
 const waitingBytesMax = 4 * 1024 * 1024;
 
-/** What the receiving side of a channel needs. */
 export interface StorePartsDeps {
-  /** Returns what stores parts in this stream. Throws when the edge may not write to it. */
+  /** Returns the function that stores parts in a stream. Throws if the edge may not write to it. */
   readonly open: (stream: string, log: string) => (transfer: Transfer) => Promise<number>;
   readonly compressor: Compressor | undefined;
-  /** That of the edge, which all its channels share. */
+  /** Memory budget of the edge, shared by all its channels. */
   readonly capacity: EdgeCapacity;
-  /** They share this too. Without it, parts are stored at once. */
+  /** Rate limit of the edge, shared by all its channels. If undefined, parts are stored immediately. */
   readonly throttle?: RecordThrottle | undefined;
 }
 
-/** A part that was unpacked. */
+/** A decompressed part that waits to be stored. */
 interface WaitingPart {
   readonly transfer: Transfer;
   readonly bytes: number;
-  /** What it counts in the capacity of its edge. */
+  /** Estimated memory, which counts against the `EdgeCapacity`. */
   readonly memoryBytes: number;
 }
 
-/** Stores the parts that an edge sends, and yields the position after each step. What comes while the disk works is stored together. */
+/**
+ * The hub side of the `send` channel. Stores the parts that an edge sends, and yields the position after each write.
+ * Parts that arrive during a write are stored together in the next one.
+ */
 export async function* storeParts(
   messages: AsyncIterable<ChannelMessage>,
   { open, compressor, capacity, throttle }: StorePartsDeps,
@@ -112,7 +117,7 @@ function unpack(chunk: Uint8Array, method: string, compressor: Compressor | unde
   );
 }
 
-/** Parts between the link and the disk. */
+/** Buffer of the parts that were received but are not yet stored. */
 class WaitingParts {
   readonly #capacity: EdgeCapacity;
   readonly #signals = new PushQueue<true>();
@@ -121,7 +126,7 @@ class WaitingParts {
   #failure: ClusterError | undefined;
   #wake: () => void = () => undefined;
   #isEnded = false;
-  /** What the parts that were taken last hold in the capacity. */
+  /** Capacity held by the parts that `take` returned last. The next `take` releases it. */
   #takenBytes = 0;
 
   constructor(capacity: EdgeCapacity) {
@@ -140,7 +145,7 @@ class WaitingParts {
     if (this.#parts.length === 1) this.#signals.push(true);
   }
 
-  /** Resolves when this channel may bring the next part. */
+  /** Resolves when the buffer has room for the next part. */
   async whenFree(): Promise<void> {
     while (this.#bytes > waitingBytesMax && !this.#isEnded) {
       await new Promise<void>((resolve) => {
@@ -149,7 +154,10 @@ class WaitingParts {
     }
   }
 
-  /** Resolves with all parts that wait, and with none at the end. Rejects with the error that ended them. Those of the last call are stored by now. */
+  /**
+   * Resolves with all buffered parts, or with none at the end. Rejects with the error that ended the channel. The parts
+   * of the previous call must be stored by now.
+   */
   async take(): Promise<readonly Transfer[]> {
     this.#release();
     if (this.#parts.length === 0) await this.#signals.next();
@@ -187,7 +195,7 @@ class WaitingParts {
   }
 }
 
-/** Joins parts that follow each other, so that one sync makes all of them safe. */
+/** Merges consecutive parts, so that one sync makes all of them durable. */
 function joinParts(parts: readonly Transfer[]): readonly Transfer[] {
   const joined: { log: string; from: number; next: number; batches: Transfer['batches'][number][] }[] = [];
   for (const part of parts) {

@@ -3,7 +3,10 @@ import type { Clock } from '../../base/clock.js';
 import { findTopicFault } from '../../base/topic.js';
 import type { TopicGroups } from './live-link.js';
 
-/** Returns what finds the groups of a topic. It asks the bus once in a turn, however many edges get the event. */
+/**
+ * Creates a function that finds the groups of a topic. Results are cached for one event loop turn, so the bus is
+ * queried once however many edges get the event.
+ */
 export function createGroupFinder(bus: Pick<EventBus, 'explain'>, clock: Clock): (topic: string) => TopicGroups {
   const known = new Map<string, TopicGroups>();
   const find = (topic: string): TopicGroups => {

@@ -14,36 +14,50 @@ import { Packer } from './packer.js';
 import type { SentStream } from './sent-stream.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 
-/** What an upstream needs. */
 export interface UpstreamParts extends StoppageParts {
   readonly clock: Clock;
-  /** The hub has everything before it, as far as this edge remembers. */
+  /** The last known position: the hub has stored all records before it. */
   readonly position: number;
   readonly compressor: Compressor;
   readonly metrics: EdgeMetrics;
 }
 
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
-/** How often an edge that has nothing to send asks whether the hub still has everything. */
+/** Interval at which an idle edge checks that the hub still has all records. */
 const idleCheckMs = 60_000;
 
 /**
- * Sends one stream to the hub: asks where the hub is, then sends chunk after chunk, several at once. A chunk counts as sent when the hub has stored it.
- * The next connection begins with the question again, so nothing is lost and nothing is stored twice.
+ * Sends one local stream to one stream of the hub. `EdgeAgent` calls `connect` and `disconnect` as connections come and
+ * go.
+ *
+ * Each run fetches the hub's position, and then sends chunks from there, with several in flight. After an error it
+ * backs off and starts a new run. Because the hub's position decides where a run starts, no record is lost or stored
+ * twice.
+ *
+ * Invariants:
+ * - `#position` changes only when the hub confirms a position. It moves back if the hub has lost records.
+ * - Records from `#position` on are protected from retention until `release`, also while disconnected.
+ * - Only the run of the current `#round` continues.
  */
 export class Upstream {
   readonly #stream: SentStream;
   readonly #parts: UpstreamParts;
   #wanted: WantedStream;
   #position: number;
+  /** Wall-clock time since which the hub's position is unknown, or `undefined` while the transfer works. */
   #unknownSinceMs: number | undefined;
   #hub: HubConnection | undefined;
   readonly #stoppage: Stoppage;
-  /** Set for good when the hub has records of this life that this process has not sent: its own with those sequences would be left out. */
+  /**
+   * Set permanently when the hub has records of this generation that this process has not sent. Sending would skip the
+   * local records with those sequences.
+   */
   #ahead: ClusterError | undefined;
-  /** This process has sent nothing from this sequence on. */
+  /** Upper bound on a valid position of the hub: no record from this sequence on has been sent. */
   #sentBefore: number;
+  /** Incremented by each `connect` and `disconnect`, which invalidates the earlier runs. */
   #round = 0;
+  /** Closes the reader and the channel of the current run. */
   #close: () => void = () => undefined;
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -51,7 +65,8 @@ export class Upstream {
     this.#wanted = wanted;
     this.#stream = stream;
     this.#parts = parts;
-    // A log that has lost its end gives sequences before the stored position to new records.
+    // Start no later than the newest generation: if the log has lost its tail, new records get sequences below the
+    // stored position.
     this.#position = Math.min(parts.position, stream.lives().at(-1)?.first ?? 1);
     this.#sentBefore = stream.next;
     this.#stoppage = new Stoppage(`transfer of stream ${wanted.stream} to ${wanted.target} of the hub`, parts);
@@ -67,7 +82,7 @@ export class Upstream {
     return this.#position;
   }
 
-  /** The log that this upstream reads. */
+  /** Id of the log that this upstream reads. */
   get log(): string {
     return this.#stream.log;
   }
@@ -82,7 +97,7 @@ export class Upstream {
     return stopped === undefined ? lag : { ...lag, stopped };
   }
 
-  /** Begins over a new connection. `wanted` is what the hub says now. */
+  /** Restarts the transfer on a connection. `wanted` comes from the hub's current plan. */
   connect(hub: HubConnection, wanted: WantedStream): void {
     this.disconnect();
     this.#wanted = wanted;
@@ -94,13 +109,13 @@ export class Upstream {
     return this.#hub === hub;
   }
 
-  /** The hub does not collect this stream any more. */
+  /** Releases the held records, because the hub no longer collects this stream. */
   release(): void {
     this.#stream.keepFrom(undefined);
     this.#stoppage.end();
   }
 
-  /** The connection is gone. */
+  /** Stops sending, but keeps holding the records. */
   disconnect(): void {
     this.#round += 1;
     this.#hub = undefined;
@@ -163,7 +178,8 @@ export class Upstream {
     const cancelChecks = this.#checkWhileIdle(hub, round);
     try {
       for await (const transfer of readTransfers(reader, lives, this.#position)) {
-        // Two channels have no order, so the hub gets a life when it has stored the one before.
+        // Channels are not ordered among each other, so start a generation only when the hub has stored the previous
+        // one.
         if (sender?.life !== transfer.log) await sender?.finish();
         if (round !== this.#round) return;
         if (sender?.life !== transfer.log) sender = open(transfer.log);
@@ -179,7 +195,10 @@ export class Upstream {
     }
   }
 
-  /** The stream of the hub may be restored on another node than that of the connection. Only the next record would show that. */
+  /**
+   * Polls the hub's position while idle, and restarts if it has moved back. The hub's stream may be restored on a node
+   * other than the connected one, which otherwise only the next record would reveal.
+   */
   #checkWhileIdle(hub: HubConnection, round: number): CancelTimer {
     const { clock, logger } = this.#parts;
     const { stream, target } = this.#wanted;
@@ -217,7 +236,7 @@ export class Upstream {
   }
 }
 
-/** Says how much of a stream the hub has not stored. */
+/** Computes how much of a stream the hub has not stored. */
 export async function describeLag(
   stream: SentStream,
   clock: Clock,
@@ -234,7 +253,7 @@ export async function describeLag(
   };
 }
 
-/** Records that a reader does not get because they are not there any more. */
+/** Counts the records in the gaps of a chunk, which no longer exist. */
 function countLost({ batches }: Chunk): number {
   return batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? batch.next - batch.first : 0), 0);
 }

@@ -1,34 +1,36 @@
 import type { CancelTimer, Clock } from '../../base/clock.js';
 import { onGrid } from '../../base/time/grid.js';
 
-/** What shows whether the other side of a link is there. */
+/** Liveness signals of a link. */
 export interface Pulse {
-  /** All bytes that have come on the link. */
+  /** Total number of bytes received on the link. */
   countBytes(): number;
-  /** Asks the other side for an answer. */
+  /** Sends a keep-alive, to which the other side must respond. */
   ask(): void;
 }
 
-/** Who wants to know of silence. */
 export interface SilenceListener {
-  /** While this is false, the link is not asked and does not count as silent. */
+  /** While this returns false, the link is not pinged and does not count as silent. */
   readonly isWanted: () => boolean;
   readonly onChange: (isSilent: boolean) => void;
 }
 
-// Times are counted in looks, so a time in which this process was blocked counts as one look.
+// Durations are counted in ticks of this length, so that a period in which this process was blocked counts as only one
+// tick.
 const lookMs = 500;
-/** A hub speaks on an idle link every two seconds, so an edge seldom has to ask. */
+/**
+ * Quiet ticks after which the link is pinged. A hub sends on an idle link every two seconds, so this is rarely needed.
+ */
 const askLooks = 4;
 const silentLooks = 6;
-/** Leaves time for a round trip of 2.5 s. */
+/** Quiet ticks after which a slow link counts as silent. This allows a round trip of 2.5 s. */
 const slowSilentLooks = 9;
-/** A way counts as slow from its second late answer within this time, and until it has had none for this time. */
+/** A link counts as slow from its second late response within this many ticks, until it has had none for as long. */
 const rememberLooks = 120;
 
 /**
- * Says when a link has brought nothing for three seconds, and when it speaks again. A slow way gets 4.5 s. Otherwise it would be silent after
- * many questions, and each silence costs a new connection.
+ * Calls `onChange` when a link has received nothing for three seconds, and again when traffic resumes. A slow link gets
+ * 4.5 s. Otherwise it would often count as silent, and each silence costs a new connection.
  */
 export function watchSilence(clock: Clock, pulse: Pulse, { isWanted, onChange }: SilenceListener): CancelTimer {
   let bytes = pulse.countBytes();

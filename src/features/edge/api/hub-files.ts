@@ -1,51 +1,50 @@
 import type { ExtensionPoint } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 
-/** The content of a file. */
+/** Metadata of a file's content. */
 export interface HubFile {
-  /** The last segment of the name of its file. */
+  /** Last segment of the file's name. */
   readonly name: string;
   readonly size: number;
   readonly sha256: string;
-  /** It signs the tickets of this content. Only those who have the bytes get it. */
+  /** Key that signs the URLs of this content. Only those who may read the content get it. */
   readonly key: Uint8Array;
 }
 
-/** The parts of a content, from the index `from` on. */
+/** A request for the parts of a file, starting at index `from`. `ticket` is the signed part of its URL. */
 export interface WantedParts {
   readonly ticket: string;
   readonly from: number;
 }
 
-/** What a hub tells an edge that has a ticket. */
+/** File access that a hub provides to an edge that has a signed URL. */
 export interface FilesForEdges {
   describe(ticket: string, edge: string): Promise<HubFile>;
   read(wanted: WantedParts, edge: string): AsyncIterable<Uint8Array>;
 }
 
-/** The store of files adds its answers here. */
+/** Extension point through which the file store serves edges. */
 export const filesForEdges: ExtensionPoint<FilesForEdges> = { name: 'files for edges' };
 
-/** A request of the hub as the edge passes it on. */
+/** A request from the hub, as the edge passes it on. */
 export interface AdaptedRequest {
   readonly value: unknown;
-  /** Gives the answer for the hub. */
+  /** Converts the response before it is returned to the hub. */
   readonly adaptAnswer: (answer: unknown) => unknown;
 }
 
-/** See `HubAccess.adaptRequest`. */
+/** Adapts a request from the hub. Returns `undefined` if it needs no change. */
 export type AdaptRequest = (topic: string, value: unknown) => Promise<AdaptedRequest> | undefined;
 
-/** Where the link to the hub meets the store of files, on a node of an edge. */
+/** Connects the hub link and the file store on an edge node. */
 export interface HubAccess {
-  /** The edge sets it. Its methods fail with `unavailable` while there is no connection. */
+  /** Set by the edge. The methods fail with `unavailable` while there is no connection. */
   files?: {
     describe(ticket: string): Promise<HubFile>;
     read(wanted: WantedParts, signal: AbortSignal): AsyncIterable<Uint8Array>;
   };
-  /** The store sets it. It gives `undefined` for a request of the hub that stays as it is. */
+  /** Set by the file store. */
   adaptRequest?: AdaptRequest;
 }
 
-/** See `HubAccess`. */
 export const hubAccessOf = perNode('access to the hub', (): HubAccess => ({}));

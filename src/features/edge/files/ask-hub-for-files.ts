@@ -2,11 +2,11 @@ import { ClusterError } from '../../../base/errors.js';
 import type { HubAccess } from '../api/hub-files.js';
 import type { HubPort } from '../hub-port.js';
 
-/** Parts that may be on their way. More would keep commands waiting on a slow link. */
+/** Maximum number of parts in flight. More would delay commands on a slow link. */
 const partsAhead = 2;
 const answerMs = 30_000;
 
-/** The files of the hub, over the present connection. */
+/** Creates a client for the files of the hub, which uses the current connection. */
 export function askHubForFiles(port: HubPort): NonNullable<HubAccess['files']> {
   return {
     describe: async (ticket) => port.client.file({ ticket }, { timeoutMs: answerMs }).catch(explain),
@@ -20,7 +20,10 @@ export function askHubForFiles(port: HubPort): NonNullable<HubAccess['files']> {
   };
 }
 
-/** Only a `not-found` of the handler says that a file is gone. */
+/**
+ * Rethrows an error, as `unavailable` if the hub node does not serve the method. Only a `not-found` from the handler
+ * itself means that a file is gone.
+ */
 function explain(cause: unknown): never {
   const isUnserved =
     cause instanceof ClusterError && cause.ran !== true && ['not-found', 'incompatible'].includes(cause.code);

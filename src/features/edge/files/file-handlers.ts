@@ -6,10 +6,13 @@ import type { FeatureHost } from '../../../host/feature.js';
 import { type FilesForEdges, filesForEdges } from '../api/hub-files.js';
 import type { EdgeMethods } from '../edge-contract.js';
 
-/** Files that one edge may fetch from one node at the same time. Each holds up to 1 MiB here while the edge is slow. */
+/**
+ * Maximum number of files that one edge may fetch from one node concurrently. Each holds up to 1 MiB here while the
+ * edge is slow.
+ */
 const transfersMax = 8;
 
-/** The methods by which an edge fetches files. It needs a ticket, and no right. */
+/** The methods by which an edge fetches files. A signed URL is enough: no permission for the file is needed. */
 export function fileHandlers(
   host: FeatureHost,
   admit: (context: CallContext) => Principal,

@@ -1,9 +1,12 @@
 import { createSerializer } from '../../../base/time/serializer.js';
 
-/** Estimated bytes of memory that the parts of all channels of one edge may take while they wait for the disk. */
+/** Maximum estimated memory of the parts of one edge that wait to be stored, over all its channels. */
 const heldBytesMax = 32 * 1024 * 1024;
 
-/** Limits what one edge makes a hub hold, however many channels it opens. A few packed bytes can become 17 MiB, so its parts are opened one at a time. */
+/**
+ * Limits the memory that one edge can use on a hub, however many channels it opens. A few compressed bytes can expand
+ * to 17 MiB, so its parts are decompressed one at a time.
+ */
 export class EdgeCapacity {
   readonly #inTurn = createSerializer();
   #heldBytes = 0;
@@ -21,7 +24,7 @@ export class EdgeCapacity {
     });
   }
 
-  /** Negative bytes give them back. */
+  /** Reserves bytes, or releases them if the number is negative. */
   add(bytes: number): void {
     this.#heldBytes += bytes;
     if (bytes < 0) this.#wake();

@@ -2,16 +2,23 @@ import { ClusterError } from '../../../base/errors.js';
 import { shareOfHeap } from '../../../base/heap-table.js';
 import type { StoppageParts } from '../stoppage.js';
 
-/** The heap that a position takes without its name. That of a follower is a consumer. */
+/**
+ * Estimated heap size of a position, without its name. A follower's position is larger, because it is a stream
+ * consumer.
+ */
 const positionBytes = { log: 512, follower: 8192 } as const;
-/** A name is kept here and in the stream, with up to two bytes for a character. */
+/**
+ * Heap bytes for each character of a name. It is stored both here and in the stream, with up to two bytes per
+ * character.
+ */
 const characterBytes = 4;
 const remedy =
   'Find out why the edge has so many logs, and remove its unused consumers. Then restart this node, if necessary with a larger heap.';
 
+/** The positions that one edge has registered. */
 interface Named {
   readonly keys: Set<string>;
-  /** Those whose stored followers are in `keys` and `storedBytes`. */
+  /** Streams whose stored followers are already counted in `keys` and `storedBytes`. */
   readonly streams: Set<string>;
   bytes: number;
   storedBytes: number;
@@ -19,14 +26,15 @@ interface Named {
 }
 
 /**
- * Limits the positions that each edge makes its hub keep through this node, because the edge chooses their names. A stream cannot forget a
- * position, or it would store records twice. So new ones are refused, and the edge keeps their records.
+ * Limits the positions (of logs and followers) that each edge can create on its hub through this node, because the edge
+ * chooses their names. A stream cannot evict a position, or it would store records twice. So new positions are refused,
+ * and the edge keeps their records.
  */
 export class EdgePositions {
   readonly #parts: StoppageParts;
   readonly #bytesMax: number;
   readonly #edges = new Map<string, Named>();
-  /** By stream. All edges share one question. */
+  /** Cached consumer names by stream, so that all edges share one request. */
   readonly #consumers = new Map<string, Promise<readonly string[]>>();
 
   constructor(parts: StoppageParts, heapLimitBytes = Number.POSITIVE_INFINITY) {
@@ -34,22 +42,24 @@ export class EdgePositions {
     this.#bytesMax = shareOfHeap('edgePositions', heapLimitBytes);
   }
 
-  /** Counts a position in a stream of the hub, unless it is known. Throws `protocol` or `overloaded`. */
+  /** Counts a position in a stream of the hub, unless it is already counted. Throws `protocol` or `overloaded`. */
   admit(edge: string, kind: keyof typeof positionBytes, stream: string, name: unknown): void {
     if (typeof name !== 'string') throw new ClusterError('protocol', `the name of a ${kind} must be a string`);
     const named = this.#namedBy(edge);
     const key = [kind, stream, name].join(' ');
     if (named.keys.has(key)) return;
     const bytes = named.bytes + weigh(kind, key);
-    // The edge names its logs again after a start of the hub, so stored followers must not take the capacity of logs.
+    // Stored followers do not count against logs, because an edge must be able to register its logs again after the hub
+    // restarts.
     if (bytes + (kind === 'follower' ? named.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, named);
     named.keys.add(key);
     named.bytes = bytes;
   }
 
   /**
-   * Counts the followers that a stream had of an edge before this node started, also above the limit. Rejects like `list`, which gives the
-   * names of its consumers. Stored logs cannot be counted, because they name no edge.
+   * Counts the followers that an edge had in a stream before this node started, even above the limit. `list` returns
+   * the stream's consumer names, and its errors are passed on. Stored logs cannot be counted, because they do not name
+   * their edge.
    */
   async countStored(edge: string, stream: string, list: () => Promise<readonly string[]>): Promise<void> {
     const listing = this.#consumers.get(stream) ?? list();

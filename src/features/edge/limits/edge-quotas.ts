@@ -5,22 +5,33 @@ import { toHeapBytes } from '../../../base/heap-bytes.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import { findDecodedSize } from '../../../io/codec/sliced-reader.js';
 
-/** What an open request costs besides its value. */
+/** Estimated memory of an open request, in addition to its value. */
 const requestBytes = 2048;
 
-/** The quotas of one edge at its hub. Its records are slowed down instead, because they must arrive. */
+/**
+ * Enforces the quotas of one edge at its hub. Records are not refused here but throttled (`RecordThrottle`), because
+ * they must arrive.
+ */
 export interface EdgeQuotas {
-  /** Counts a live link until the returned function is called. It calls `close` when the heap is full. Throws `overloaded`. */
+  /**
+   * Counts a live link until the returned function is called. Calls `close` when the heap is full. Throws `overloaded`.
+   */
   readonly connect: (close: (why: string) => void) => () => void;
   /** Counts an event, a request or a call. Throws `too-large` or `overloaded`. */
   readonly takeMessage: (value: unknown) => void;
-  /** Counts the memory of a request or call until the returned function is called, once. Throws `overloaded`. */
+  /**
+   * Counts the memory of a request or call until the returned function is called, which must happen once. Throws
+   * `overloaded`.
+   */
   readonly hold: (request: object) => () => void;
   /** Counts the items of a stream that the edge reads. */
   readonly holdItems: () => HeldItems | undefined;
 }
 
-/** The size of a message is that of its value as MessagePack, whatever the link has sent. */
+/**
+ * Creates the quotas of an edge. A message is measured by the size of its value as MessagePack, regardless of its
+ * encoding on the link.
+ */
 export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
   const codec = payer.quotas.messageBytesMax === undefined ? undefined : createMsgpackCodec();
   const sizeOf = (value: unknown): number =>

@@ -6,8 +6,8 @@ import type { DeviceRef } from '../../devices/api/device.js';
 import { hubQuestionsContract } from '../edge-contract.js';
 
 /**
- * In the cluster of an edge, adds what the hub has for a device. A request fails while the hub is unreachable: with a part of its values, a device would
- * undo the others.
+ * In an edge cluster, extends the responses to device requests with the hub's desired values and firmware orders. A
+ * request fails while the hub is unreachable, because a device that got only some of its values would reset the others.
  */
 export function extend(host: FeatureHost<{ readonly edge: unknown }>): AddAnswers {
   const { rpc } = host.clusterParts;

@@ -7,10 +7,13 @@ import type { DeviceRef } from '../../devices/api/device.js';
 import { findCommandedDevice } from '../../devices/api/edge-states.js';
 import type { EdgeMethods } from '../edge-contract.js';
 
-/** Questions of one edge that one node works on at the same time. */
+/** Maximum number of concurrent device requests of one edge on one node. */
 const openMax = 512;
 
-/** The methods by which an edge passes on the questions of its devices. It learns only what a command to that device would tell it. */
+/**
+ * The methods by which an edge forwards the requests of its devices. The edge learns only what a command to that device
+ * would reveal to it.
+ */
 export function questionHandlers(
   host: FeatureHost,
   admit: (context: CallContext) => Principal,

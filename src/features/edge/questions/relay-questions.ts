@@ -8,10 +8,10 @@ import { hubAccessOf } from '../api/hub-files.js';
 import type { hubQuestionsContract } from '../edge-contract.js';
 import type { HubPort } from '../hub-port.js';
 
-/** Shorter than the time that a gateway gives a question. */
+/** Timeout of a request to the hub. It is shorter than the gateway's timeout for a device request. */
 const timeoutMs = 5000;
 
-/** At a node with a link to the hub: asks the hub for the devices of all nodes of the edge. */
+/** Runs on an edge node with a link to the hub, and relays the device requests of all nodes of the edge. */
 export function relayQuestions(host: FeatureHost, port: HubPort): ServiceHandlers<typeof hubQuestionsContract.methods> {
   return {
     wanted: async (question) => port.client.wanted(question, { timeoutMs }).catch(skipEarlierRelease),
@@ -22,7 +22,7 @@ export function relayQuestions(host: FeatureHost, port: HubPort): ServiceHandler
   };
 }
 
-/** The order gets the same address as in a command. */
+/** Gives the order the same download URL as it would get in a command. */
 async function adaptOrder(host: FeatureHost, device: string, order: FirmwareOrder): Promise<FirmwareOrder> {
   const adapted = await hubAccessOf(host).adaptRequest?.(commandTopic(nameToRef(device), 'firmware'), order);
   const url = readField(adapted?.value ?? order, 'url');
@@ -30,7 +30,7 @@ async function adaptOrder(host: FeatureHost, device: string, order: FirmwareOrde
   return typeof url === 'string' ? { ...rest, url } : rest;
 }
 
-/** A hub that lacks the method has neither desired values nor rollouts. */
+/** Returns `null` if the hub does not have the method. Such a release has neither desired values nor rollouts. */
 function skipEarlierRelease(error: unknown): null {
   if (error instanceof ClusterError && error.code === 'not-found' && error.ran !== true) return null;
   throw error;
