@@ -4,17 +4,23 @@ export type { FilesOptions } from './options.js';
 
 /** The files of the whole cluster. */
 export interface Files {
-  /** Stores a file, and replaces one of the same name when all bytes are there. A Node.js `Readable` is such a source. */
+  /**
+   * Stores a file. An existing file of the same name is replaced once all bytes have arrived. The source can be a
+   * Node.js `Readable`.
+   */
   put(name: string, source: Uint8Array | AsyncIterable<Uint8Array>, options?: PutFileOptions): Promise<FileInfo>;
-  /** The bytes of a file. `Readable.from` makes a Node.js stream of them. */
+  /** Reads the bytes of a file. `Readable.from` turns them into a Node.js stream. */
   get(name: string, options?: GetFileOptions): AsyncIterable<Uint8Array>;
-  /** Rejects with `not-found`. */
+  /** Returns the metadata of a file. Rejects with `not-found`. */
   info(name: string): Promise<FileInfo>;
   /** All files whose names begin with the prefix, sorted by name. */
   list(prefix?: string): Promise<readonly FileInfo[]>;
   /** Returns false if there was no such file. */
   remove(name: string): Promise<boolean>;
-  /** Makes a signed URL and its `ticket`, which open the present content of the file for a limited time, without a login. */
+  /**
+   * Creates a signed URL and its token (`ticket`), which give access to the current content of the file for a limited
+   * time, without a login.
+   */
   sign(
     name: string,
     options?: {
@@ -26,16 +32,16 @@ export interface Files {
 
 /** How a file is stored. */
 export interface PutFileOptions {
-  /** In hexadecimal. Other content is refused. */
+  /** The expected SHA-256, in hexadecimal. Other content is refused. */
   readonly sha256?: string;
-  /** The size, if it is known. A file that has no space is then refused before its first byte is sent. */
+  /** The size, if it is known. A file that does not fit is then refused before its first byte is sent. */
   readonly size?: number;
   /**
-   * Keeps an interrupted upload for an hour, and resumes an earlier one of this name and `sha256`, which must be given. The source still
-   * begins with the first byte; what the cluster has is not sent again.
+   * Keeps an interrupted upload for an hour, and resumes an earlier one with this name and `sha256`, which is required.
+   * The source must still begin with the first byte; bytes that the cluster already has are not sent again.
    */
   readonly resume?: boolean;
-  /** Gets the number of bytes that the cluster has. */
+  /** Called with the number of bytes that the cluster has stored. */
   readonly onProgress?: (bytes: number) => void;
   /** Stops the upload. */
   readonly signal?: AbortSignal;
@@ -47,7 +53,7 @@ export interface GetFileOptions {
   readonly offset?: number;
   /** The number of bytes to read. @defaultValue all up to the end */
   readonly length?: number;
-  /** Fails with `conflict` if the file has another content. Pass it with `offset` to resume a download. */
+  /** Fails with `conflict` if the file has a different SHA-256. Pass it with `offset` to resume a download. */
   readonly sha256?: string;
   /** Stops the download. */
   readonly signal?: AbortSignal;
@@ -57,16 +63,16 @@ export interface GetFileOptions {
 export interface FileInfo {
   readonly name: string;
   readonly size: number;
-  /** In hexadecimal. */
+  /** The SHA-256, in hexadecimal. */
   readonly sha256: string;
   readonly storedMs: number;
 }
 
-/** What a device needs to fetch a file. */
+/** A file with the signed URL through which a device can download it. */
 export interface SignedFile extends FileInfo {
   /** The signed token of the URL, for a download in parts by MQTT or CoAP. */
   readonly ticket: string;
-  /** For a download by HTTP. It is missing if the cluster has no address for that. */
+  /** The URL for a download by HTTP. It is missing if no node has an address for downloads. */
   readonly url?: string;
   readonly expiresMs: number;
 }

@@ -11,36 +11,46 @@ import { findQuotaFault, type Occupant, type Quotas, type SeenUpload } from './m
 
 /** A complete file in the catalog. */
 export interface StoredFile extends FileInfo, Occupant {
-  /** The upload that has stored it last. */
+  /** Id of the upload that last stored this file. */
   readonly upload: string;
   readonly revision: number;
 }
 
-/** A content that belongs to no file: an upload, or with `keepMs` 0 one that is to be deleted. `size` is the space that it has reserved. */
+/**
+ * A content that belongs to no file: an upload in progress or, if `keepMs` is 0, garbage that is to be deleted. `size`
+ * is the space that it has reserved.
+ */
 export interface Pending extends Occupant, SeenUpload {
   readonly sha256?: string | undefined;
-  /** `size` is that of the whole file. */
+  /** Whether `size` is the declared size of the whole file, rather than a reservation that can grow. */
   readonly hasSize?: boolean;
   readonly touchedMs?: number;
 }
 
-/** The whole catalog at one moment. */
+/** A snapshot of the whole catalog. */
 export interface Listing {
-  /** The ids of all contents begin with it. A new registry gets another one. */
+  /** Random prefix of all content ids. A new registry gets a different one. */
   readonly mark: string | undefined;
   readonly spaceRevision: number;
   readonly files: readonly StoredFile[];
   readonly pending: readonly Pending[];
 }
 
-/** All keys of files are below this path. */
+/** Registry path below which all keys of the catalog are stored. */
 export const catalogRoot = '/scalebus-files';
 const [filesPath, pendingPath] = [`${catalogRoot}/stored`, `${catalogRoot}/pending`];
-/** Each change that takes space writes this key, so two of them cannot take the same space. */
+/**
+ * Key that every reservation writes conditionally, so that two concurrent ones cannot take the same space. Its value is
+ * the `mark`.
+ */
 const spacePath = `${catalogRoot}/room`;
 const triesMax = 20;
 
-/** The names of files and their uploads, in the registry. A content is listed here from before its stream exists until after it is deleted. */
+/**
+ * The list of files and uploads, stored in the registry. The bytes of each are a *content*, which is stored in a stream
+ * of its own. A content is listed from before its stream is created until after the stream is deleted, so a crash
+ * leaves no unlisted stream.
+ */
 export class Catalog {
   readonly #registry: Registry;
   readonly #secrets: Secrets;
@@ -75,7 +85,10 @@ export class Catalog {
     return entry && readPending(entry);
   }
 
-  /** Lists a new upload, unless `isSame` finds one. Rejects with `too-large` if it has no space. */
+  /**
+   * Registers a new upload, or returns an existing one that matches `isSame`. Rejects with `too-large` if it exceeds a
+   * quota.
+   */
   open(wish: Omit<Pending, 'content' | 'revision'>, isSame: (other: Pending) => boolean): Promise<Pending> {
     return this.#takeSpace(wish.name, async (listing, mark) => {
       const content = mark + this.#randomHex(6);
@@ -83,7 +96,7 @@ export class Catalog {
     });
   }
 
-  /** Gives an upload space for `size` bytes, and some more if there is enough. */
+  /** Grows the reservation of an upload to `size` bytes, plus 25% if the quota allows. */
   grow({ name, content }: Pending, size: number): Promise<Pending> {
     return this.#takeSpace(name, async (listing, mark) => {
       const upload = listing.pending.find((one) => one.content === content && one.keepMs > 0);
@@ -94,12 +107,15 @@ export class Catalog {
     });
   }
 
-  /** Shows that the uploader lives. Another change that came first shows that too. */
+  /** Records that the uploader is alive. A conflict is ignored, because the other change shows that too. */
   async touch(upload: Pending, touchedMs: number): Promise<void> {
     await this.#commit({ conditions: [unchanged(upload)], writes: [putPending({ ...upload, touchedMs })] });
   }
 
-  /** Makes an upload a file. Resolves with the content that is left over, or with `undefined` if upload or file have changed meanwhile. */
+  /**
+   * Turns an upload into a file. Resolves with the content that became garbage, if any, or with `undefined` if the
+   * upload or the file has changed meanwhile.
+   */
   async complete(
     upload: Pending,
     file: Omit<StoredFile, 'revision'>,
@@ -132,7 +148,7 @@ export class Catalog {
     return revision === undefined ? undefined : toWaste(entry, revision);
   }
 
-  /** The stream of a discarded content is gone. */
+  /** Removes the entry of a discarded content after its stream has been deleted. */
   forget(waste: Pending): Promise<void> {
     return this.#registry.delete(unchanged(waste).path);
   }
@@ -170,7 +186,10 @@ export class Catalog {
   }
 }
 
-/** Repeats a change that gives `undefined` because another one came first. Rejects with `overloaded` in the end. */
+/**
+ * Retries a change as long as it returns `undefined`, which means that a concurrent change won. Rejects with
+ * `overloaded` after `triesMax` attempts.
+ */
 export async function untilCommitted<Result>(name: string, change: () => Promise<Result | undefined>): Promise<Result> {
   for (let tries = 0; tries < triesMax; tries += 1) {
     const result = await change();
@@ -179,7 +198,7 @@ export async function untilCommitted<Result>(name: string, change: () => Promise
   throw new ClusterError('overloaded', `too many others change files at the same time as ${name}: try again`);
 }
 
-/** The error for an upload that takes no bytes. */
+/** Creates the error for an upload that no longer exists. */
 export function noUpload(name: string): ClusterError {
   return new ClusterError('not-found', `this upload of ${name} has ended, or was silent for too long: begin a new one`);
 }

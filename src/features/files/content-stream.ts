@@ -5,17 +5,20 @@ import { EventReader, type NodeStreams } from '../../state/streams/api/engine.js
 import { streamMark } from './file-names.js';
 import { partBytes, type Seal } from './wires.js';
 
-/** How far a content is. */
+/** Number of parts and bytes that a content has so far, and its seal if it is complete. */
 export interface ContentEnd {
   readonly parts: number;
   readonly size: number;
   readonly seal: Seal | undefined;
 }
 
-/** What stands before the id of a content in the name of its stream. */
+/** Prefix of a content's stream name, which is followed by the content id. */
 export const contentStreamStart: string = `${streamMark}.`;
 
-/** The bytes of one content: a stream with a record for each part, and then a seal. A record has its index as its id, so it can be sent again. */
+/**
+ * The bytes of one file content: a stream with one record for each part, followed by a `Seal` with the metadata. Each
+ * record has its index as its id, so resending it is idempotent.
+ */
 export class ContentStream {
   readonly name: string;
   readonly #streams: NodeStreams;
@@ -25,7 +28,9 @@ export class ContentStream {
     this.name = name;
   }
 
-  /** It asks no other node, so a stranger may cause this question. */
+  /**
+   * Whether this node knows the stream. It queries no other node, so it is safe to call for an unauthenticated client.
+   */
   get isKnown(): boolean {
     return this.#streams.definitionOf(this.name) !== undefined;
   }
@@ -48,7 +53,7 @@ export class ContentStream {
     return next - 1;
   }
 
-  /** The leader and its followers; `undefined` while one of them is missing or behind. */
+  /** Returns the leader and its followers, or `undefined` while one of them is missing or behind. */
   async findReplicas(): Promise<ReadonlySet<string> | undefined> {
     const {
       home: leader,
@@ -60,7 +65,10 @@ export class ContentStream {
     return replicas.size < (definition.copies ?? 1) ? undefined : replicas;
   }
 
-  /** Stores parts, or a seal, from an index on. Rejects with `damaged` if one of them has got another place. */
+  /**
+   * Appends parts, or a seal, starting at index `first`. Rejects with `damaged` if one of them ends up at a different
+   * index.
+   */
   async append(first: number, values: readonly (Uint8Array | Seal)[]): Promise<void> {
     const stream = await this.#streams.open(this.name);
     const results = await Promise.allSettled(
@@ -81,7 +89,7 @@ export class ContentStream {
     throw new ClusterError('unavailable', `the last record of stream ${this.name} is not confirmed yet`);
   }
 
-  /** The parts from `first` to before `end`. */
+  /** Reads the parts from `first` (inclusive) to `end` (exclusive). */
   async readParts(first: number, end: number): Promise<readonly Uint8Array[]> {
     const parts: Uint8Array[] = [];
     for await (const value of this.#read(first, end)) if (value instanceof Uint8Array) parts.push(value);
@@ -94,7 +102,7 @@ export class ContentStream {
     return part;
   }
 
-  /** Reads all that is stored, and hashes it. */
+  /** Reads and hashes everything that is stored. */
   async measure(): Promise<ContentEnd & { readonly sha256: string }> {
     const hash = createHash('sha256');
     let [parts, size] = [0, 0];
@@ -111,7 +119,7 @@ export class ContentStream {
     return { parts, size, seal, sha256: hash.digest('hex') };
   }
 
-  /** Unlike `EventStream.read`, this asks for nothing behind `end`. */
+  /** Reads a range of records. Unlike `EventStream.read`, it fetches nothing beyond `end`. */
   async *#read(first: number, end: number): AsyncGenerator<Uint8Array | Seal> {
     const { name: stream } = this;
     await this.#streams.open(stream);

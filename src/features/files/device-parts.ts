@@ -6,7 +6,7 @@ import { filesRef } from './files-ref.js';
 import { slicePart } from './signed-contents.js';
 import { partBytes } from './wires.js';
 
-/** Answers the devices that fetch a file in parts. */
+/** Serves the requests of devices that download a file in parts. */
 export function extend(host: FeatureHost): Partial<DeviceServices> {
   return {
     file: async ({ product, id }, { ticket, offset, length }) => {

@@ -2,10 +2,13 @@ import type { Clock } from '../../base/clock.js';
 import { type DiskHeadroom, spaceForFiles } from '../../io/storage/disk-watch.js';
 import type { SpaceRequest } from './wires.js';
 
-/** A claim ends by itself after this time, because its writer may have died. */
+/** Time after which a claim expires, because its writer may have died. */
 const claimMs = 60_000;
 
-/** The space for files on the disk of this node. It counts the bytes that are on their way, so that many writers cannot take the same space. */
+/**
+ * Tracks the space for files on this node's disk. It counts the bytes of writes in flight, so that concurrent writers
+ * cannot take the same space.
+ */
 export class DiskClaims {
   readonly #clock: Clock;
   readonly #readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
@@ -16,10 +19,14 @@ export class DiskClaims {
     this.#readHeadroom = readHeadroom;
   }
 
-  /** Resolves with the bytes that the disk lacks for a wish, or with 0. */
+  /**
+   * Checks whether the disk has room for a request, and reserves the space if the request has an `id`. Resolves with
+   * the number of missing bytes, or 0.
+   */
   async claim({ id, bytes }: SpaceRequest): Promise<number> {
     const nowMs = this.#clock.now();
-    // Before the look at the disk, which may not yet show the bytes of a claim that ends meanwhile.
+    // Sum the claims before reading the free space, which may not yet reflect the bytes of a claim that is released
+    // meanwhile.
     let neededBytes = bytes;
     for (const [key, other] of this.#claims) {
       if (other.untilMs <= nowMs) this.#claims.delete(key);
@@ -27,7 +34,7 @@ export class DiskClaims {
     }
     if (id !== undefined) this.#claims.set(id, { bytes, untilMs: nowMs + claimMs });
     const space = await this.#readHeadroom?.();
-    // A full disk refuses each write itself, and only that moves its streams to nodes with space.
+    // Let the write reach a full disk: the disk refuses it, and only that moves its streams to nodes with space.
     if (space === undefined || space.untilFullBytes < 0) return 0;
     return Math.max(0, neededBytes - spaceForFiles(space));
   }

@@ -8,7 +8,6 @@ import type { ContentStream } from './content-stream.js';
 import type { DiskClaims } from './disk-claims.js';
 import { fileSpaceContract, type SpaceRequest } from './wires.js';
 
-/** What the disks are asked with. */
 export interface DiskReserveParts {
   readonly self: string;
   readonly claims: DiskClaims;
@@ -21,8 +20,8 @@ const answerMs = 2000;
 const mebibyte = 1024 * 1024;
 
 /**
- * Keeps files out of the last free space of each disk that holds them. The registry needs that space, and only the registry can end an upload.
- * A node that does not answer, or has an earlier release, is left out.
+ * Prevents files from using the last free space of each disk that stores them. The registry needs that space, and an
+ * upload cannot be deleted without the registry. Nodes that do not respond, or run an earlier release, are skipped.
  */
 export class DiskReserve {
   readonly #parts: DiskReserveParts;
@@ -31,12 +30,15 @@ export class DiskReserve {
     this.#parts = parts;
   }
 
-  /** Rejects with `disk-full` if a replica of the stream has no space for `bytes` more. Without a stream it asks this node. */
+  /**
+   * Rejects with `disk-full` if a replica of the stream has no room for `bytes` more. Without a stream, it checks this
+   * node.
+   */
   async check(bytes: number, stream?: ContentStream): Promise<void> {
     await this.#claim(stream === undefined ? [this.#parts.self] : await this.#findReplicas(stream), { bytes });
   }
 
-  /** Stores parts from an index on, or rejects with `disk-full`. */
+  /** Appends parts starting at index `first`, or rejects with `disk-full`. */
   async append(stream: ContentStream, first: number, parts: readonly Uint8Array[]): Promise<void> {
     const id = `${stream.name}/${first}`;
     const nodes = await this.#findReplicas(stream);
@@ -48,7 +50,10 @@ export class DiskReserve {
     }
   }
 
-  /** While a replica is missing, any node may get it. */
+  /**
+   * Lists the nodes whose disks must have room. While a replica is missing, that is all nodes, because any may become
+   * one.
+   */
   async #findReplicas(stream: ContentStream): Promise<readonly string[]> {
     const { self, rpc } = this.#parts;
     const replicas = await stream.findReplicas();
@@ -78,7 +83,7 @@ export class DiskReserve {
       release: (id: string) => client.release(id, options),
     };
     try {
-      // A release does not end with the call that has written.
+      // Detach from the current call, because a release must outlive the call that wrote the parts.
       const asking = outsideCalls(() => question(node === self ? claims : remote));
       return await within(clock, answerMs, asking, `the disk of node ${node} does not answer`);
     } catch (error) {

@@ -9,7 +9,10 @@ import { callBytesMax, wires } from './wires.js';
 
 const optionNames = new Set(['offset', 'length', 'sha256', 'signal']);
 
-/** Reads a file, one call ahead of its reader. The last bytes of a whole file come only if its checksum is right. See `Files.get`. */
+/**
+ * Implements `Files.get`. It prefetches one call ahead of the reader. When a whole file is read, its last bytes are
+ * yielded only if the checksum matches.
+ */
 export async function* download(
   caller: FilesCaller,
   name: string,
@@ -28,7 +31,7 @@ export async function* download(
     if (offset >= end) return undefined;
     const range = { offset, length: Math.min(end - offset, callBytesMax - (offset % callBytesMax)) };
     const coming = persist(caller, wires.read, { name, sha256, ...range });
-    // A reader that stops early never takes it.
+    // Avoid an unhandled rejection if the reader stops early and never awaits this.
     void Promise.allSettled([coming]);
     return coming;
   };

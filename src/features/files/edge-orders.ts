@@ -4,20 +4,27 @@ import type { AdaptedRequest } from '../edge/api/hub-files.js';
 import { findFileUrl } from './file-url.js';
 import { filesRef } from './files-ref.js';
 
-/** What a command of the hub names. */
+/** The file to which a command from the hub refers. */
 interface Order {
   readonly ticket: string;
   readonly url: string | undefined;
-  /** The device can fetch the file without an address. */
+  /**
+   * Whether the command has the signed token in its own `ticket` field, so that the device can fetch the file without a
+   * URL.
+   */
   readonly hasTicket: boolean;
 }
 
-/** With these errors the hub has not confirmed the ticket, so the address may be that of another server. */
+/**
+ * Error codes with which the hub has not confirmed the token. The URL may then belong to another server, and stays
+ * unchanged.
+ */
 const foreignCodes: ReadonlySet<unknown> = new Set(['not-found', 'unavailable']);
 
 /**
- * At an edge: gives a command of the hub the address of the edge, if its input is a signed address or has one as `url`, or is an order with
- * only a ticket. Returns `undefined` at once for all other requests. Rejects if the edge cannot keep the file.
+ * On an edge, rewrites a command from the hub so that the device downloads the file from the edge. This applies if the
+ * input is a signed URL, has one as `url`, or is a firmware order with only a `ticket`. Returns `undefined`
+ * synchronously for all other requests. Rejects if the edge cannot cache the file.
  */
 export function adaptOrder(host: FeatureHost, topic: string, value: unknown): Promise<AdaptedRequest> | undefined {
   const order = topic.startsWith('/device/') ? findOrder(topic, value) : undefined;
@@ -47,12 +54,12 @@ async function adapt(host: FeatureHost, order: Order, value: unknown): Promise<A
   const rest = Object.entries(isObject(value) ? value : {}).filter(([field]) => field !== 'url');
   return {
     value: typeof value === 'string' ? (url ?? value) : { ...Object.fromEntries(rest), ...(url && { url }) },
-    // Tasmota repeats the address, and the hub compares it with its own.
+    // Restore the original URL in the reply: Tasmota echoes it, and the hub compares it with its own.
     adaptAnswer: (answer) => (url === undefined || order.url === undefined ? answer : replace(answer, url, order.url)),
   };
 }
 
-/** Replaces a text that is the value, or one of its fields. */
+/** Replaces a string that is either the value itself or one of its fields. */
 function replace(value: unknown, text: string, by: string): unknown {
   if (!isObject(value) || !Object.values(value).includes(text)) return value === text ? by : value;
   return Object.fromEntries(Object.entries(value).map(([field, one]) => [field, one === text ? by : one]));

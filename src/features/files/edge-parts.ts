@@ -5,7 +5,7 @@ import { filesRef } from './files-ref.js';
 import type { OpenContent } from './signed-contents.js';
 import { partBytes } from './wires.js';
 
-/** Gives an edge the contents for which it has a ticket. */
+/** On a hub, serves an edge the file contents for which it has a signed token (`ticket`). */
 export function extend(host: FeatureHost): FilesForEdges {
   const open = async (ticket: string, edge: string): Promise<OpenContent> =>
     (await host.use(filesRef)).contents.open(ticket, edge);

@@ -17,7 +17,7 @@ import { fileSpaceContract, filesContract, hubCopiesContract } from './wires.js'
 
 type FilesHost = FeatureHost<FilesHostOptions>;
 
-/** The store of files. It starts at its first use, with a port for files, or when the cluster has a file. */
+/** The file store. It starts on first use, if a download port or URL is configured, or when the cluster has a file. */
 export const files = defineFeature({
   ...filesRef,
   needs: [streams],
@@ -65,7 +65,10 @@ function serveHubCopies(host: FilesHost): void {
   hubAccessOf(host).adaptRequest = (topic, value) => adaptOrder(host, topic, value);
 }
 
-/** What a dead uploader has left is deleted also by nodes that nobody has asked for a file. */
+/**
+ * Starts the feature as soon as the cluster has a file stream, so that nodes that never served a file also clean up
+ * after a dead uploader.
+ */
 function startWithFirstFile(host: FilesHost): void {
   const start = (): void => {
     unlisten();

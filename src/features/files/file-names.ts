@@ -1,9 +1,9 @@
 import { toOwnName } from '../../base/tenant-names.js';
 
-/** The names of all streams with the bytes of files begin with this. `isFileStream` closes them to logins. */
+/** Name prefix of all streams that hold file contents. Logins cannot access them (see `isFileStream`). */
 export const streamMark = 'scalebus-file';
 
-/** What a signed address ends with. */
+/** Returns the last segment of a file name, with which a signed URL ends. */
 export function toBaseName(name: string): string {
   return toOwnName(name).split('/').at(-1) ?? '';
 }

@@ -22,7 +22,6 @@ import type { Sweeper } from './sweeper.js';
 import { createTicket } from './tickets.js';
 import { callBytesMax, type NamedUpload, type OpenUpload, partBytes, type UploadEnd } from './wires.js';
 
-/** What the store is built on. */
 export interface FileStoreParts {
   readonly catalog: Catalog;
   readonly sweeper: Sweeper;
@@ -34,14 +33,27 @@ export interface FileStoreParts {
   readonly logger: Logger;
 }
 
-/** How long an upload stays without a sign of its uploader: a usual one, and one that can be resumed. */
+/** Time after which an upload without activity is deleted: for a normal upload, and for a resumable one. */
 const [silenceMs, resumableMs] = [60_000, 3_600_000];
+/** Interval at which the activity of an upload is recorded in the catalog. */
 const touchMs = 10_000;
 
-/** Answers the methods of the service. It keeps nothing between two calls. */
+/**
+ * Implements the files service. It keeps no state between calls: names are in the `Catalog` and bytes in a
+ * `ContentStream`, so any node can serve any step of an upload.
+ *
+ * An upload has three steps:
+ * - `begin` reserves space in the catalog, and creates the stream.
+ * - `write` appends parts, and marks the upload as alive.
+ * - `finish` verifies the size and hash of the stored bytes, appends the seal, and points the file name at the new
+ *   content in one registry commit.
+ *
+ * Readers therefore see either the old or the new content. `write` and `finish` can be retried. A permanent error
+ * discards the upload, and `Sweeper` deletes abandoned ones.
+ */
 export class FileStore {
   readonly #parts: FileStoreParts;
-  /** Each read holds 1 MiB, or the whole catalog. */
+  /** Limits concurrent reads, because each holds 1 MiB or the whole catalog in memory. */
   readonly #reads = new Lanes(8);
   readonly #checks = new Lanes(4);
 
@@ -117,7 +129,7 @@ export class FileStore {
       await reserve.check(Math.max(0, (size ?? 0) - offset), stream);
       return { upload: upload.content, offset };
     };
-    // Nobody can go on with a usual upload whose id was not told.
+    // Discard a non-resumable upload on any error, because nobody can continue it without its id.
     return this.#orDiscard(upload, create, (error) => resume && canPass(error));
   }
 
@@ -161,13 +173,13 @@ export class FileStore {
     const { catalog, sweeper, clock } = this.#parts;
     let sha256: string | undefined;
     return untilCommitted(sent.name, async () => {
-      // In this order, so that a repeated call finds the upload or its file.
+      // Read in this order, so that a retried call finds either the upload or its file.
       const upload = await this.#findUpload(sent);
       const old = await catalog.findFile(sent.name);
       if (old?.upload === sent.upload) return toInfo(old);
       if (upload === undefined) throw noUpload(sent.name);
       sha256 ??= await this.#orDiscard(upload, () => this.#seal(upload, sent));
-      // The tickets of a file stay valid if the same bytes are put again.
+      // Keep the old content if the same bytes are put again, so that its signed URLs stay valid.
       const { content } = old?.sha256 === sha256 && (await this.#isSound(old)) ? old : upload;
       const file = { name: sent.name, size: sent.size, sha256, storedMs: clock.wallMs() };
       const touched = await this.#findUpload(sent);
@@ -177,7 +189,7 @@ export class FileStore {
     });
   }
 
-  /** Checks what the disks have, and resolves with its checksum. */
+  /** Verifies the stored bytes and appends the seal. Resolves with their SHA-256. */
   async #seal(upload: Pending, sent: UploadEnd): Promise<string> {
     const stream = this.#streamOf(upload.content);
     const { parts, size, sha256, seal } = await stream.measure();
@@ -190,7 +202,7 @@ export class FileStore {
     const key = this.#parts.secrets.randomBytes(32);
     const owner = withoutUndefined({ tenant: findTenant(upload.name) });
     await stream.append(parts, [seal ?? { name: toBaseName(upload.name), size, sha256, key, ...owner }]);
-    // A write of the same uploader may have taken the place of the seal.
+    // A concurrent write of the same uploader may have taken the index of the seal.
     if ((await stream.readEnd()).seal?.sha256 !== sha256) throw wrongContent('it got bytes while it was finished');
     return sha256;
   }
@@ -225,7 +237,7 @@ export class FileStore {
     });
   }
 
-  /** Ends the upload at an error after which it cannot go on. */
+  /** Runs `work`, and discards the upload if it fails with an error for which `goesOn` is false. */
   async #orDiscard<Result>({ name, content }: Pending, work: () => Promise<Result>, goesOn = canPass): Promise<Result> {
     try {
       return await work();
@@ -245,7 +257,10 @@ export class FileStore {
     return file;
   }
 
-  /** The stream of a file is gone if the file was replaced a moment ago, or if all its replicas are away. */
+  /**
+   * Runs `use` with a file. If the file's stream is missing, the file was either just replaced, which is retried, or
+   * all its replicas are down.
+   */
   #withFile<Result>(
     name: string,
     sha256: string | undefined,

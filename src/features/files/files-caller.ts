@@ -6,7 +6,7 @@ import { retry, type RetryPlan } from '../../base/time/retry.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 
-/** How a program or a command reaches the service of files. */
+/** Access to the files service, for a program or a CLI command. */
 export interface FilesCaller {
   readonly call: <W extends Wire>(
     wire: W,
@@ -15,21 +15,21 @@ export interface FilesCaller {
   ) => Promise<WireOutput<W>>;
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
-  /** Gets the error of an attempt that is repeated. */
+  /** Called with the error of an attempt that will be retried. */
   readonly onRetry?: (error: unknown) => void;
 }
 
-/** Longer than a stream and the registry need to replace a dead node. */
+/** Time for which calls are retried. It is longer than a failover of a stream and of the registry. */
 const patienceMs = 30_000;
 const once = { [retriedByCaller]: canPass };
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 
-/** Says whether the same call may succeed later. */
+/** Whether the same call may succeed later. */
 export function canPass(error: unknown): boolean {
   return readField(error, 'details') !== 'absent' && isTransient(error);
 }
 
-/** Runs work that may run twice, and again while the cluster replaces a node: until `endMs`, or for 30 s after the first failure. */
+/** Retries idempotent work through a failover: until `endMs`, or for 30 s after the first failure. */
 export function repeatWhileAway<Result>(
   { clock, signal, onRetry }: Pick<FilesCaller, 'clock' | 'signal' | 'onRetry'>,
   work: () => Promise<Result>,
@@ -52,7 +52,7 @@ export function repeatWhileAway<Result>(
   });
 }
 
-/** Calls a method with `repeatWhileAway`. */
+/** Calls a method, and retries it with `repeatWhileAway`. */
 export function persist<W extends Wire>(
   caller: FilesCaller,
   wire: W,
@@ -63,7 +63,10 @@ export function persist<W extends Wire>(
   return repeatWhileAway(caller, () => caller.call(wire, input, { ...once, timeoutMs, ...(signal && { signal }) }));
 }
 
-/** Like `persist`, for a method that moves no bytes. All attempts together have 30 s, and then the last error that a node gave counts. */
+/**
+ * Like `persist`, for a method that transfers no file bytes. All attempts together may take 30 s, after which it
+ * rejects with the last error.
+ */
 export function persistBriefly<W extends Wire>(
   caller: FilesCaller,
   wire: W,
@@ -77,7 +80,7 @@ export function persistBriefly<W extends Wire>(
   );
   const attempt = async (): Promise<WireOutput<W>> => {
     if (clock.now() >= endMs) throw failure;
-    // The timeout of the call comes after `endMs`, so that it does not hide the cause.
+    // The call's own timeout is later than `endMs`, so that it does not hide the real cause.
     const answer = caller.call(wire, input, { ...once, timeoutMs: 2 * patienceMs, ...(signal && { signal }) });
     if (!(await endsInTime(clock, Math.max(0, endMs - clock.now()), Promise.allSettled([answer])))) throw failure;
     return answer;

@@ -8,12 +8,12 @@ import { type FilesCaller, persistBriefly } from './files-caller.js';
 import { filesRef, type RunningFiles } from './files-ref.js';
 import { filesService, wires } from './wires.js';
 
-/** `node.files`. It asks this node if that keeps files, and else another one. */
+/** Creates `node.files`. It calls this node if it serves files, and another one otherwise. */
 export function createFilesClient(node: FeatureHost): Files {
   const call: FilesCaller['call'] = async (wire, input, options) => {
     checkUsable(node);
     const nodes = nodesOf(node.rpc, filesService);
-    // The details tell a cluster that cannot keep files from one that is busy.
+    // `details` distinguishes a cluster that cannot store files from one that is temporarily unavailable.
     if (nodes.length === 0) throw new ClusterError('unavailable', filesService.absent.text, { details: 'absent' });
     return ask(node.rpc, wire, input, { ...options, ...(nodes.includes(node.name) && { node: node.name }) });
   };

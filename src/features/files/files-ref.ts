@@ -9,19 +9,18 @@ import type { upload } from './upload.js';
 import type { Catalog } from './catalog.js';
 import type { Sweeper } from './sweeper.js';
 
-/** The files of a running node. */
+/** The file feature of a running node. */
 export interface RunningFiles {
   readonly store: FileStore;
   readonly catalog: Catalog;
   readonly sweeper: Sweeper;
   readonly claims: DiskClaims;
   readonly contents: SignedContents;
-  /** Only a node of an edge has them. */
+  /** Cache of the hub's files. Only edge nodes have it. */
   readonly copies: HubCopies | undefined;
   readonly upload: typeof upload;
   readonly download: typeof download;
   stop(): Promise<void>;
 }
 
-/** See `FeatureRef`. */
 export const filesRef: FeatureRef<RunningFiles, Files> = { name: 'files' };

@@ -20,7 +20,6 @@ import { Lanes } from './lanes.js';
 import { checkTicket, createTicket, noContent, readTicket } from './tickets.js';
 import { partBytes, type Seal } from './wires.js';
 
-/** What the copies of an edge are made with. */
 export interface HubCopiesParts {
   readonly self: string;
   readonly streams: NodeStreams;
@@ -32,15 +31,19 @@ export interface HubCopiesParts {
   readonly logger: Logger;
 }
 
+/** One cached file content. */
 interface Copy {
   readonly content: string;
   readonly stream: ContentStream;
   readonly end: AbortController;
   readonly changes: Listeners<undefined>;
   size: number;
-  /** Missing in an incomplete copy from before a restart, until the hub has been asked. */
+  /**
+   * Metadata and signing key. For an incomplete entry from before a restart, it is missing until it is fetched from the
+   * hub.
+   */
   seal: Seal | undefined;
-  /** Parts that may be served. The last one counts only when the checksum is right. */
+  /** Number of parts that may be served. The last part counts only once the checksum is verified. */
   ready: number;
   state: 'resting' | 'fetching' | 'complete';
   usedAtMs: number;
@@ -48,20 +51,37 @@ interface Copy {
 
 const copiesMax = 100;
 const [roundMs, unusedMs] = [60_000, 7 * 86_400_000];
-/** How long a device waits for a part, and the pause between two tries to fetch it. */
+/** Time for which a device waits for a part, and the delay between two attempts to fetch it. */
 const [partMs, retryMs] = [60_000, 2000];
-/** A content that could not be stored is not fetched again for this time. */
+/** Time for which a content that could not be stored is not fetched again. */
 const refusalMs = 60_000;
-/** Unknown tickets that wait for the hub: of one asker, and of all. */
+/** Maximum number of tokens of unknown contents that wait to be checked at the hub: for one requester, and in total. */
 const [askerQuestionsMax, questionsMax] = [1000, 10_000];
 
-/** The files of the hub that one node of an edge keeps. It serves a part as soon as that has come, and checks tickets without the hub. */
+/**
+ * On-disk cache of the hub's files on one edge node, so that a file crosses the link once however many devices download
+ * it.
+ *
+ * `open` fetches the seal of an unknown content from the hub. The seal has the signing key, so later tokens (`ticket`)
+ * are verified without the hub. The first `part` call starts the download, and each part is served as soon as it has
+ * arrived.
+ *
+ * States of an entry:
+ * - `resting`: incomplete, and no download is running.
+ * - `fetching`: downloading. It resumes after a lost link while a device waits.
+ * - `complete`: all parts are stored, and the hash is verified.
+ *
+ * The last part is never served before the hash is verified. The cache is limited by `bytesMax` and `copiesMax`, and
+ * evicts the least recently used entries.
+ */
 export class HubCopies {
   readonly #parts: HubCopiesParts;
   readonly #copies = new Map<string, Copy>();
+  /** Recent permanent download errors by content id. */
   readonly #refusals = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(copiesMax);
   readonly #inTurn = createFairSerializer();
   readonly #reads = new Lanes(4);
+  /** Number of queued seal requests by requester. */
   readonly #questions = new Map<string, number>();
   #questionCount = 0;
   #stopRounds: CancelTimer | undefined;
@@ -70,7 +90,7 @@ export class HubCopies {
     this.#parts = parts;
   }
 
-  /** Finds the copies from before a restart. */
+  /** Loads the entries from before a restart. */
   async start(): Promise<void> {
     const { streams, clock, logger } = this.#parts;
     for (const name of streams.local?.names().filter((one) => one.startsWith(hubCopyStreamStart)) ?? []) {
@@ -112,7 +132,7 @@ export class HubCopies {
     try {
       return await this.#reads.run(content, () => copy.stream.readPart(index));
     } catch (error) {
-      // The next request fetches it again.
+      // Drop the entry, so that the next request fetches it again.
       if (!canPass(error)) await this.#drop(copy);
       throw error;
     }
@@ -131,7 +151,10 @@ export class HubCopies {
     return ClusterError.from(refusal.error, 'internal');
   }
 
-  /** One question at a time crosses the link, so wrong tickets cannot fill it, and delay a right one of another asker by one round trip. */
+  /**
+   * Fetches the seal of an unknown content. Only one request crosses the link at a time, with fair scheduling, so
+   * invalid tokens cannot saturate the link, and delay a valid one from another requester by only one round trip.
+   */
   async #askInTurn(content: string, ticket: string, asker: string): Promise<Seal> {
     const own = this.#questions.get(asker) ?? 0;
     if (
@@ -186,7 +209,7 @@ export class HubCopies {
     return copy;
   }
 
-  /** Deletes the copies that were used longest ago. Those in use stay, or two files would push each other out again and again. */
+  /** Evicts the least recently used entries. Those in use stay, or two files would evict each other repeatedly. */
   async #makeSpace({ name, size }: Seal): Promise<void> {
     const { bytesMax, clock } = this.#parts;
     const copies = [...this.#copies.values()].toSorted((left, right) => left.usedAtMs - right.usedAtMs);
@@ -200,7 +223,7 @@ export class HubCopies {
     }
   }
 
-  /** Goes on after a lost link for as long as a device waits. */
+  /** Downloads a content. Resumes after a lost link for as long as a device waits. */
   async #fetch(copy: Copy): Promise<void> {
     const { clock, logger } = this.#parts;
     copy.state = 'fetching';
@@ -251,7 +274,7 @@ export class HubCopies {
     return createTicket(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedMs);
   }
 
-  /** Deletes what nobody uses, and what is in use although the hub has replaced or removed it. */
+  /** Deletes the unused entries, and those in use whose file the hub has replaced or removed. */
   async #tidy(): Promise<void> {
     const { clock, logger } = this.#parts;
     for (const copy of this.#copies.values()) {

@@ -4,7 +4,7 @@ import { toOwnName } from '../../base/tenant-names.js';
 import { anyText, flag, optional, required, whole } from '../../host/operations/inputs.js';
 import { callBytesMax } from './wires.js';
 
-/** Such a name needs no escape in an address, and names nothing outside of a folder. */
+/** Valid file names. They need no escaping in a URL, and cannot refer to anything outside a directory. */
 const namePattern = /^(?=.{1,200}$)\w[\w.+-]*(?:\/\w[\w.+-]*)*$/;
 const nameAdvice = 'up to 200 letters, digits, ".", "_", "+" or "-", with "/" between segments, such as boiler/1.2.bin';
 
@@ -13,7 +13,7 @@ const nameField = converted(text({ expected: nameAdvice }), (given) => {
   throw new Error(`give ${nameAdvice}`);
 });
 
-/** A checksum in either case. */
+/** A SHA-256 in upper or lower case, converted to lower case. */
 export const sha256Field = converted(
   text({ pattern: /^[\da-fA-F]{64}$/, expected: '64 hexadecimal digits' }),
   (given) => given.toLowerCase(),
@@ -21,10 +21,16 @@ export const sha256Field = converted(
 
 const uploadField = text({ pattern: /^[\da-f]{18}$/, expected: 'the id of an upload' });
 
-/** The inputs as the service checks them. It must, because the input of a command with a login passes no address. */
+/**
+ * Input schemas with which the service validates calls. It cannot rely on the HTTP endpoints, because the input of a
+ * command with a login bypasses them.
+ */
 export const inputs = createInputs(nameField, uploadField);
 
-/** The same for the addresses. They take any name, because that of a tenant is complete only at the service. */
+/**
+ * Input schemas of the HTTP endpoints. They accept any name, because a tenant's name is complete only when it reaches
+ * the service.
+ */
 export const addressInputs = createInputs(anyText, anyText);
 
 function createInputs(nameText: Field<string, string>, uploadText: Field<string, string>) {

@@ -1,6 +1,9 @@
 import { createFairSerializer } from '../../base/time/serializer.js';
 
-/** Runs a few tasks at a time, so that their memory and their work in one turn are bounded. Owners take turns. Its users limit what waits. */
+/**
+ * Limits the number of concurrent tasks, to bound their memory and their work in one event loop turn. Owners are
+ * scheduled fairly. The queue is unbounded, so callers must limit it.
+ */
 export class Lanes {
   readonly #lanes: readonly { readonly inTurn: ReturnType<typeof createFairSerializer>; tasks: number }[];
 

@@ -14,10 +14,10 @@ const view = { right: ['view', 'files'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'files'], hasStrictQuery: true, audit: ['name'] } as const;
 const ofFile = { input: toClusterFile, output: findOwnFile };
 const ofName = { input: toClusterFile, output: unchanged };
-/** Longer than a stream needs to replace a dead node. */
+/** Call options with a timeout that is longer than a stream failover. */
 const patient = { timeoutMs: 60_000 };
 
-/** What people and tools can ask about files. */
+/** Management operations on files. */
 export const operations = [
   defineGroup('file', 'store files in the cluster, and sign URLs for devices'),
   defineOperation({
@@ -102,7 +102,7 @@ export const operations = [
     }),
     run: async (work, input) => {
       const { putFile } = await import('./commands/put-file.js');
-      // After Ctrl-C it still deletes the upload.
+      // Keep the connection after Ctrl-C, so that the command can still delete the upload.
       await work.connect((connected) => putFile(connected, input), { outlastsInterrupt: true });
     },
   }),

@@ -41,7 +41,7 @@ export const filesFields = fields({
 /** How a node stores and serves files. */
 export interface FilesOptions extends Given<typeof filesFields> {}
 
-/** The options of a node that the feature reads. */
+/** The node options that this feature reads. */
 export interface FilesHostOptions {
   readonly files?: Resolved<typeof filesFields> | undefined;
   readonly edge: object | undefined;

@@ -12,13 +12,12 @@ import { Lanes } from './lanes.js';
 import { checkTicket, noContent, readTicket, type Ticket } from './tickets.js';
 import { hubCopiesContract, partBytes, type Seal } from './wires.js';
 
-/** A content that a ticket has opened. It can be read to its end, also after the ticket has expired. */
+/** A file content that was opened with a signed token. It can be read to its end even after the token has expired. */
 export interface OpenContent extends Seal {
-  /** The caller MUST NOT change the bytes. */
+  /** Reads one part. The caller MUST NOT modify the bytes. */
   readPart(index: number): Promise<Uint8Array>;
 }
 
-/** What tickets are checked with. */
 export interface SignedContentsParts {
   readonly streams: NodeStreams;
   readonly rpc: RpcManager;
@@ -27,26 +26,29 @@ export interface SignedContentsParts {
   readonly access: Pick<Access, 'findTenant'>;
 }
 
-/** Where the parts of a content come from. `check` runs before each read, also from the cache. */
+/** Source of the parts of a content. `check` runs before each read, even if the part is cached. */
 interface PartSource {
   readonly check?: (isNextPart: boolean) => Promise<void>;
   readonly load: (index: number) => Promise<Uint8Array>;
 }
 
-/** 16 MiB, so that a fleet reads the disk once for a usual firmware. */
+/** Size of the part cache: 16 MiB, so that a fleet that downloads a typical firmware reads the disk only once. */
 const cachedPartsMax = 64;
 const cachedSealsMax = 5000;
-/** Parts that are read from the streams at the same time. */
+/** Maximum number of parts that are read from streams concurrently. */
 const laneCount = 4;
-/** Longer than an edge waits for a part of its hub. */
+/** Timeout of calls to an edge's cache. It is longer than the time that the cache waits for a part from the hub. */
 const edgeCallMs = 70_000;
 
-/** Opens contents for those who have a ticket. It needs no registry. At an edge, a ticket of another cluster is one of the hub. */
+/**
+ * Opens file contents for the holders of a signed token (`ticket`). It works without the registry. On an edge, a token
+ * for an unknown content is assumed to be the hub's.
+ */
 export class SignedContents {
   readonly #parts: SignedContentsParts;
   readonly #seals = new BoundedMap<string, Promise<Seal>>(cachedSealsMax);
   readonly #cached = new BoundedMap<string, Promise<Uint8Array>>(cachedPartsMax);
-  /** For each large content, the reader that has asked last. */
+  /** For each content that is larger than the cache, the reader that last read a part. */
   readonly #lastReaders = new BoundedMap<string, OpenContent>(cachedPartsMax);
   readonly #lanes = new Lanes(laneCount);
 
@@ -54,12 +56,15 @@ export class SignedContents {
     this.#parts = parts;
   }
 
-  /** `asker` is an address or a device. Rejects with `not-found`, or with `unauthorized` for a ticket that has expired or whose tenant is suspended. */
+  /**
+   * Verifies a token and opens its content. `asker` identifies the requester: an address or a device. Rejects with
+   * `not-found`, or with `unauthorized` if the token has expired or its tenant is suspended.
+   */
   async open(text: string, asker: string): Promise<OpenContent> {
     const { streams, secrets, clock, access } = this.#parts;
     const ticket = readTicket(text);
     const stream = new ContentStream(streams, contentStreamStart + ticket.content);
-    // This node may have been away while the file was removed.
+    // This node may have been down while the file was removed.
     await streams.forgetRemoved(stream.name);
     if (!stream.isKnown) return this.#openAtEdge(ticket, { ticket: text, asker });
     const seal = await remember(this.#seals, stream.name, async () => {
@@ -73,7 +78,7 @@ export class SignedContents {
     }
     return this.#read(ticket.content, seal, {
       async check(isNextPart) {
-        // The cache outlives a removed file.
+        // Check that the file still exists, because cached parts outlive it.
         if (isNextPart) await streams.forgetRemoved(stream.name);
         if (!stream.isKnown) throw noContent();
       },
@@ -82,8 +87,9 @@ export class SignedContents {
   }
 
   /**
-   * A lone reader of a content that is larger than the cache leaves no parts there. They would push out all others and be gone before their
-   * next use, and the collector would free them only after several times the size of the cache.
+   * Creates a reader. A single reader of a content that is larger than the cache removes its parts behind it. They
+   * would evict all other parts, be evicted themselves before their next use, and pile up to several times the cache
+   * size before garbage collection frees them.
    */
   #read(content: string, seal: Seal, { check, load }: PartSource): OpenContent {
     const isLarge = seal.size > cachedPartsMax * partBytes;
@@ -104,7 +110,10 @@ export class SignedContents {
     return opened;
   }
 
-  /** All nodes of an edge ask the same node for one content, so it crosses the link once. */
+  /**
+   * Opens a content of the hub. All nodes of an edge use the same node's cache for one content, so it crosses the link
+   * once.
+   */
   async #openAtEdge({ content }: Ticket, question: { ticket: string; asker: string }): Promise<OpenContent> {
     const { rpc } = this.#parts;
     const nodes = rpc.instances(hubCopiesContract.name).map(({ node }) => node);
@@ -116,14 +125,17 @@ export class SignedContents {
   }
 }
 
-/** Up to `length` bytes of the part that has the byte `offset` of its content. Throws `damaged` if the part ends before it. */
+/**
+ * Returns up to `length` bytes of a part, starting at `offset`, which is relative to the whole content. Throws
+ * `damaged` if the part ends before that.
+ */
 export function slicePart(part: Uint8Array, offset: number, length: number): Uint8Array {
   const start = offset % partBytes;
   if (start >= part.length) throw new ClusterError('damaged', 'a part of the file is too short');
   return part.subarray(start, start + length);
 }
 
-/** All who ask at the same time share one read. A failure is not kept. */
+/** Loads a value through a cache. Concurrent callers share one load, and failures are not cached. */
 function remember<Value>(
   cache: BoundedMap<string, Promise<Value>>,
   key: string,

@@ -26,7 +26,7 @@ type FilesHost = FeatureHost<FilesHostOptions>;
 const [usualCountMax, tenantCountMax] = [1000, 100];
 const usualHubBytes = 1024 ** 3;
 
-/** Lets a node store and serve files. */
+/** Starts the file feature, with which a node stores and serves files. */
 export async function start(host: FilesHost): Promise<RunningFiles> {
   const { clock, logger, secrets } = host.environment;
   const { rpc } = host.clusterParts;

@@ -7,21 +7,26 @@ import type { Catalog, Pending, StoredFile } from './catalog.js';
 import { ContentStream, contentStreamStart } from './content-stream.js';
 import { IdleUploads } from './machine/catalog-rules.js';
 
-/** What a sweeper works with. */
 export interface SweeperParts {
   readonly catalog: Catalog;
   readonly streams: NodeStreams;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Says whether this node can reach a registry, and has a data folder. */
+  /** Whether this node has a registry and a data directory, and so takes part in sweeping. */
   readonly isInCharge: () => boolean;
 }
 
 const roundMs = 15_000;
-/** A node that has died between two steps may have left no sign, so a quiet catalog is read too. */
+/**
+ * Interval of sweeps when nothing seems to be pending. They are needed because a node that died between two steps may
+ * have left no trace.
+ */
 const quietRoundMs = 600_000;
 
-/** Deletes the contents that belong to no file. All nodes do the same, and each step may be repeated. */
+/**
+ * Garbage collector for the contents that belong to no file. It runs on all nodes without coordination, because each
+ * step is idempotent.
+ */
 export class Sweeper {
   readonly #parts: SweeperParts;
   readonly #idle = new IdleUploads();
@@ -37,12 +42,12 @@ export class Sweeper {
     ];
   }
 
-  /** The next round reads the catalog. */
+  /** Makes the next round read the catalog. */
   wake(): void {
     this.#dueAtMs = 0;
   }
 
-  /** Takes an entry out of use and deletes its content. Resolves with false if the entry has changed meanwhile. */
+  /** Marks an entry as garbage and deletes its content. Resolves with false if the entry has changed meanwhile. */
   async discard(entry: StoredFile | Pending): Promise<boolean> {
     this.wake();
     const waste = 'keepMs' in entry && entry.keepMs === 0 ? entry : await this.#parts.catalog.discard(entry);
@@ -70,12 +75,13 @@ export class Sweeper {
 
   async #sweep(): Promise<void> {
     const { catalog, streams, clock } = this.#parts;
-    // First, because the catalog lists a content before its stream exists.
+    // List the streams before the catalog. A content enters the catalog before its stream exists, so a new upload is
+    // never mistaken for an orphan.
     const names = [...streams.parts.directory.names()];
     const { mark, files, pending } = await catalog.list();
     if (pending.length > 0) this.wake();
     for (const upload of this.#idle.findIdle(pending, clock.now())) await this.discard(upload);
-    // The streams of another registry stay, because that one may come back.
+    // Keep the streams of another registry (another `mark`), because that registry may come back.
     if (mark === undefined) return;
     const listed = new Set([...files, ...pending].map(({ content }) => contentStreamStart + content));
     for (const name of names.filter((one) => one.startsWith(contentStreamStart + mark) && !listed.has(one))) {
@@ -83,7 +89,10 @@ export class Sweeper {
     }
   }
 
-  /** The usual cause of a failure is a node or a registry that is away, which is reported elsewhere. */
+  /**
+   * Runs a cleanup step, and retries in the next round if it fails. It logs only at debug level, because the usual
+   * cause is an unavailable node or registry, which is reported elsewhere.
+   */
   async #tryTo(work: () => Promise<void>): Promise<void> {
     try {
       await work();

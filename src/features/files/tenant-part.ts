@@ -7,7 +7,10 @@ import { catalogRoot } from './catalog.js';
 import { contentStreamStart } from './content-stream.js';
 import { filesRef } from './files-ref.js';
 
-/** The files and uploads of tenants. The catalog lists a content until its stream is gone. */
+/**
+ * Reports the files and uploads of tenants, each with a function that removes it. The catalog lists a content until its
+ * stream is deleted.
+ */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     if ((await host.api(registry).children(catalogRoot)).length === 0) return;
@@ -16,7 +19,7 @@ export function extend(host: FeatureHost): TenantPart {
     for (const entry of [...files, ...pending]) {
       const stream = contentStreamStart + entry.content;
       const remove = async (): Promise<void> => {
-        // The sweeper alone would wait for ever for a node that is lost.
+        // Remove the stream here too, because the sweeper alone would wait forever for a lost node.
         if (await sweeper.discard(entry)) await removeStream(host, stream);
       };
       search.shared('files and uploads', findTenant(entry.name), remove, findLeaderBytes(host, stream));

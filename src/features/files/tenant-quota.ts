@@ -6,7 +6,7 @@ import { registry } from '../../state/registry/feature.js';
 import { catalogRoot } from './catalog.js';
 import { filesRef } from './files-ref.js';
 
-/** How much of its `fileMax` the files and uploads of a tenant take. */
+/** Reports how much of its `fileMax` quota a tenant's files and uploads use. */
 export function extend(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse> {
   return async ({ name, fileBytesMax: limit = usualFileBytes }) => {
     const quota = { quota: 'fileMax', unit: 'bytes', limit, used: 0 } as const;

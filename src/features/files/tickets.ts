@@ -3,16 +3,19 @@ import { ClusterError } from '../../base/errors.js';
 import type { Secrets } from '../../base/secrets.js';
 import { bytesToHex, hexInto } from '../../io/storage/machine/log-id.js';
 
-/** A ticket whose signature is not checked yet. */
+/** A parsed token of a signed URL (`ticket` in the API). Its signature is not verified yet. */
 export interface Ticket {
   readonly content: string;
   readonly bytes: Uint8Array;
 }
 
-/** A ticket has the id of a content, its end in seconds since 1970, and the first 88 bits of an HMAC of both. */
+/**
+ * Layout of a token: the content id (9 bytes), the expiry in Unix seconds (4 bytes), and the first 88 bits of an HMAC
+ * of both.
+ */
 const [contentBytes, signedBytes, ticketBytes] = [9, 13, 24];
 
-/** Makes the 32 characters that open a content until a time. */
+/** Creates the 32-character token that gives access to a content until `expiresMs`. */
 export function createTicket(secrets: Secrets, content: string, key: Uint8Array, expiresMs: number): string {
   const bytes = new Uint8Array(ticketBytes);
   hexInto(content, bytes, 0);
@@ -21,21 +24,26 @@ export function createTicket(secrets: Secrets, content: string, key: Uint8Array,
   return bytesToBase64(bytes).replaceAll('+', '-').replaceAll('/', '_');
 }
 
-/** Throws `not-found` for a text that is no ticket. */
+/** Parses a token. Throws `not-found` if it is malformed. */
 export function readTicket(text: unknown): Ticket {
   if (typeof text !== 'string' || !/^[\w-]{32}$/.test(text)) throw noContent();
   const bytes = base64ToBytes(text.replaceAll('-', '+').replaceAll('_', '/'));
   return { content: bytesToHex(bytes, 0, contentBytes), bytes };
 }
 
-/** Throws `not-found` for a wrong signature, and `unauthorized` for a right ticket that has expired. */
+/**
+ * Verifies a token. Throws `not-found` for a wrong signature, and `unauthorized` for a valid token that has expired.
+ */
 export function checkTicket(secrets: Secrets, { bytes }: Ticket, key: Uint8Array, wallMs: number): void {
   if (!secrets.isEqual(sign(secrets, key, bytes), bytes.subarray(signedBytes))) throw noContent();
   if (wallMs < 1000 * new DataView(bytes.buffer).getUint32(contentBytes)) return;
   throw new ClusterError('unauthorized', 'the signed URL or ticket has expired: ask for a new one');
 }
 
-/** The one error for a wrong ticket and a missing content, so that a stranger learns nothing. */
+/**
+ * Creates the single error for both an invalid token and a missing content, so that an unauthenticated client learns
+ * nothing.
+ */
 export function noContent(): ClusterError {
   return new ClusterError('not-found', 'the signed URL or ticket is wrong, or its file was replaced or removed');
 }

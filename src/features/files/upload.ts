@@ -10,12 +10,12 @@ import { callBytesMax, finishMs, type NamedUpload, wires } from './wires.js';
 
 type Source = Uint8Array | AsyncIterable<Uint8Array>;
 
-/** The uploader gives a sign of life this often, also while its source is slow. */
+/** Interval of the heartbeats that keep an upload alive, even while its source is slow. */
 const heartbeatMs = 15_000;
 const abortMs = 10_000;
 const optionNames = new Set(['sha256', 'size', 'resume', 'onProgress', 'signal']);
 
-/** Sends a file, and holds the bytes of two calls at most. See `Files.put`. An error of the source is passed on as it is. */
+/** Implements `Files.put`. It buffers the bytes of at most two calls. An error of the source is passed on unchanged. */
 export async function upload(
   caller: FilesCaller & { readonly writeBytes?: number },
   name: string,
@@ -39,12 +39,12 @@ export async function upload(
     named = open;
     const beat = (): Promise<unknown> =>
       caller.call(wires.write, { ...open, offset: 0, bytes: emptyBytes }, { timeoutMs: heartbeatMs });
-    // The next write meets the same error, and reports it.
+    // Ignore a failed heartbeat: the next write gets the same error, and reports it.
     stopHeartbeat = every(caller.clock, heartbeatMs, () => void Promise.allSettled([beat()]));
     const sent = await send(caller, { ...open, offset }, reader, options);
     return await persist(caller, wires.finish, { ...open, ...sent }, finishMs);
   } catch (error) {
-    // An upload that gets no abort is deleted when it has been silent for a minute.
+    // Best effort: without the abort, the upload is deleted after a minute of inactivity.
     if (named !== undefined && resume !== true) {
       await Promise.allSettled([caller.call(wires.abort, named, { timeoutMs: abortMs })]);
     }
@@ -78,7 +78,7 @@ async function send(
   return { size: offset, sha256: sha256 ?? hash.digest('hex') };
 }
 
-/** Cuts a source into pieces of any wanted size. It copies, because a source may use its memory again. */
+/** Reads a source in chunks of any requested size. It copies the bytes, because a source may reuse its buffers. */
 class SourceReader {
   readonly #chunks: Iterator<unknown> | AsyncIterator<unknown>;
   readonly #signal: AbortSignal | undefined;
@@ -99,14 +99,14 @@ class SourceReader {
     this.#signal = signal;
   }
 
-  /** A Node.js stream that fails before its first read would end the process. */
+  /** Starts the first read early, because a Node.js stream that fails before it is read would crash the process. */
   begin(): void {
     this.#first = Promise.resolve(this.#chunks.next());
     // `read` reports the error.
     void Promise.allSettled([this.#first]);
   }
 
-  /** The result is shorter only at the end. */
+  /** Reads `length` bytes. The result is shorter only at the end of the source. */
   async read(length: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(this.#isDone ? 0 : length);
     let filled = 0;
@@ -120,7 +120,7 @@ class SourceReader {
     return bytes.subarray(0, filled);
   }
 
-  /** It does not wait, because a source that hangs would never answer. */
+  /** Closes the source without waiting, because a source that hangs would never finish. */
   close(): void {
     if (!this.#isDone) void Promise.allSettled([this.#chunks.return?.()]);
     this.#isDone = true;

@@ -7,10 +7,10 @@ import type { FileInfo, SignedFile } from './api.js';
 /** A file is stored in records of this size. Only the last one is shorter. */
 export const partBytes: number = 256 * 1024;
 
-/** The most bytes that one call writes or reads. */
+/** Maximum number of bytes that one call writes or reads. */
 export const callBytesMax: number = 4 * partBytes;
 
-/** The time that `finish` may take, because it reads the whole file. */
+/** Timeout of `finish`. It is long, because `finish` reads the whole file. */
 export const finishMs = 1_800_000;
 
 /** Names a file. */
@@ -23,40 +23,40 @@ export interface NamedUpload extends NamedFile {
   readonly upload: string;
 }
 
-/** What is known of a file before its upload. */
+/** Input of `begin`: what is known about a file before its upload. */
 export interface UploadWish extends NamedFile {
   readonly size?: number | undefined;
   readonly sha256?: string | undefined;
   readonly resume?: boolean | undefined;
 }
 
-/** An upload that takes bytes. */
+/** Result of `begin`: an upload that accepts bytes. */
 export interface OpenUpload {
   readonly upload: string;
-  /** The bytes that the cluster has already. */
+  /** Number of bytes that the cluster already has. */
   readonly offset: number;
 }
 
-/** Bytes for an upload. Without any, the call only says that the uploader lives. */
+/** Input of `write`. With empty `bytes`, the call is only a heartbeat. */
 export interface UploadBytes extends NamedUpload {
   readonly offset: number;
   readonly bytes: Uint8Array;
 }
 
-/** What the uploader has sent. */
+/** Input of `finish`: the size and hash of what the uploader has sent. */
 export interface UploadEnd extends NamedUpload {
   readonly size: number;
   readonly sha256?: string | undefined;
 }
 
-/** Some bytes of a file. */
+/** Input of `read`: a byte range of a file. */
 export interface FileRange extends NamedFile {
   readonly sha256?: string | undefined;
   readonly offset?: number | undefined;
   readonly length?: number | undefined;
 }
 
-/** The service of every node that has a data folder, in a cluster with a registry. */
+/** The files service. Every node with a data directory serves it, if the cluster has a registry. */
 export const filesService = {
   name: 'scalebus.files',
   version: '1.0.0',
@@ -66,7 +66,7 @@ export const filesService = {
   },
 } as const;
 
-/** The methods of the service. Any node can answer each of them, also in the middle of an upload. */
+/** The methods of the service. Any node can serve each of them, even in the middle of an upload. */
 export const wires = {
   list: defineWire(filesService, 'list', call<{ readonly prefix?: string }, readonly FileInfo[]>(idempotent)),
   info: defineWire(filesService, 'info', call<NamedFile, FileInfo>(idempotent)),
@@ -83,32 +83,31 @@ export const wires = {
   ),
 };
 
-/** See `filesService`. */
 export const filesContract = contractOf(
   filesService,
   Object.values(wires).map((wire) => ({ wire })),
 );
 
-/** Bytes that a disk is to take. With an `id` their space is kept until it is released. */
+/** A request for disk space. With an `id`, the space stays reserved until it is released. */
 export interface SpaceRequest {
   readonly id?: string;
   readonly bytes: number;
 }
 
-/** Each node that may hold files answers for its own disk. See `DiskClaims`. */
+/** Service by which each node that may store files reserves space on its own disk. See `DiskClaims`. */
 export const fileSpaceContract = defineService('scalebus.file-room', {
   version: '1.0.0',
   methods: { claim: call<SpaceRequest, number>(idempotent), release: call<string>(idempotent) },
 });
 
-/** The last record of a complete content. Earlier releases write no `tenant`. */
+/** The last record of a complete content, with its metadata and signing key. Earlier releases write no `tenant`. */
 export type Seal = HubFile & { readonly tenant?: string };
 
-/** The service of the nodes of an edge, which keep the files of its hub. */
+/** Service of the edge nodes, which cache the files of the hub. */
 export const hubCopiesContract = defineService('scalebus.edge-files', {
   version: '1.0.0',
   methods: {
-    /** Those who ask take turns by `asker`. */
+    /** `asker` identifies the requester, for fair scheduling. */
     open: call<{ readonly ticket: string; readonly asker: string }, Seal>(idempotent),
     part: call<{ readonly content: string; readonly index: number }, Uint8Array>(idempotent),
   },
