@@ -22,28 +22,37 @@ export type {
   HistoryValue,
 } from './api/history-data.js';
 
-/** What devices have reported and done. A question beyond the stated limits rejects at once with `too-large`, and says what to change. */
+/**
+ * The stored readings and timeline of devices. A query beyond the stated limits rejects immediately with `too-large`,
+ * and the message says what to change.
+ */
 export interface History {
   /** Aggregates of readings, for each period. */
   query(query: HistoryQuery): Promise<HistoryAnswer>;
   /** One page of readings as they were reported, by device and then by time. */
   points(query: HistorySelection & HistoryPaging): Promise<HistoryPage<HistoryPoint>>;
-  /** All such readings, with backpressure from the reader. Their number has no limit. */
+  /** Streams all selected readings, with backpressure from the reader. Their number has no limit. */
   read(query: HistorySelection): AsyncIterable<HistoryPoint>;
   /** One page of events, commands, connects and alarms, by time. */
   entries(query: HistoryEntryQuery & HistoryPaging): Promise<HistoryPage<HistoryEntry>>;
-  /** Stores up to 10,000 points that came another way; one wrong point refuses all. A reading replaces an earlier one of the same device, property and time. */
+  /**
+   * Stores up to 10,000 points from another source. One invalid point rejects them all. A reading replaces an earlier
+   * one of the same device, property and time.
+   */
   write(points: readonly HistoryWrittenPoint[]): Promise<void>;
-  /** Deletes all that is stored of a device until now. */
+  /** Deletes everything that is stored for a device up to now. */
   remove(device: DeviceName): Promise<void>;
   /** Deletes readings of a device, and corrects their summaries. Events and other entries stay. */
   removeRange(range: HistoryRemovedRange): Promise<HistoryCorrected>;
-  /** Gives the whole history of a device to another one, after a renaming or a replacement. The directory does not change. */
+  /**
+   * Moves the whole history of a device to another one, after it was renamed or replaced. The directory does not
+   * change.
+   */
   move(move: HistoryMove): Promise<HistoryCorrected>;
   /**
-   * Does now what the embedded histories would do within a day: compacts them, and erases removed devices from the disks.
-   * Resolves with their names. It rejects with `disk-full` within seconds if a disk lacks the space, and with `deadline-exceeded` after 10 minutes.
-   * The work continues automatically.
+   * Compacts the embedded histories now, and erases removed devices from the disks, which would otherwise happen within
+   * a day. Resolves with the names of the histories. Rejects with `disk-full` within seconds if a disk has too little
+   * space, and with `deadline-exceeded` after 10 minutes. The work continues automatically.
    */
   compact(): Promise<readonly string[]>;
   /** The histories of the cluster, by name. */
@@ -53,16 +62,16 @@ export interface History {
 /** One history. */
 export interface HistoryInfo {
   readonly name: string;
-  /** It is missing if the history records all products that no other one names. */
+  /** The recorded products. It is missing if the history records all products that no other history lists. */
   readonly products?: readonly string[];
   readonly keepMs: number;
-  /** A database has no summaries, so there it is `keepMs`. */
+  /** How long summaries are kept. A database has no summaries, so there it equals `keepMs`. */
   readonly keepSummariesMs: number;
-  /** The type of its database. It is missing if the nodes keep the history. */
+  /** The type of its database. It is missing if the history is stored on the nodes. */
   readonly database?: 'postgresql' | 'clickhouse' | 'influxdb';
 }
 
-/** A date, milliseconds since 1970, an ISO text, or a duration before now such as `2h`. */
+/** A date, milliseconds since 1970, an ISO 8601 string, or a duration before now such as `2h`. */
 export type HistoryTime = Date | number | string;
 
 /** Devices and a range of time. */
@@ -84,7 +93,7 @@ export interface HistorySelection extends HistoryRange {
   readonly properties?: readonly string[];
 }
 
-/** Asks for aggregates. */
+/** A query for aggregates. */
 export interface HistoryQuery extends HistorySelection {
   /** A fixed length such as `5m`, or a period of the calendar. Weeks begin on Monday. @defaultValue one period for the whole range */
   readonly every?: Duration | 'day' | 'week' | 'month';
@@ -107,7 +116,10 @@ export interface HistoryAnswer extends HistoryCompleteness {
 
 /** A point for `write`. */
 export interface HistoryWrittenPoint extends Omit<HistoryPoint, 'properties'> {
-  /** By their paths. An object becomes further paths, an array becomes its JSON text, and `null` is not a reading. */
+  /**
+   * The values by their paths. An object becomes further paths, an array becomes its JSON string, and `null` is not a
+   * reading.
+   */
   readonly properties: Readonly<Record<string, HistoryValue | object | null>>;
 }
 
@@ -123,23 +135,26 @@ export interface HistoryRemovedRange extends HistoryCorrection, Pick<HistorySele
   /** The time of one reading, to the millisecond. */
   readonly time?: HistoryTime;
   readonly from?: HistoryTime;
-  /** It is not included. */
+  /** The end of the range of time, which is not included. */
   readonly to?: HistoryTime;
 }
 
 /** Where the history of a device goes. */
 export interface HistoryMove extends HistoryCorrection {
-  /** It keeps its own readings. One history must record both devices. */
+  /** The device that receives the history. It keeps its own readings. One history must record both devices. */
   readonly target: DeviceName;
   /** Properties whose meter was replaced. `increase` does not count the step from the one device to the other. @defaultValue none */
   readonly meters?: readonly string[];
-  /** Allows that the readings of the two devices overlap in time. @defaultValue false */
+  /**
+   * Allows the readings of the two devices to overlap in time.
+   * @defaultValue false
+   */
   readonly merge?: boolean;
 }
 
-/** What a correction has done. */
+/** The result of a correction. */
 export interface HistoryCorrected {
-  /** The readings that were deleted or moved, with those that only a summary has. */
+  /** The number of readings that were deleted or moved, including those that exist only in a summary. */
   readonly readings: number;
 }
 
@@ -151,11 +166,14 @@ export interface HistoryEntryQuery extends HistoryRange {
   readonly name?: string;
 }
 
-/** Asks for one page. */
+/** Selects one page. */
 export interface HistoryPaging {
-  /** From 1 to 10,000. @defaultValue 1000 */
+  /**
+   * The maximum number of items, from 1 to 10,000.
+   * @defaultValue 1000
+   */
   readonly limit?: number;
-  /** `next` of the page before. */
+  /** The `next` of the previous page. */
   readonly after?: string;
 }
 

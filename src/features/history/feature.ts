@@ -10,7 +10,7 @@ import { historyRef } from './load-history.js';
 import type { HistoryHostOptions } from './start.js';
 import { watchLeftInbox } from './watch-left-inbox.js';
 
-/** What devices have reported and done. It starts with the option `history`, or with such a resource. */
+/** Records the readings and timeline of devices. It starts with the `history` option, or with a `history` resource. */
 export const history = defineFeature({
   ...historyRef,
   needs: [streams],

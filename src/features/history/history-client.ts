@@ -8,7 +8,7 @@ import { checkUsable } from '../../host/running-node.js';
 import type { History } from './api.js';
 import { compactMs, historyService, questionMs, wires } from './wires.js';
 
-/** `node.history`. It asks this node if that has the histories, and else another one. */
+/** Creates `node.history`. It calls this node if it serves the histories, and another one otherwise. */
 export function createHistoryClient(node: HostNode): History {
   const place = (signal?: AbortSignal): RpcInvokeOptions => {
     checkUsable(node);

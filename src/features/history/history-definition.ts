@@ -20,16 +20,16 @@ import {
   usualSummariesMs,
 } from './options.js';
 
-/** One history. Its names are those of the cluster. */
+/** Definition of one history. All names are cluster-wide, with their tenant prefix. */
 export interface HistoryDefinition {
   readonly name: string;
   readonly tenant: string | undefined;
-  /** `undefined` for all products of its tenant that no other history names. */
+  /** The recorded products, or `undefined` for all products of its tenant that no other history lists. */
   readonly products: readonly string[] | undefined;
   readonly settings: HistorySettings;
-  /** Without it, the nodes keep the history. */
+  /** The external database. If undefined, the history is stored on the nodes. */
   readonly database?: DatabaseSettings | undefined;
-  /** `undefined` if it comes from the option of the node. */
+  /** The resource that defines the history, or `undefined` if it comes from the node's `history` option. */
   readonly document: ResourceDocument | undefined;
 }
 
@@ -40,7 +40,7 @@ export function documentToDefinition(document: ResourceDocument): HistoryDefinit
   if (selectsNodes(document)) {
     throw new ClusterError('invalid-options', 'nodes: every node answers for a history, so remove this field');
   }
-  // A bridge reads the secrets of the database.
+  // The prefix is that of bridges, because a bridge reads the secrets of the database.
   const { products, database, ...given } = readDocument(historyResource, document, { variablePrefix: 'BRIDGE_' });
   if (database !== undefined && tenant !== undefined) {
     throw new ClusterError('invalid-options', 'database: a tenant cannot name a server, so remove this field');
@@ -66,7 +66,7 @@ export function documentToDefinition(document: ResourceDocument): HistoryDefinit
   };
 }
 
-/** The history that the option of a node switches on, if it does. Throws `invalid-options`. */
+/** Returns the history that a node's `history` option enables, if any. Throws `invalid-options`. */
 export function findNodeDefinition(option: NodeHistoryOption): HistoryDefinition | undefined {
   if (option === undefined || option === false) return undefined;
   const settings = toSettings(option === true ? read(historyFields, {}) : option);

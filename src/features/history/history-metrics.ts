@@ -3,9 +3,9 @@ import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.j
 /** The metrics of histories. */
 export const historyMetrics = {
   readings: declareCounter<'history'>('scalebus_history_readings_total', 'Readings that a history has accepted'),
-  /** A report that is dropped whole counts once. The log has the reason. */
+  /** A report that is dropped entirely counts once. The log has the reason. */
   dropped: declareCounter<'history'>('scalebus_history_dropped_total', 'Readings and entries that cannot be stored'),
-  /** Only the summary of their time was left. */
+  /** They arrived when only the summary of their period was still stored. */
   tooLate: declareCounter<'history'>('scalebus_history_too_late_total', 'Late readings that were left out'),
   behind: declareGauge<'history'>(
     'scalebus_history_behind_records',
@@ -15,7 +15,7 @@ export const historyMetrics = {
   /** The streams also keep replaced data until it becomes their oldest data. */
   storedBytes: declareGauge<'history'>('scalebus_history_stored_bytes', 'Bytes of compacted data'),
   writtenBytes: declareCounter<'history'>('scalebus_history_written_bytes_total', 'Bytes that compaction has written'),
-  /** Those from the cache do not count. */
+  /** Reads from the cache do not count. */
   readBytes: declareCounter<'history'>(
     'scalebus_history_read_bytes_total',
     'Bytes that queries and compaction have read',

@@ -9,18 +9,21 @@ import type {
 import type { DatabaseSettings } from './databases/options.js';
 import type { Summary } from './machine/summary.js';
 
-/** Devices and a range. Rights, tenants and labels are decided before: a store gets names as the cluster has them. */
+/**
+ * Devices and a time range. Permissions, tenants and labels are resolved earlier, so a store sees only cluster-wide
+ * device names.
+ */
 export interface StoreRange {
-  /** `product/id`, sorted by code units. */
+  /** Device names as `product/id`, sorted by code units. */
   readonly devices: readonly string[];
   readonly fromMs: number;
-  /** Not included. */
+  /** End of the range, exclusive. */
   readonly toMs: number;
 }
 
 /** Selects readings. */
 export interface StoreSelection extends StoreRange {
-  /** Each selects this path and those below it. `undefined` selects all. */
+  /** Property paths, each of which also selects the paths below it. `undefined` selects all. */
   readonly properties: readonly string[] | undefined;
 }
 
@@ -29,13 +32,19 @@ export interface DeviceRange extends Omit<StoreSelection, 'devices'> {
   readonly device: string;
 }
 
-/** Asks for summaries. */
+/** A query for summaries. */
 export interface StoreQuery extends StoreSelection {
-  /** The start of each period, rising. A period ends where the next begins. Only readings in the range count. */
+  /**
+   * Start of each period, in ascending order. A period ends where the next begins. Only readings within the range
+   * count.
+   */
   readonly startsMs: readonly number[];
-  /** A store may leave out the parts of a summary that these do not need. */
+  /** The requested aggregates. A store may omit the parts of a summary that they do not need. */
   readonly aggregates: readonly HistoryAggregate[];
-  /** How many times larger the whole question is, of which a partition gets this part. The limits hold for the whole. @defaultValue 1 */
+  /**
+   * Size of the whole query relative to this partition's share of it. The limits apply to the whole query.
+   * @defaultValue 1
+   */
   readonly costFactor?: number;
 }
 
@@ -52,15 +61,18 @@ export interface DeviceSummaries {
 
 /** Selects entries. */
 export interface StoreEntryQuery extends Omit<StoreRange, 'devices'> {
-  /** `undefined` selects all, also the entries without a device. */
+  /** The selected devices. `undefined` selects all entries, including those without a device. */
   readonly devices: readonly string[] | undefined;
   readonly kinds: readonly HistoryEntryKind[];
   readonly name: string | undefined;
 }
 
-/** What a store has said about the answers to a question. */
+/** A store's statement on how complete the results of a query will be. */
 export interface StoreCompleteness extends HistoryCompleteness {
-  /** The leader that has said it, how many losses it had found by then, and the range. Only an embedded store has leaders. */
+  /**
+   * The leader that made the statement, the number of losses that it had detected by then, and the range. Only an
+   * embedded store has leaders.
+   */
   readonly origin?: {
     /** The id of the leader. */
     readonly keeper: string;
@@ -68,81 +80,91 @@ export interface StoreCompleteness extends HistoryCompleteness {
     readonly fromMs: number;
     readonly toMs: number;
   };
-  /** Removed devices whose rows a database still has. The lists leave them out. */
+  /** Removed devices whose rows are still in the database. Results omit them. */
   readonly removed?: readonly string[];
-  /** What each partition has said, if it was asked. */
+  /** The statement of each partition, or `undefined` for one that was not queried. */
   readonly partitions?: readonly (StoreCompleteness | undefined)[];
 }
 
 /**
- * Where the history of some products is. All stores MUST give the same answers: there is one reading for a device, a
- * property and a time, and the one that was stored last counts. Lists come in batches, with backpressure from the reader.
+ * Storage backend of a history. All stores MUST give the same results: there is one reading for each device, property
+ * and time, and the last write wins. Lists are streamed in batches, with backpressure from the reader.
  */
 export interface HistoryStore {
   /**
-   * Called before a question, whose lists get the result as `promised`. Such a list MUST have all that was called complete, or reject
-   * with `unavailable`. `devices` is given if the question reads no others.
+   * Called before a query, to find out how complete its results can be. The result is passed to the read methods as
+   * `promised`, and they MUST return everything that it declares complete, or reject with `unavailable`. `devices` is
+   * given if the query reads only those.
    */
   catchUp(
     range: Pick<StoreRange, 'fromMs' | 'toMs'>,
     cancel: CancelToken,
     devices?: readonly string[],
   ): Promise<StoreCompleteness>;
-  /** The names of the devices that have a history, also of those that the directory has forgotten. Sorted. */
+  /** Lists the sorted names of the devices that have a history, including those that are no longer in the directory. */
   listDevices(
     product: string | undefined,
     cancel: CancelToken,
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly string[]>;
   /**
-   * One item for each device and property that has readings. In a large answer, further items may follow with later readings, also of
-   * the same period. MUST reject with `too-large` before work beyond its limits.
+   * Yields one item for each device and property that has readings. In a large result, further items may follow with
+   * later readings, even of the same period. MUST reject with `too-large` before doing work beyond its limits.
    */
   summarize(
     query: StoreQuery,
     cancel: CancelToken,
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly DeviceSummaries[]>;
-  /** By device, and then by time. */
+  /** Yields readings, sorted by device and then by time. */
   readPoints(
     selection: StoreSelection,
     cancel: CancelToken,
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryPoint[]>;
-  /** By time, and in an order that stays the same for equal times. */
+  /** Yields entries, sorted by time, in a stable order for equal times. */
   readEntries(
     query: StoreEntryQuery,
     cancel: CancelToken,
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryEntry[]>;
-  /** Resolves when the points are as safe as an acknowledged report. */
+  /** Resolves when the points are as durable as an acknowledged report. */
   write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void>;
   remove(device: string, cancel: CancelToken): Promise<void>;
-  /** Deletes these readings, as far as they were acknowledged before. Resolves when answers and summaries lack them. */
+  /**
+   * Deletes the selected readings that were acknowledged before the call. Resolves when results and summaries no longer
+   * include them.
+   */
   removeRange(range: DeviceRange, cancel: CancelToken): Promise<void>;
-  /** Gives all data of a device to another one, which keeps its own. Of two readings with the same property and time, either may stay. */
+  /**
+   * Moves all data of a device to another one, which keeps its own. Of two readings with the same property and time,
+   * either may stay.
+   */
   move(device: string, target: string, cancel: CancelToken): Promise<void>;
-  /** Does now the work that would come later. A database plans its own work, and lacks this method. */
+  /** Runs the pending compaction now. A database schedules its own, and does not have this method. */
   compact?(cancel: CancelToken): Promise<void>;
 }
 
-/** A history, with the names that the cluster has. */
+/** A history and access to its store. All names are cluster-wide. */
 export interface NamedStore {
   readonly name: string;
   readonly tenant: string | undefined;
-  /** `undefined` for all products of its tenant that no other history names. */
+  /** The recorded products, or `undefined` for all products of its tenant that no other history lists. */
   readonly products: readonly string[] | undefined;
   readonly keepMs: number;
   readonly keepSummariesMs: number;
   readonly database?: DatabaseSettings['type'] | undefined;
-  /** Throws `unavailable` while the store does not run. */
+  /** Returns the store. Throws `unavailable` while it is not running. */
   open(): HistoryStore;
 }
 
 /** The stores of a cluster. */
 export interface HistoryStores {
-  /** The store that records a product, by the name that the cluster has for it. `undefined` if it has no history. */
+  /**
+   * Returns the store that records a product, given its cluster-wide name, or `undefined` if the product has no
+   * history.
+   */
   find(product: string): NamedStore | undefined;
-  /** All stores of a tenant, or with `undefined` all that there are. */
+  /** Lists the stores of a tenant, or all stores if `tenant` is undefined. */
   list(tenant: string | undefined): readonly NamedStore[];
 }

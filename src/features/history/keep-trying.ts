@@ -6,19 +6,21 @@ import { retryWhile } from '../../base/time/retry.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 
-/** A start that is repeated until it works. */
+/** Handle of a start that is retried until it succeeds. */
 export interface Trying {
-  /** Resolves when the first try has ended, in either way. */
+  /** Resolves when the first attempt has succeeded or failed. */
   readonly firstTry: Promise<unknown>;
-  /** Resolves when no try runs. */
+  /** Stops retrying. Resolves when no attempt is running. */
   stop(): Promise<void>;
 }
 
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 5000 };
-/** The first tries usually wait for other nodes, which is no fault. */
+/** Number of attempts whose transient errors raise no warning, because they usually just wait for other nodes. */
 const quietTries = 7;
 
-/** Starts the history of the option of a node, for which no resource does that. */
+/**
+ * Starts the history of a node's `history` option, and retries until it runs. No resource exists that would retry it.
+ */
 export function keepTrying(node: HostNode, run: () => Promise<unknown>): Trying {
   const { clock, logger } = node.parts;
   const end = new CancelSource();

@@ -14,10 +14,15 @@ import { historyResource } from './options.js';
 import { limitsToLoss } from '../../host/lowered-limits.js';
 import { durationToText, findSizeBytes, sizeToText } from '../../config/units.js';
 
-/** The histories of a tenant that have streams, also those whose documents were deleted. Each partition counts as one. */
+/**
+ * Maximum number of a tenant's histories that have streams, including those whose documents were deleted. Each
+ * partition counts as one.
+ */
 const storedHistoriesMax = 20;
 
-/** The kind `history`. Deleting the document keeps what is stored: a rollback could not bring it back. */
+/**
+ * The resource kind `history`. Deleting the document keeps the stored data, because a rollback could not restore it.
+ */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
   const load = async (): Promise<NodeHistories> => (await loadHistory(host)).histories;
   const history: ResourceKind = {
@@ -36,7 +41,8 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       if (after === undefined) return undefined;
       const next = documentToDefinition(after);
       if (before !== undefined) return findLoss(toLimits(documentToDefinition(before)), next);
-      // The option of the nodes, or a document that the history has forgotten, may have stored data.
+      // A new document may find existing data: from the nodes' `history` option, or from an earlier document that is no
+      // longer known.
       const stored = (await host.use(streams)).streams;
       const hasQueue = stored.definitionOf(`bridge.${next.name}.history`) !== undefined;
       return hasQueue || listStoredCounts(stored).has(next.name) ? findLoss({}, next) : undefined;
@@ -49,7 +55,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
   return { history };
 }
 
-/** What is known about the kind `history` without a node. */
+/** Validation of the kind `history` that works without a node. */
 export const documentKinds: Record<string, DocumentKind> = {
   history: {
     fields: historyResource,
@@ -85,7 +91,7 @@ async function checkStreams(
   const obstacle = partitions === 1 ? undefined : running.streams.partitions.findObstacle();
   if (obstacle !== undefined) throw new ClusterError('incompatible', `partitions: ${obstacle}`);
   if (tenant === undefined) return;
-  // Otherwise a tenant could add streams without end, by applying and deleting documents.
+  // Without this limit, a tenant could add any number of streams by applying and deleting documents.
   const used = [...stored].reduce((sum, [one, count]) => (findTenant(one) === tenant ? sum + count : sum), 0);
   if (used + partitions <= storedHistoriesMax) return;
   const most = `${storedHistoriesMax} histories${partitions === 1 ? '' : ', and each partition counts as one'}`;

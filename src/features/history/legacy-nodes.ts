@@ -1,17 +1,19 @@
-/** For nodes up to release 23bcc59, which have no history. */
+/** Compatibility with nodes up to release 23bcc59, which have no history. */
 import type { Unlisten } from '../../base/listeners.js';
 import { byTag, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { historyTag } from './api/legacy-tag.js';
 
-/** The members whose release has no history. Their reports are recorded, but they tell it no command and no alarm. */
+/**
+ * Lists the members whose release has no history. Their reports are recorded, but they send it no commands or alarms.
+ */
 export function findOlderNodes({ clusterParts }: FeatureHost): readonly string[] {
-  // A history starts before its node runs, and `node.rpc` throws until then.
+  // Use `clusterParts.rpc`, because a history starts before its node runs, and `node.rpc` throws until then.
   return findLacking(clusterParts.rpc.instances(historyTag.service), byTag(historyTag.name)).toSorted();
 }
 
-/** What a history lacks because of these nodes. */
+/** Describes what a history is missing because of these nodes. */
 export function olderNodesToText(nodes: readonly string[]): string {
   const lack =
     'the history gets no commands and alarms from nodes of an earlier release, and may miss reports that they acknowledge';

@@ -9,10 +9,9 @@ export interface RunningHistories {
   stop(): Promise<void>;
 }
 
-/** See `FeatureRef`. */
 export const historyRef: FeatureRef<RunningHistories, History> = { name: 'history' };
 
-/** Rejects with `not-started` or `stopped` if the node does not run. */
+/** Loads the feature. Rejects with `not-started` or `stopped` if the node is not running. */
 export async function loadHistory(host: FeatureHost): Promise<RunningHistories> {
   if (host.find(historyRef) === undefined || host.state === 'stopped') checkUsable(host);
   return host.use(historyRef);

@@ -4,42 +4,44 @@ import type { HistoryDefinition } from './history-definition.js';
 import type { HistoryStore, HistoryStores, NamedStore } from './history-store.js';
 import type { RunningStore, StoreContext } from './running-store.js';
 
-/** A history that this node has. */
+/** A history that runs on this node. */
 export interface RunningHistory extends Omit<RunningStore, 'store'> {}
 
-/** What `NodeHistories` uses. */
 export interface HistoriesDeps {
   readonly runStore: (context: StoreContext) => Promise<RunningStore>;
-  /** The first history has come, or the last one has gone. */
+  /** Called after each change, with whether this node has any history. */
   readonly onPresence: (isPresent: boolean) => void;
 }
 
-/** How a history is run. */
 export interface RunOptions {
-  /** Says whether its document still exists. Nobody stops a history that has never started. */
+  /**
+   * Whether the history's document still exists. This is needed because `stop` is never called for a history that
+   * failed to start.
+   */
   readonly isWanted?: () => boolean;
   readonly runStore?: HistoriesDeps['runStore'];
 }
 
 interface Held {
   readonly definition: HistoryDefinition;
-  /** `undefined` while it starts, or after it has failed to. */
+  /** The store. It is `undefined` while it starts, after a failed start, and after it has stopped. */
   running: RunningStore | undefined;
   readonly isWanted: () => boolean;
 }
 
-/** The histories of a node, and which product belongs to which. */
+/** The histories of a node, indexed by the products that they record. */
 export class NodeHistories implements HistoryStores {
   readonly #deps: HistoriesDeps;
   readonly #held = new Map<string, Held>();
   #ofProduct = new Map<string, Held>();
+  /** For each tenant, the history that records all products that no other one lists. */
   #ofTenant = new Map<string | undefined, Held>();
 
   constructor(deps: HistoriesDeps) {
     this.#deps = deps;
   }
 
-  /** Throws `invalid-options` if another history has the name, or one of the products. */
+  /** Throws `invalid-options` if another history already has the name, or one of the products. */
   check({ name, tenant, products, document }: HistoryDefinition): void {
     this.#forgetDeleted();
     const same = this.#held.get(name)?.definition;
@@ -55,7 +57,10 @@ export class NodeHistories implements HistoryStores {
     }
   }
 
-  /** Starts the store of a history. If that fails, the history keeps its products, so that no other one answers for them. */
+  /**
+   * Starts the store of a history. If that fails, the history still owns its products, so that no other history serves
+   * queries for them.
+   */
   async run(definition: HistoryDefinition, options: RunOptions = {}): Promise<RunningHistory> {
     const { isWanted = () => true, runStore = this.#deps.runStore } = options;
     const { name } = definition;

@@ -40,7 +40,7 @@ export const selectionInputs = {
   property: flag('--property <PATH>', 'only this property, such as motor.speed; can be repeated', texts),
 };
 
-/** The inputs of a question for aggregates. */
+/** The inputs of a query for aggregates. */
 export const queryInputs = {
   ...selectionInputs,
   every: flag(
@@ -132,7 +132,7 @@ export const importInputs = {
   decimalPoint: flag('--decimal-point', 'numbers are written as 1,234.5', toggle),
 };
 
-/** See `toQuestion`. */
+/** Renames the repeatable flag `property` to `properties`, like `toQuestion`. */
 export function toRemovedRange<Input extends Pick<Repeated, 'property'>>({
   property,
   ...rest
@@ -140,7 +140,7 @@ export function toRemovedRange<Input extends Pick<Repeated, 'property'>>({
   return { ...rest, ...withoutUndefined({ properties: unlessEmpty(property) }) };
 }
 
-/** See `toQuestion`. */
+/** Renames the repeatable flag `meter` to `meters`, like `toQuestion`. */
 export function toMove<Input extends { readonly meter?: readonly string[] }>({
   meter = [],
   ...rest
@@ -164,7 +164,10 @@ interface Repeated {
 
 type Lists = Pick<HistorySelection, 'devices' | 'labels' | 'properties'> & Pick<HistoryQuery, 'aggregates'>;
 
-/** Flags and parameters that can be repeated have their names in the singular. */
+/**
+ * Converts flags or URL parameters to a query. Repeatable ones have singular names, which become the plural fields of
+ * the query.
+ */
 export function toQuestion<Input extends Repeated>(
   input: Input,
 ): Omit<Input, keyof Repeated> & Lists & { readonly kinds?: readonly HistoryEntryKind[] } {
@@ -179,19 +182,21 @@ export function toQuestion<Input extends Repeated>(
   return { ...rest, ...lists };
 }
 
-/** The input with the devices of the caller. A scope that the input brings does not count. */
+/** Sets the scope of an input to the devices that the caller may access. A scope in the input itself is overwritten. */
 export function inScope<Input>(input: Input, { deviceScope }: Asker): Input & Asked<object> {
   return { ...input, scope: deviceScope };
 }
 
-/** Alarms have a right of their own. Without it they are left out, or refused if the question names them. */
+/**
+ * Applies the separate permission for alarms. Without it, alarms are omitted, or the query is refused if it names them.
+ */
 export function withAllowedKinds<Input extends { readonly kinds?: readonly HistoryEntryKind[] }>(
   input: Input,
   caller: RightHolder,
 ): Input {
   if (caller.allows('view', 'alarms')) return input;
   const { kinds = entryKinds.filter((kind) => kind !== 'alarm') } = input;
-  // The service reads a word in any letter case, so only the exact words pass here.
+  // Accept only the exact words, because the service ignores letter case, which could bypass the check below.
   if (!Array.isArray(kinds) || kinds.some((kind) => !entryKinds.includes(kind))) {
     throw new ClusterError('invalid-options', `kinds: give a list of ${entryKinds.join(', ')}`);
   }
@@ -199,13 +204,16 @@ export function withAllowedKinds<Input extends { readonly kinds?: readonly Histo
   return { ...input, kinds };
 }
 
-/** JSON brings a long integer as a text, and a meter must still count. Nothing has checked the points, so wrong ones stay as they are. */
+/**
+ * Converts the strings in which JSON carries large integers to `bigint`, so that meters still count as numbers. The
+ * points are not validated yet, so invalid ones are left unchanged.
+ */
 export function withLongIntegers(points: readonly HistoryWrittenPoint[]): readonly HistoryWrittenPoint[] {
   if (!Array.isArray(points)) return points;
   return points.map((point: HistoryWrittenPoint) => {
     const properties = readField(point, 'properties');
     if (!hasFields(properties) || isTooHeavy(properties)) return point;
-    // Each new name in a copy is a new shape for V8.
+    // Copy only if needed, because each new property name in a copy creates a hidden class in V8.
     if (Object.values(properties).every((value) => findLong(value) === undefined)) return point;
     const pairs = Object.entries(point.properties).map(([path, value]) => [path, findLong(value) ?? value] as const);
     return { ...point, properties: Object.fromEntries(pairs) };
@@ -217,7 +225,7 @@ function findLong(value: unknown): bigint | undefined {
   return isLong(BigInt(value)) ? BigInt(value) : undefined;
 }
 
-/** Two values of one label look like "either", and only the last one would count. */
+/** Refuses two values for one label. They look like "either", but only the last one would count. */
 function readLabels(given: readonly string[]): Readonly<Record<string, string>> {
   const labels = readPairs(given, 'label');
   if (Object.keys(labels).length === new Set(given).size) return labels;

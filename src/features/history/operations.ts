@@ -43,10 +43,13 @@ import { compactMs, historyService, questionMs, wires } from './wires.js';
 
 const view = { right: ['view', 'devices'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'devices'], hasStrictQuery: true } as const;
-/** A console writes an answer as JSON in one step, which must be short. */
+/**
+ * Maximum number of values in a result, as columns and as rows. The console serializes a result to JSON synchronously,
+ * which must not take long.
+ */
 const [jsonValuesMax, rowValuesMax] = [200_000, 50_000];
 
-/** What people and tools can ask about the history of devices. */
+/** Management operations on the history of devices. */
 export const operations = [
   defineGroup('readings', 'query, export and import what devices have reported'),
   defineOperation({
@@ -124,7 +127,7 @@ export const operations = [
     }),
     run: async (work, { file, wide, localTimes, ...input }) => {
       const { exportReadings } = await import('./commands/export-readings.js');
-      // The clock of a device can be ahead.
+      // Do not stop at the current time, because the clock of a device can be ahead.
       const question = { from: 0, to: readingLimits.timeMsMax, ...toQuestion(input) };
       await exportReadings(work, { path: file, wide, localTimes, zone: input.zone }, () =>
         work.follow(wires.read, question),
@@ -309,7 +312,7 @@ function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, O
   return request.call(inScope(input, request.caller));
 }
 
-/** Ends when the caller loses the right, or gets other devices. */
+/** Streams readings. Fails when the caller loses the permission, or its device scope changes. */
 function readInScope(request: OperationRequest, selection: HistorySelection): Live<HistoryPage<HistoryPoint>> {
   requireServed(request);
   const { node, clock, caller, holdItems } = request;
@@ -326,7 +329,7 @@ function readInScope(request: OperationRequest, selection: HistorySelection): Li
   });
 }
 
-/** These commands wait longer than others, unless `--timeout` is typed. */
+/** Returns the timeout of a command: a longer default than other commands have, unless `--timeout` is given. */
 function timeoutOf({ typed, timeoutMs }: NodeWork, usualMs: number): number {
   return typed.some((one) => one.flag === 'timeout') ? timeoutMs : usualMs;
 }

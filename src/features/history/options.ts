@@ -3,21 +3,23 @@ import { boolean, converted, count, duration, either, fields, list, size, text }
 import { durationToText } from '../../config/units.js';
 import { databaseFields } from './databases/options.js';
 
-/** The names of histories. They are short, because the names of their streams begin with them. */
+/** Valid history names. They are short, because they are part of stream names. */
 export const historyName = { pattern: /^\w[\w-]{0,39}$/, expected: '1 to 40 letters, digits, "_" or "-"' };
 
-/** The name of the history that the option of a node switches on. */
+/** Name of the history that a node's `history` option enables. */
 export const nodeHistoryName = 'default';
 
 const keepLimits = { least: '1h', most: '36500d' } as const;
 
-/** An erasure fills a file of the inbox, so that of each partition must have space for several. */
+/**
+ * Minimum inbox size for each partition. An erasure fills up one file of the inbox, so there must be room for several.
+ */
 const inboxBytesMin = 64 * 1024 ** 2;
 
-/** About 25 million reports with three readings. */
+/** Default inbox size: about 25 million reports with three readings each. */
 export const usualInboxBytes: number = 4 * 1024 ** 3;
 
-/** How long summaries are kept, unless `keep` is longer. */
+/** Default retention of summaries, unless `keep` is longer. */
 export const usualSummariesMs: number = 730 * 86_400_000;
 
 /** What a history keeps, and where. */
@@ -52,12 +54,12 @@ export const historyResource = fields({
   database: databaseFields,
 });
 
-/** Says what to give if summaries would end before their readings. */
+/** Returns an error message if summaries would be deleted before their readings. */
 export function findSummariesFault({ keepMs, keepSummariesMs }: Resolved<typeof historyFields>): string | undefined {
   return (keepSummariesMs ?? keepMs) < keepMs ? `give at least the ${durationToText(keepMs)} of keep` : undefined;
 }
 
-/** Says what to give if the inbox is too small for its partitions. */
+/** Returns an error message if the inbox is too small for its partitions. */
 export function findInboxFault({
   inboxBytesMax = usualInboxBytes,
   partitions = 1,
@@ -67,7 +69,10 @@ export function findInboxFault({
     : undefined;
 }
 
-/** A bare number is refused, because seconds that are read as milliseconds would delete readings early. */
+/**
+ * The short form of the option: only a retention time. A bare number is refused, because seconds that are read as
+ * milliseconds would delete readings early.
+ */
 const keepAlone = converted(duration({ ...keepLimits, bare: 'refused' }), (keepMs): Resolved<typeof historyFields> => ({
   keepMs,
 }));
@@ -88,13 +93,13 @@ export const historyField = either([boolean(), keepAlone, checkedFields], {
   about: 'record the readings, events and alarms of all devices, for 30d by default; needs --data',
 });
 
-/** What a history keeps, as a program gives it. */
+/** The retention and storage options of a history. */
 export interface HistoryOptions extends Given<typeof historyFields> {}
 
-/** The option `history` after its check. */
+/** The `history` option after validation. */
 export type NodeHistoryOption = Resolved<typeof historyField> | undefined;
 
-/** The same with all defaults. */
+/** The settings of a history, with the defaults applied. */
 export interface HistorySettings extends Resolved<typeof historyFields> {
   readonly keepSummariesMs: number;
   readonly inboxBytesMax: number;

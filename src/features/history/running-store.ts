@@ -1,17 +1,17 @@
 import type { HistoryDefinition } from './history-definition.js';
 import type { HistoryStore } from './history-store.js';
 
-/** What a store knows of its history. */
+/** The definition of a history, as its store gets it. */
 export interface StoreContext extends HistoryDefinition {
-  /** Says whether it records a product now. That changes when another history names the product. */
+  /** Whether this history currently records a product. That changes when another history lists the product. */
   readonly owns: (product: string) => boolean;
 }
 
-/** A store that records. */
+/** A store that is recording. */
 export interface RunningStore {
   readonly store: HistoryStore;
-  /** Why it cannot record now. */
+  /** Returns the reason why the store cannot record at the moment, if any. */
   trouble?(): string | undefined;
-  /** What is stored stays. After `removed` nothing more is recorded. */
+  /** Stops the store, and keeps its data. After `removed`, nothing more is recorded. */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): Promise<void>;
 }

@@ -7,7 +7,7 @@ import { HistoryAnswers } from './query/history-answers.js';
 import { findOlderNodes, olderNodesToText, watchOlderNodes } from './legacy-nodes.js';
 import { historyContract } from './wires.js';
 
-/** Lets the cluster ask this node about its histories, until `stop` of the result. */
+/** Registers the history service on this node, until `stop` is called on the result. */
 export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop(): void } {
   const answers = new HistoryAnswers({
     clock: host.parts.clock,

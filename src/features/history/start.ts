@@ -14,19 +14,20 @@ import type { NodeHistoryOption } from './options.js';
 import type { RunningStore, StoreContext } from './running-store.js';
 import { serveHistory } from './serve-history.js';
 
-/** The options of a node that the feature reads. */
+/** The node options that this feature reads. */
 export interface HistoryHostOptions {
   readonly history?: NodeHistoryOption;
 }
 
-/** The start of a node waits this long for its history, so that the first reports are recorded. */
+/** Maximum time for which a starting node waits for its history, so that the first reports are recorded. */
 const firstStartMs = 3000;
 
-/** Lets a node run histories, and starts that of its option. */
+/** Starts the history feature, and the history of the node's `history` option. */
 export async function start(host: FeatureHost<HistoryHostOptions>): Promise<RunningHistories> {
   let service: ReturnType<typeof serveHistory> | undefined;
   const onPresence = (isPresent: boolean): void => {
-    // A node without a folder cannot have the option `history`, so it would answer without that history.
+    // A node without a data directory does not serve queries: it cannot have the `history` option, so its results would
+    // miss that history.
     if (isPresent && host.storage !== undefined) service ??= serveHistory(host, histories);
     else {
       service?.stop();
@@ -37,7 +38,8 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
   historyNotesOf(host).switchOn((product) => histories.find(product) !== undefined);
   const definition = findNodeDefinition(host.options.history);
   const starting = definition && keepTrying(host, () => histories.run(definition));
-  // Replicas need the registry and other nodes, which come only after this node has started.
+  // Do not wait with replication, which needs the registry and other nodes. They are available only after this node has
+  // started.
   if (starting && copiesOf(host) === undefined) await endsInTime(host.parts.clock, firstStartMs, starting.firstTry);
   return {
     histories,
@@ -49,7 +51,7 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
   };
 }
 
-/** Starts the store of a history on this node. After an error nothing stays open. */
+/** Starts the store of a history on this node. Nothing stays open if it fails. */
 async function runStore(host: FeatureHost, context: StoreContext): Promise<RunningStore> {
   if (context.database !== undefined) {
     return (await import('./databases/run-database-store.js')).runDatabaseStore(host, context);

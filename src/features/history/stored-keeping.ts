@@ -3,7 +3,10 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { Keeping } from './embedded/machine/plan-job.js';
 import type { HistoryDefinition } from './history-definition.js';
 
-/** How long a history keeps its data now. During a grace period that is longer than what readers get. */
+/**
+ * Returns how long a history currently retains its data. During the grace period after its retention was shortened,
+ * that is longer than what readers can see.
+ */
 export function findStoredKeeping(
   host: FeatureHost,
   { name, settings, database, document }: HistoryDefinition,

@@ -18,7 +18,10 @@ import type {
 } from './api.js';
 import type { Asked, WriteRequest, WriteResult } from './wires.js';
 
-/** A question of a tenant. The service keeps to the histories of `tenant`, and to the devices of `scope`. */
+/**
+ * Converts the names in a tenant's query to their cluster-wide form. The service restricts it to the histories of
+ * `tenant` and the devices of `scope`.
+ */
 export function toClusterQuestion<Input extends Asked<HistoryRange>>(given: Input, tenant: string): Input {
   const { product, parent, history, devices } = given;
   return {
@@ -30,13 +33,13 @@ export function toClusterQuestion<Input extends Asked<HistoryRange>>(given: Inpu
   };
 }
 
-/** The answer of `query` for a tenant. */
+/** Converts the names in the result of `query` to the form that the tenant sees. */
 export function toOwnAnswer(answer: HistoryAnswer, tenant: string): HistoryAnswer {
   const series = answer.series.map((one) => ({ ...one, group: findOwnName(tenant, one.group) ?? one.group }));
   return { ...toOwnNotes(answer, tenant), series };
 }
 
-/** A page of points for a tenant. */
+/** Converts a page of points for a tenant, and drops those of other tenants. */
 export function toOwnPoints(page: HistoryPage<HistoryPoint>, tenant: string): HistoryPage<HistoryPoint> {
   const items = page.items.flatMap((point) => {
     const device = findOwnName(tenant, point.device);
@@ -45,7 +48,10 @@ export function toOwnPoints(page: HistoryPage<HistoryPoint>, tenant: string): Hi
   return { ...toOwnNotes(page, tenant), items };
 }
 
-/** A page of entries for a tenant. What the cluster has written into a value has its names too. */
+/**
+ * Converts a page of entries for a tenant. Values that the cluster wrote (all but those of events) contain cluster-wide
+ * names, which are converted too.
+ */
 export function toOwnEntries(page: HistoryPage<HistoryEntry>, tenant: string): HistoryPage<HistoryEntry> {
   const items = page.items.flatMap((entry) => {
     const device = entry.device === '' ? '' : findOwnName(tenant, entry.device);
@@ -56,7 +62,7 @@ export function toOwnEntries(page: HistoryPage<HistoryEntry>, tenant: string): H
   return { ...toOwnNotes(page, tenant), items };
 }
 
-/** `list` for a tenant. */
+/** Adapts `list` to a tenant. */
 export const listOfTenant: TenantCall<Asked<object> | undefined, readonly HistoryInfo[]> = {
   input: (_given, tenant) => ({ tenant }),
   output: (infos, tenant) =>
@@ -66,7 +72,7 @@ export const listOfTenant: TenantCall<Asked<object> | undefined, readonly Histor
     }),
 };
 
-/** `write` for a tenant. */
+/** Adapts `write` to a tenant. */
 export const writeOfTenant: TenantCall<Asked<WriteRequest>, WriteResult> = {
   input: (given, tenant) => ({
     ...toClusterCaller(given, tenant),
@@ -78,18 +84,18 @@ export const writeOfTenant: TenantCall<Asked<WriteRequest>, WriteResult> = {
   }),
 };
 
-/** `remove` for a tenant. */
+/** Adapts `remove` to a tenant. */
 export const removeOfTenant: TenantCall<Asked<{ readonly device: DeviceName }>, void> = {
   input: (given, tenant) => ({ ...toClusterCaller(given, tenant), device: readName(tenant, given.device) }),
   output: unchanged,
 };
 
-/** A correction of a tenant. */
+/** Converts the names in a tenant's correction to their cluster-wide form. */
 export function toClusterCorrection<Input extends Asked<HistoryCorrection>>(given: Input, tenant: string): Input {
   return { ...toClusterQuestion(given, tenant), device: readName(tenant, given.device) };
 }
 
-/** `move` of a tenant. */
+/** Converts the names in a tenant's `move` to their cluster-wide form. */
 export function toClusterMove(given: Asked<HistoryMove>, tenant: string): Asked<HistoryMove> {
   return { ...toClusterCorrection(given, tenant), target: readName(tenant, given.target) };
 }

@@ -10,8 +10,8 @@ const inbox = `history.${nodeHistoryName}.inbox`;
 const periodMs = 30_000;
 
 /**
- * For a node without the option `history`: raises a warning while it is the leader of an inbox that records, and that no node empties.
- * It does not stop the recording, because the option may be missing by mistake.
+ * On a node without the `history` option, raises a warning while the node leads an orphaned inbox: one that still
+ * records, but that no node drains. It does not stop the recording, because the option may be missing by mistake.
  */
 export function watchLeftInbox(host: FeatureHost): void {
   const running = host.find(streams);

@@ -1,4 +1,4 @@
 import { streamMark } from '../file-names.js';
 
-/** What the streams begin with in which an edge keeps files of its hub. Their loss costs only another transfer. */
+/** Name prefix of the streams in which an edge caches files of its hub. Losing one only costs another transfer. */
 export const hubCopyStreamStart: string = `${streamMark}-of-hub.`;

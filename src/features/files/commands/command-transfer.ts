@@ -6,7 +6,10 @@ import { createProgress } from '../../../host/commands/progress.js';
 import type { FilesCaller } from '../files-caller.js';
 import { filesService, partBytes } from '../wires.js';
 
-/** The calls of a command. A console takes bodies of 1 MiB, and they are in Base64. Rejects if no node keeps files. */
+/**
+ * Creates the `FilesCaller` of a CLI command. With a login it writes smaller chunks, because the console accepts bodies
+ * of only 1 MiB, and the bytes are sent in Base64. Rejects if no node stores files.
+ */
 export async function createCaller(work: GuestWork): Promise<FilesCaller & { readonly writeBytes?: number }> {
   await work.require(filesService);
   const { clock, signal } = work.terminal;
@@ -23,13 +26,13 @@ export async function createCaller(work: GuestWork): Promise<FilesCaller & { rea
   };
 }
 
-/** Returns a function that says now and then how many bytes are done. */
+/** Returns a function that periodically prints how many bytes are done. */
 export function showBytes(work: GuestWork, verb: string, size: number | undefined): (bytes: number) => void {
   const progress = createProgress(work.terminal);
   return (bytes) => progress(() => `${verb} ${shareToText(bytes, size)}`);
 }
 
-/** Such as `1.5 of 2.0 MiB (75 %)`, in a unit that fits the size. */
+/** Formats progress, such as `1.5 of 2.0 MiB (75 %)`, in a unit that fits the size. */
 export function shareToText(bytes: number, size: number | undefined): string {
   const power = [2, 1].find((exponent) => (size || bytes) >= 1024 ** exponent) ?? 0;
   const toText = (count: number): string => (count / 1024 ** power).toFixed(power === 0 ? 0 : 1);
@@ -51,7 +54,7 @@ export async function hashChunks(work: GuestWork, chunks: AsyncIterable<Uint8Arr
   return hash;
 }
 
-/** Gives an error of the local disk the name of its file. */
+/** Wraps an error of the local disk with a message that says what failed. A `ClusterError` is returned unchanged. */
 export function toLocalError(cause: unknown, failed: string): ClusterError {
   return cause instanceof ClusterError
     ? cause

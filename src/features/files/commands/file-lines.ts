@@ -1,12 +1,12 @@
 import { timeToText } from '../../../base/date-text.js';
 import type { FileInfo, SignedFile } from '../api.js';
 
-/** A file in a list. */
+/** Formats a file as one line of a list. */
 export function fileToLine({ name, size, sha256, storedMs }: FileInfo): string {
   return `${name}  ${size} bytes  ${timeToText(storedMs)}  sha256 ${sha256}`;
 }
 
-/** The address comes first, so that a script can take the first line. */
+/** Formats a signed file. The URL comes first, so that a script can take the first line. */
 export function signedToLines({ url, ticket, expiresMs }: SignedFile): readonly string[] {
   return [
     url ?? 'no address, because no node has a port for files (--files HOST:PORT)',

@@ -17,7 +17,7 @@ interface GetInput {
   readonly resume: boolean;
 }
 
-/** Runs `scalebus file get`. The file gets its name only when it is whole and has the right checksum. */
+/** Runs `scalebus file get`. The download gets its final name only when it is complete and its checksum matches. */
 export async function getFile(work: GuestWork, { name, path: given = '.', resume }: GetInput): Promise<void> {
   const caller = await createCaller(work);
   const file = await persistBriefly(caller, wires.info, { name });
@@ -25,7 +25,7 @@ export async function getFile(work: GuestWork, { name, path: given = '.', resume
   const path = await findTarget(given, name).catch((error: unknown) => {
     throw toLocalError(error, `cannot write ${given}`);
   });
-  // The rest of another content has another name.
+  // The name includes the hash, so that the partial download of a different content is never resumed.
   const partial = `${path}.${sha256.slice(0, 8)}.partial`;
   try {
     await appendFile(partial, '', { flag: resume ? 'a' : 'w' });
@@ -58,6 +58,6 @@ async function findTarget(path: string, name: string): Promise<string> {
   });
   if (found === undefined || found.isFile()) return path;
   if (found.isDirectory()) return join(path, toBaseName(name));
-  // The rename would replace a device or a pipe.
+  // Refuse a device or a pipe, which the final rename would replace.
   throw optionError('the path', 'give a file or a folder', path);
 }

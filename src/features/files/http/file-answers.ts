@@ -11,19 +11,26 @@ import { noContent } from '../tickets.js';
 import { partBytes } from '../wires.js';
 import { fileMetrics } from '../file-metrics.js';
 
-/** Downloads at a time: of all clients, and of one address. */
+/** Maximum number of concurrent downloads: in total, and from one address. */
 const [downloadsMax, sourceDownloadsMax] = [2000, 1000];
-/** What waits for one slow client. */
+/** Size of one write, and so the most that is buffered for a slow client. */
 const pieceBytes = 32 * 1024;
+/** Maximum number of bytes that all downloads together send in one event loop turn. */
 const turnBytes = 1024 * 1024;
-/** A client that takes nothing for this time is closed. The system takes more only when a good part of its buffer is free. */
+/**
+ * A connection is closed if one write does not complete within this time. It is long, because the kernel accepts more
+ * data only when much of its buffer is free.
+ */
 const stallMs = 300_000;
 
-/** No browser runs a file as a page of this host, and no shared cache keeps it beyond its ticket. */
+/**
+ * Headers that stop a browser from running a file as a page of this host, and a shared cache from serving it after its
+ * URL has expired.
+ */
 const safety = { 'x-content-type-options': 'nosniff', 'cache-control': 'private, no-cache' };
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = { 'not-found': 404, unauthorized: 403 };
 
-/** Answers GET and HEAD for `/TICKET/NAME`. */
+/** Serves GET and HEAD requests for signed URLs, `/TICKET/NAME`. */
 export class FileAnswers {
   readonly #parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
   readonly #contents: SignedContents;
@@ -39,7 +46,10 @@ export class FileAnswers {
     this.#faults = new FaultLog(parts.clock, parts.logger);
   }
 
-  /** Never rejects. It calls `onAdmitted` when the request has a right ticket and a place. */
+  /**
+   * Serves one request. Calls `onAdmitted` once the token is verified and the download is within the limits. Never
+   * rejects.
+   */
   async answer(
     request: IncomingMessage,
     response: ServerResponse,
@@ -54,10 +64,10 @@ export class FileAnswers {
       if (headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0) {
         return refuse(response, 400, 'send no body');
       }
-      // A proxy may leave its own folder before the ticket.
+      // Use the last two segments, because a proxy may leave its own path prefix before the token.
       const [ticket = '', name = ''] = (url.split('?')[0] ?? '').split('/').slice(-2);
       const content = await this.#contents.open(ticket, source);
-      // Tasmota asks for other names beside the given one, and must not get this file for them.
+      // Tasmota also tries variants of the given name, and must not get this file for them.
       if (name.replaceAll(/%2b/gi, '+') !== content.name) throw noContent();
       await this.#inPlace(source, () => {
         onAdmitted();
@@ -99,7 +109,7 @@ export class FileAnswers {
       return void response.writeHead(choice.status, { ...head, ...range, ...length }).end();
     }
     const { status, start, end } = choice;
-    // Some small clients compare these names with their case.
+    // Some embedded clients compare these header names case-sensitively.
     const headers = {
       ...head,
       'Content-Type': 'application/octet-stream',
@@ -108,7 +118,7 @@ export class FileAnswers {
     };
     for (let at = start; at < end && request.method === 'GET' && request.socket.writable;) {
       const piece = await this.#readPiece(content, at, Math.min(pieceBytes, end - at));
-      // Only now, so that a failure of the first read gets its status.
+      // Send the headers only now, so that a failure of the first read can still set the status.
       if (at === start) response.writeHead(status, headers);
       at += piece.length;
       await this.#write(response, piece);
@@ -117,10 +127,10 @@ export class FileAnswers {
     response.end();
   }
 
-  /** A copy, so that a slow client does not keep the whole part in memory. */
+  /** Reads the next chunk. It is a copy, so that a slow client does not keep the whole part in memory. */
   async #readPiece(content: OpenContent, at: number, length: number): Promise<Uint8Array> {
     const part = await repeatWhileAway(this.#parts, () => content.readPart(Math.floor(at / partBytes)));
-    // After the read, because all downloads that wait for one part get it in the same turn.
+    // Throttle after the read, because all downloads that wait for one part get it in the same turn.
     if (!this.#budget.take(pieceBytes)) await this.#budget.runLater(pieceBytes, () => undefined);
     return new Uint8Array(slicePart(part, at, length));
   }
@@ -139,7 +149,7 @@ export class FileAnswers {
   #fail(response: ServerResponse, error: ClusterError): void {
     const known = statuses[error.code];
     if (known === undefined) this.#faults.warn('a file could not be served by HTTP', error.code, { error });
-    // The client sees that bytes are missing, and can ask for the rest.
+    // After the headers, close the socket: the client sees that bytes are missing, and can request the rest.
     if (response.headersSent) response.req.socket.destroy();
     else if (known !== undefined) refuse(response, known, withoutCode(error.message));
     else if (canPass(error)) refuse(response, 503, error.code, { 'retry-after': '5' });
@@ -147,7 +157,7 @@ export class FileAnswers {
   }
 }
 
-/** The connection ends, so each guess costs a new one. */
+/** Sends an error and closes the connection, so that each guess of a token costs a new one. */
 function refuse(response: ServerResponse, status: number, why: string, headers: OutgoingHttpHeaders = {}): void {
   const type = { 'content-type': 'text/plain; charset=utf-8', 'content-length': why.length + 1 };
   response.writeHead(status, { ...safety, ...type, connection: 'close', ...headers }).end(`${why}\n`);

@@ -19,20 +19,23 @@ import { FileAnswers } from './file-answers.js';
 
 type PortOptions = NonNullable<FilesHostOptions['files']>;
 
-/** A port that serves signed addresses. */
+/** An HTTP port that serves signed URLs. */
 export interface FilePort {
-  /** How its addresses begin, as far as this node can tell. */
+  /** Base of the port's URLs, as far as this node can tell. */
   readonly url: string;
   close(): Promise<void>;
 }
 
-/** A connection is a stranger whenever no request with a right ticket is being answered on it. */
+/**
+ * Limits for unauthenticated connections. A connection counts as one whenever no request with a valid token is being
+ * served on it.
+ */
 const strangerLimits = { port: 'files', connectionsMax: 4096, timeoutMs: 30_000 } as const;
 
 interface Client {
   readonly remote: string;
   stranger: Stranger | undefined;
-  /** The last request. Those of one connection are answered one after the other. */
+  /** Completion of the last request. The requests of one connection are served in order. */
   answering: Promise<void>;
 }
 
@@ -81,7 +84,7 @@ async function secure(
   return new LayeredListener({ clock, logger, metrics, unread, layers: [layer], port, handshakesMax, handshakeMs });
 }
 
-/** Reads the requests of connections. Its time limits use the clock of the node. */
+/** Parses the HTTP requests of the port's connections. It enforces its own timeouts, on the node's clock. */
 class FileFront {
   readonly #server = createServer({ keepAliveTimeout: 0, requireHostHeader: false, maxHeaderSize: 4096 });
   readonly #clients = new Map<Duplex, Client>();

@@ -6,12 +6,15 @@ export interface RangeHeaders {
   readonly 'if-none-match'?: string | undefined;
 }
 
-/** A status, and for 200 and 206 the bytes from `start` to before `end`. */
+/** The response status and, for 200 and 206, the byte range. `end` is exclusive. */
 export type RangeChoice =
   | { readonly status: 200 | 206; readonly start: number; readonly end: number }
   | { readonly status: 304 | 412 | 416 };
 
-/** Follows sections 13.2.2 and 14 of RFC 9110. A server may ignore `Range`, which this one does if it is malformed or has several ranges. */
+/**
+ * Evaluates the conditional and range headers, following sections 13.2.2 and 14 of RFC 9110. A `Range` that is
+ * malformed or has several ranges is ignored, as the RFC allows.
+ */
 export function chooseRange(method: string, headers: RangeHeaders, size: number, etag: string): RangeChoice {
   if (!listsTag(headers['if-match'] ?? '*', [etag])) return { status: 412 };
   if (listsTag(headers['if-none-match'] ?? '', [etag, `W/${etag}`])) return { status: 304 };

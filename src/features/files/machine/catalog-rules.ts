@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import { findTenant } from '../../../base/tenant-names.js';
 
-/** What takes space: a file, an upload, or a content that is still to be deleted. */
+/** Anything that counts against a quota: a file, an upload, or a content that is not deleted yet. */
 export interface Occupant {
   readonly name: string;
   /** The id of its content. */
@@ -9,19 +9,22 @@ export interface Occupant {
   readonly size: number;
 }
 
-/** The most that some files may take. */
+/** Limits on the total size and the number of files. */
 export interface Quota {
   readonly bytesMax: number;
   readonly countMax: number;
 }
 
-/** The quota of the cluster, and that of the tenant of a name. */
+/** The quotas that apply to a file: that of the cluster, and that of its tenant. */
 export interface Quotas {
   readonly cluster: Quota;
   readonly tenant: Quota | undefined;
 }
 
-/** Says why there is no space for `wanted`, which takes the place of the occupant with the same content. */
+/**
+ * Returns an error if `wanted` would exceed a quota. It replaces the occupant with the same content id, if there is
+ * one.
+ */
 export function findQuotaFault(all: readonly Occupant[], wanted: Occupant, quotas: Quotas): ClusterError | undefined {
   const others = all.filter(({ content }) => content !== wanted.content);
   const tenant = findTenant(wanted.name);
@@ -48,17 +51,17 @@ function findExcess(
 /** An upload that a node has seen in the catalog. */
 export interface SeenUpload {
   readonly content: string;
-  /** It changes while the uploader lives. */
+  /** Registry revision of the upload. It keeps changing while the uploader is alive. */
   readonly revision: number;
-  /** How long it may stay unchanged. */
+  /** Time for which the upload may stay unchanged before it counts as abandoned. */
   readonly keepMs: number;
 }
 
-/** Finds the uploads whose uploader has gone. It compares only times of its own node, so a wrong clock ends no upload. */
+/** Detects abandoned uploads. It compares only times of its own node, so clock skew cannot end an upload. */
 export class IdleUploads {
   #seen = new Map<string, { readonly revision: number; readonly sinceMs: number }>();
 
-  /** Takes all present uploads, and returns those that have not changed for their time. */
+  /** Takes all current uploads, and returns those that have not changed for their `keepMs`. */
   findIdle<Upload extends SeenUpload>(uploads: readonly Upload[], nowMs: number): readonly Upload[] {
     const before = this.#seen;
     this.#seen = new Map();
