@@ -19,31 +19,32 @@ import type {
   HistoryWrittenPoint,
 } from './api.js';
 
-/** The input of a method. A caller that acts for a user adds the user's devices and tenant. */
+/**
+ * The input of a method as it is sent. A caller that acts for a user adds the devices that the user may access
+ * (`scope`) and the user's tenant.
+ */
 export type Asked<Input> = Omit<Input, 'signal'> & {
   readonly scope?: readonly string[] | undefined;
   readonly tenant?: string | undefined;
 };
 
-/** Points to store. */
 export interface WriteRequest {
   readonly points: readonly HistoryWrittenPoint[];
-  /** Only checks them. */
+  /** Validates the points without storing them. */
   readonly dryRun?: boolean;
-  /** Stores the right points, and names the wrong ones in the result. */
+  /** Stores the valid points and lists the invalid ones in the result, instead of rejecting the request. */
   readonly skipsFaults?: boolean;
-  /** Where they come from, for the audit log. */
+  /** Origin of the points, such as a file name, for the audit log. */
   readonly source?: string;
 }
 
-/** What a write has done. */
 export interface WriteResult {
-  /** The number of right points. */
+  /** Number of valid points. */
   readonly points: number;
   readonly faults: readonly { readonly index: number; readonly message: string }[];
 }
 
-/** The service of every node that has a history and a data folder. */
+/** The RPC service of every node that has a history and a data directory. */
 export const historyService = {
   name: 'scalebus.history',
   version: '1.0.0',
@@ -54,15 +55,18 @@ export const historyService = {
   browserMethods: ['query', 'points', 'read', 'entries'],
 } as const;
 
-/** The time that a question may take unless its caller says otherwise. */
+/** Default timeout of a query. */
 export const questionMs = 60_000;
 
-/** The time that `compact` and a correction may take. */
+/** Timeout of `compact` and of corrections (`removeRange` and `move`). */
 export const compactMs = 600_000;
 
 type Points = HistoryPage<HistoryPoint>;
 
-/** The methods of the service. A write may run twice, because a reading replaces itself. */
+/**
+ * The methods of the service. `write` is idempotent because a reading replaces any with the same device, property and
+ * time.
+ */
 export const wires = {
   list: defineWire(historyService, 'list', call<Asked<object> | undefined, readonly HistoryInfo[]>(idempotent)),
   query: defineWire(
@@ -86,13 +90,15 @@ export const wires = {
   compact: defineWire(historyService, 'compact', call<undefined, readonly string[]>(idempotent)),
 };
 
-/** See `historyService`. */
 export const historyContract = contractOf(
   historyService,
   Object.values(wires).map((wire) => ({ wire })),
 );
 
-/** For a method that nodes of an earlier release lack. */
+/**
+ * Routes a method only to nodes that implement it, since older releases do not. The call throws `incompatible` if there
+ * is none.
+ */
 function onAbleNodes<W extends Wire>(wire: W): W {
   const findAble: Wire['findAble'] = async (_input, instances) => {
     const able = findCapable(await instances(), byMethod(wire.name));

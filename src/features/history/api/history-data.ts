@@ -1,8 +1,9 @@
-/** The public types that state machines use too, so they name nothing of Node.js. */
+/** Public types that the state machines also use, and that therefore must not depend on Node.js. */
 
 /**
- * `increase` is what a meter has counted, like `delta` of a rule. For `timeMean`, `integral` (value times hours), `hoursInState` and
- * `sumOfLast` (over the devices of a group), a reading holds until the next one. `median` and `p90` to `p99` are percentiles of the readings.
+ * How the readings of a period are combined. `increase` is the consumption that a meter has counted, like `delta` in a
+ * rule. For `timeMean`, `integral` (value times hours), `hoursInState` and `sumOfLast` (over the devices of a group), a
+ * reading holds until the next one. `median` and `p90` to `p99` are percentiles of the readings.
  */
 export type HistoryAggregate =
   | 'min'
@@ -22,29 +23,29 @@ export type HistoryAggregate =
   | 'p95'
   | 'p99';
 
-/** What a period without readings gets. */
+/** How a period without readings is filled. */
 export type HistoryFill = 'empty' | 'previous' | 'linear' | 'zero';
 
-/** One reading. */
+/** The value of one reading. */
 export type HistoryValue = number | bigint | string | boolean;
 
-/** How far an answer is complete. */
+/** How complete a query result is. */
 export interface HistoryCompleteness {
-  /** All reports that the cluster received before this time are in the answer. */
+  /** The result includes all reports that the cluster received before this time. */
   readonly completeUntilMs: number;
-  /** What else the answer lacks, such as reports that were not recorded. */
+  /** Notes on anything else that is missing from the result, such as reports that were not recorded. */
   readonly notes?: readonly string[];
 }
 
 /** One property of one group of devices. */
 export interface HistorySeries {
-  /** `product/id`, the value of the label, or `all`. It is empty for the devices without that label. */
+  /** `product/id`, the value of the label, or `all`. Empty for the devices without that label. */
   readonly group: string;
   readonly property: string;
   readonly values: Readonly<Partial<Record<HistoryAggregate, readonly (HistoryValue | null)[]>>>;
 }
 
-/** The readings of a device at one time, by their paths. */
+/** The readings of a device at one time, keyed by property path. */
 export interface HistoryPoint {
   /** `product/id`. */
   readonly device: string;
@@ -52,10 +53,10 @@ export interface HistoryPoint {
   readonly properties: Readonly<Record<string, HistoryValue>>;
 }
 
-/** The kinds of things that happen to a device. */
+/** The kinds of entries in a device's timeline. */
 export type HistoryEntryKind = 'event' | 'command' | 'connection' | 'alarm';
 
-/** Something that happened. */
+/** An entry in the timeline: an event, a command, a connection change or an alarm change. */
 export interface HistoryEntry {
   /** `product/id`. Empty for an alarm that belongs to no device. */
   readonly device: string;

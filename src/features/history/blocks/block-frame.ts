@@ -1,8 +1,12 @@
+/**
+ * The frame around every block of the history: a version byte, a kind byte, the content, and a 32-bit checksum of all
+ * of these.
+ */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
 import { hashBytes } from '../../../base/hash.js';
 
-/** What a block holds. The number is its second byte. */
+/** The kinds of blocks, with the code that is stored in a block's second byte. */
 export const blockKinds = { readings: 1, hours: 2, entries: 3 } as const;
 
 type BlockKind = keyof typeof blockKinds;
@@ -24,7 +28,10 @@ export function endBlock(writer: ByteWriter): Uint8Array {
   return writer.take();
 }
 
-/** Returns a reader of the content. Throws `damaged`, or `incompatible` for a block of a later release. */
+/**
+ * Validates the frame, and returns a reader of the content. Throws `damaged`, or `incompatible` for a block from a
+ * later release.
+ */
 export function openBlock(block: Uint8Array, kind: BlockKind): ByteReader {
   const end = block.length - checksumBytes;
   if (end < 2 || new ByteReader(block, end).u32() !== hashBytes(block.subarray(0, end))) {
@@ -41,7 +48,7 @@ export function openBlock(block: Uint8Array, kind: BlockKind): ByteReader {
   return new ByteReader(block, 2, end);
 }
 
-/** Skips a part that has its length in front, and returns a reader of it. */
+/** Advances `reader` past a length-prefixed part of `block`, and returns a separate reader of that part. */
 export function takePart(reader: ByteReader, block: Uint8Array): ByteReader {
   const length = reader.varint();
   const start = reader.offset;
@@ -65,7 +72,7 @@ export function checkRising(timesMs: readonly number[]): void {
   }
 }
 
-/** Throws `damaged`. */
+/** Throws the error for a corrupt block (code `damaged`). */
 export function refuseBlock(why: string): never {
   throw new ClusterError('damaged', `a block of the history is damaged: ${why}`);
 }

@@ -2,10 +2,10 @@ import { must } from '../../../base/assert.js';
 import type { HistoryPoint, HistoryValue } from '../api/history-data.js';
 import { countBefore } from '../machine/periods.js';
 
-/** The readings of one property of one device. A list of columns is sorted by property, and has no empty column. */
+/** The readings of one property of one device. Lists of columns are sorted by property, and contain no empty column. */
 export interface Column {
   readonly property: string;
-  /** Rising, without repetitions. */
+  /** Strictly increasing times, one for each value. */
   readonly timesMs: readonly number[];
   readonly values: readonly HistoryValue[];
 }
@@ -17,17 +17,19 @@ interface OpenColumn {
   isRising: boolean;
 }
 
-/** Estimates of the heap. Arrays grow in steps, so a reading takes more than its two numbers. */
+/**
+ * Estimated heap use of a column and of a reading. Arrays grow in steps, so a reading takes more than its two numbers.
+ */
 const columnHeapBytes = 480;
 const readingHeapBytes = 24;
 
-/** Collects the reports of one device, in any order. */
+/** Collects the reports of one device into columns. Reports may be added in any order. */
 export class ColumnsBuilder {
   readonly #columns = new Map<string, OpenColumn>();
   #readings = 0;
   #heapBytes = 0;
 
-  /** The readings that were added, also those that a later one replaces. */
+  /** Number of readings added, including those that a later one replaces. */
   get readings(): number {
     return this.#readings;
   }
@@ -36,12 +38,12 @@ export class ColumnsBuilder {
     return this.#columns.size;
   }
 
-  /** About the memory that they take. */
+  /** Estimated heap use of the added readings. */
   get heapBytes(): number {
     return this.#heapBytes;
   }
 
-  /** A reading replaces an earlier one of the same property and time. */
+  /** Adds a report. A reading replaces an earlier one with the same property and time. */
   add(timeMs: number, properties: HistoryPoint['properties']): void {
     for (const property in properties) {
       const value = properties[property];
@@ -58,7 +60,7 @@ export class ColumnsBuilder {
     }
   }
 
-  /** What was added until now. Later calls of `add` do not change the result. */
+  /** Returns a snapshot of the columns. Later calls of `add` do not change it. */
   build(): Column[] {
     return Array.from(this.#columns.values(), closeColumn).toSorted(byProperty);
   }
@@ -81,12 +83,12 @@ function closeColumn({ property, timesMs, values, isRising }: OpenColumn): Colum
   return { property, timesMs: places.map((at) => timesMs[at] ?? 0), values: places.map((at) => values[at] ?? 0) };
 }
 
-/** The order of the columns in a list. */
+/** Comparator for the order of columns in a list. */
 export function byProperty(left: { readonly property: string }, right: { readonly property: string }): number {
   return left.property < right.property ? -1 : Number(left.property > right.property);
 }
 
-/** Joins the columns of one device. For the same property and time, the later layer counts. */
+/** Merges layers of columns of one device. For the same property and time, the later layer wins. */
 export function mergeColumns(layers: readonly (readonly Column[])[]): Column[] {
   if (layers.length === 1) return [...(layers[0] ?? [])];
   const merged: Column[] = [];
@@ -112,7 +114,7 @@ function joinColumns(property: string, parts: readonly Column[]): Column {
   return closeColumn(column);
 }
 
-/** The readings from `fromMs` to before `toMs`. */
+/** Returns the readings in the range [`fromMs`, `toMs`). */
 export function sliceColumns(columns: readonly Column[], fromMs: number, toMs: number): Column[] {
   const sliced: Column[] = [];
   for (const column of columns) {
@@ -126,7 +128,7 @@ export function sliceColumns(columns: readonly Column[], fromMs: number, toMs: n
   return sliced;
 }
 
-/** Says whether a property is one of the paths, or lies below one. `undefined` selects all. */
+/** Whether a property equals one of `paths` or is nested below one. `undefined` selects all properties. */
 export function isSelected(property: string, paths: readonly string[] | undefined): boolean {
   if (paths === undefined) return true;
   for (const path of paths) {
@@ -135,12 +137,12 @@ export function isSelected(property: string, paths: readonly string[] | undefine
   return false;
 }
 
-/** The columns that the paths select. */
+/** Returns the columns that `paths` selects, as defined by `isSelected`. */
 export function selectColumns(columns: readonly Column[], paths: readonly string[] | undefined): Column[] {
   return columns.filter(({ property }) => isSelected(property, paths));
 }
 
-/** All times at which a column has a reading, rising. */
+/** Returns all times at which any column has a reading, in increasing order. */
 export function listTimes(columns: readonly Column[]): readonly number[] {
   const first = columns[0]?.timesMs ?? [];
   const others = columns.filter(({ timesMs }) => !haveSameTimes(timesMs, first));
@@ -154,7 +156,7 @@ function haveSameTimes(left: readonly number[], right: readonly number[]): boole
   return left === right || (left.length === right.length && left.every((timeMs, at) => timeMs === right[at]));
 }
 
-/** One point for each time, oldest first. */
+/** Converts columns to one point per time, oldest first. */
 export function columnsToPoints(device: string, columns: readonly Column[]): HistoryPoint[] {
   const allMs = listTimes(columns);
   const points = allMs.map((timeMs): HistoryPoint & { properties: Record<string, HistoryValue> } => ({
@@ -167,7 +169,7 @@ export function columnsToPoints(device: string, columns: readonly Column[]): His
     for (let at = 0; at < timesMs.length; at += 1) {
       const properties = points[isFull ? at : countBefore(allMs, timesMs[at] ?? 0)]?.properties ?? {};
       const value = values[at] ?? 0;
-      // An assignment to this name would be ignored.
+      // A plain assignment to `__proto__` would be ignored.
       if (property === '__proto__') Object.defineProperty(properties, property, { value, enumerable: true });
       else properties[property] = value;
     }

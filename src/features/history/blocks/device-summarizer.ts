@@ -12,7 +12,10 @@ interface OpenSummaries extends DeviceSummaries {
   readonly summaries: Summary[];
 }
 
-/** Says whether the hourly summaries of a stretch of whole hours give the exact answer: no period and no end of the range cuts an hour. */
+/**
+ * Whether hourly summaries give the exact result for the whole hours from `fromMs` to `toMs`. They do unless a period
+ * boundary or an end of the query's range falls inside one of those hours.
+ */
 export function hoursSuffice(query: Question, fromMs: number, toMs: number): boolean {
   const cuts = (timeMs: number): boolean => timeMs > fromMs && timeMs < toMs && timeMs % hourMs !== 0;
   if (cuts(query.fromMs) || cuts(query.toMs)) return false;
@@ -23,13 +26,16 @@ export function hoursSuffice(query: Question, fromMs: number, toMs: number): boo
   return true;
 }
 
-/** Makes the summaries of one device for the periods of a query. Its readings and hours MUST be added in the order of time. */
+/**
+ * Builds the summaries of one device for the periods of a query. Readings and hourly summaries MUST be added in time
+ * order.
+ */
 export class DeviceSummarizer {
   readonly device: string;
   readonly #query: Question;
   readonly #fromMs: number;
   readonly #columns = new Map<string, OpenSummaries>();
-  /** The last number of each property in what was taken. */
+  /** For `increase`: the last numeric reading of each property in the summaries that `take` has returned. */
   readonly #meters = new Map<string, number | bigint>();
   #summaries = 0;
 
@@ -39,17 +45,17 @@ export class DeviceSummarizer {
     this.#fromMs = Math.max(query.fromMs, query.startsMs[0] ?? Infinity);
   }
 
-  /** The summaries that were not taken yet. */
+  /** Number of summaries that `take` has not yet returned. */
   get summaries(): number {
     return this.#summaries;
   }
 
-  /** The properties whose last number it remembers for `increase`. */
+  /** Number of properties whose last numeric reading is remembered for `increase`. */
   get meters(): number {
     return this.#meters.size;
   }
 
-  /** Ignores what the query does not select. */
+  /** Adds raw readings. Ignores properties and times that the query does not select. */
   addReadings(columns: readonly Column[]): void {
     const { properties, startsMs, toMs } = this.#query;
     for (const column of columns) {
@@ -65,7 +71,7 @@ export class DeviceSummarizer {
     }
   }
 
-  /** Adds a block of hourly summaries. A whole hour counts at the time of its first reading. */
+  /** Adds a block of hourly summaries. Each hour is attributed as a whole to the period of its first reading. */
   *addHours(block: Uint8Array): Sliced<void> {
     const isFull = countSteps(columnsPerSlice);
     const { properties, aggregates, startsMs, toMs } = this.#query;
@@ -82,7 +88,10 @@ export class DeviceSummarizer {
     }
   }
 
-  /** One item for each property that has got readings since the last call, sorted by property. */
+  /**
+   * Removes and returns the summaries so far: one item for each property that got readings since the last call, sorted
+   * by property.
+   */
   take(): DeviceSummaries[] {
     const items = [...this.#columns.values()].toSorted(byProperty);
     this.#columns.clear();

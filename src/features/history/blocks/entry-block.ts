@@ -5,12 +5,15 @@ import { beginBlock, checkEnd, endBlock, openBlock, refuseBlock } from './block-
 import { readNumbers, writeNumbers } from './number-list.js';
 import { readTexts, writeTexts } from './text-list.js';
 
-/** A kind is stored as its place in this list. */
+/** A kind is stored as its index in this list, so the order must not change. */
 const kinds: readonly HistoryEntryKind[] = ['event', 'command', 'connection', 'alarm'];
 
 const codec = createMsgpackCodec({ codeGeneration: false });
 
-/** Encodes entries of any devices, in their order. A value that is not data is stored as `{ notStored: REASON }`. */
+/**
+ * Encodes timeline entries of any devices, preserving their order. A value that cannot be encoded is stored as
+ * `{ notStored: REASON }`.
+ */
 export function encodeEntries(entries: readonly HistoryEntry[]): Uint8Array {
   const writer = beginBlock('entries');
   writer.varint(entries.length);

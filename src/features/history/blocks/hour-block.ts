@@ -1,3 +1,14 @@
+/**
+ * Encoding of the hourly summaries of one device.
+ *
+ * A block is a sequence of columns, sorted by property. Each column has its property, a part with the times and counts
+ * of its hours, and a part with one list of values per summary field. The times part is empty if it equals that of the
+ * previous column. Parts and lists are length-prefixed, so that a query skips what it does not need.
+ *
+ * Version 1 stores every field of every hour. The short form (`shortVersion`) omits the fields that can be derived for
+ * hours with few readings. A complete block (`completeVersion`) has only such hours, so the raw readings can be
+ * recovered from it.
+ */
 import { must } from '../../../base/assert.js';
 import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { countSteps, type Sliced } from '../../../base/time/slices.js';
@@ -17,13 +28,16 @@ import { findScale, readNumbers, writeNumbers } from './number-list.js';
 import { readText, writeText } from './text-list.js';
 import { readValues, writeValues } from './value-list.js';
 
-/** The summaries of one property of one device, for each hour of UTC that has readings, oldest first. */
+/** The summaries of one property of one device: one for each UTC hour that has readings, oldest first. */
 export interface HourColumn {
   readonly property: string;
   readonly summaries: readonly Summary[];
 }
 
-/** The same as a list for each field, with one item for each hour. A field that was not read has no list. */
+/**
+ * An `HourColumn` as parallel lists, one per summary field, with one item per hour. A field that was not decoded is
+ * `undefined`.
+ */
 export interface HourLists {
   readonly property: string;
   readonly times: HourTimes;
@@ -39,13 +53,20 @@ export interface HourLists {
 
 type Field = readonly HistoryValue[] | undefined;
 
-/** Columns of hourly summaries that take a few milliseconds. */
+/** Number of columns to process between two pauses. That many take a few milliseconds. */
 export const columnsPerSlice = 256;
 
-/** In this version, an hour with up to `endsMax` readings has only these. Its other fields follow from them. */
+/**
+ * Block version of the short form: an hour with at most `endsMax` readings stores only those readings, and its other
+ * fields are derived from them.
+ */
 const shortVersion = 2;
+/** The most readings that an hour can have for its first and last reading to describe it fully. */
 const endsMax = 2;
-/** The short form of a block that has only such hours, and so holds every reading. */
+/**
+ * Block version of a short form in which no hour has more than `endsMax` readings, and which therefore contains every
+ * reading.
+ */
 const completeVersion = 3;
 
 /** Encodes the hourly summaries of the readings of one device. */
@@ -60,7 +81,10 @@ export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
   return endBlock(writer);
 }
 
-/** The block in its short form, if most of its hours have few readings. Release 98126cf8 cannot read that. */
+/**
+ * Re-encodes a block in the short form if most of its hours have at most `endsMax` readings. Release 98126cf8 cannot
+ * read that form.
+ */
 export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
   const isFull = countSteps(columnsPerSlice);
   let balance = 0;
@@ -78,7 +102,10 @@ export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
   return endBlock(writer);
 }
 
-/** The summaries of all readings of a day, if these can be read from them again within one slice. Release 98126cf8 cannot read that. */
+/**
+ * Encodes all readings of a day as a complete block. Returns `undefined` if an hour has too many readings, or if there
+ * are too many columns to decode in one time slice. Release 98126cf8 cannot read such a block.
+ */
 export function encodeCompleteHours(columns: readonly Column[]): Uint8Array | undefined {
   if (columns.length > columnsPerSlice || columns.some(hasLongHour)) return undefined;
   const writer = beginBlock('hours', completeVersion);
@@ -91,12 +118,12 @@ function hasLongHour({ timesMs }: Column): boolean {
   return timesMs.some((timeMs, at) => (timesMs[at + endsMax] ?? Infinity) < endOfHour(timeMs));
 }
 
-/** Says whether a block is from `encodeCompleteHours`. */
+/** Whether a block was written by `encodeCompleteHours`. */
 export function isComplete(block: Uint8Array | undefined): boolean {
   return block?.[0] === completeVersion;
 }
 
-/** The readings of a complete block that the paths select. Throws `damaged`. */
+/** Recovers the raw readings that `paths` selects from a complete block. Throws `damaged`. */
 export function completeHoursToColumns(block: Uint8Array, paths: readonly string[] | undefined): Column[] {
   return Array.from(decodeHourLists(block, paths, ['first', 'last']), ({ property, times, firsts, lasts }) => {
     const timesMs: number[] = [];
@@ -113,8 +140,8 @@ export function completeHoursToColumns(block: Uint8Array, paths: readonly string
 }
 
 /**
- * Decodes the columns that the paths select. With `aggregates`, it reads only the fields that these need, and the others mean nothing.
- * Throws `damaged` or `incompatible`.
+ * Decodes the columns that `paths` selects. If `aggregates` is given, only the fields that they need are decoded, and
+ * the others are meaningless. Throws `damaged` or `incompatible`.
  */
 export function* decodeHours(
   block: Uint8Array,
@@ -126,7 +153,10 @@ export function* decodeHours(
   }
 }
 
-/** Like `decodeHours`, without an object for each hour. A block can have more columns than the heap holds, so they come one by one. */
+/**
+ * Like `decodeHours`, but without allocating an object per hour. Columns are yielded one by one, because all of them
+ * might not fit in the heap.
+ */
 export function* decodeHourLists(
   block: Uint8Array,
   paths: readonly string[] | undefined,
@@ -151,8 +181,9 @@ export function* decodeHourLists(
 }
 
 /**
- * Joins blocks that summarize different readings of one device. If the readings of two blocks alternate within an hour, the
- * increase of that hour is an estimate. All other fields are exact. `stays` chooses the summaries.
+ * Merges blocks that summarize disjoint readings of one device. If the readings of two blocks interleave within an
+ * hour, the increase of that hour is an estimate. All other fields are exact. Only summaries for which `stays` returns
+ * true are included.
  */
 export function* mergeHours(
   blocks: readonly Uint8Array[],
@@ -195,7 +226,10 @@ function joinByHour(parts: readonly Summary[]): Summary[] {
   return summaries;
 }
 
-/** The increase assumes that the meter had no new start between the readings of the two. */
+/**
+ * Merges `later` into `earlier` when their times overlap. The increase assumes that the meter did not reset between
+ * their readings.
+ */
 function joinOverlapping(earlier: Summary, later: Summary): void {
   const { last, lastMs, lastNumber, increase, numbers } = earlier;
   joinSummaries(earlier, later);
@@ -222,7 +256,10 @@ function summarizeHours(column: Column): HourColumn {
   return { property, summaries };
 }
 
-/** The true sum has no more decimals than the readings. Without the error of the additions it takes two bytes instead of eight. */
+/**
+ * Removes floating-point error from the sums, which cannot have more decimals than the readings. A rounded sum encodes
+ * in two bytes instead of eight.
+ */
 function roundSums(summary: Summary, scale: number | undefined): void {
   if (scale === undefined) return;
   summary.sum = roundTo(summary.sum, scale);
@@ -235,7 +272,10 @@ function roundTo(number: number, scale: number): number {
   return Number.isSafeInteger(scaled) ? scaled / scale + 0 : number;
 }
 
-/** Returns its summaries, which are `before` for the next column. */
+/**
+ * Writes a column, and omits its times if they equal those of `before`. Returns its summaries, to be passed as `before`
+ * for the next column.
+ */
 function writeColumn(
   writer: ByteWriter,
   { property, summaries }: HourColumn,
@@ -287,7 +327,10 @@ function writeTimes(writer: ByteWriter, summaries: readonly Summary[]): void {
   writer.endBlock(start);
 }
 
-/** The first and the last number follow from the first and the last reading, unless the hour has both texts and numbers. */
+/**
+ * Returns the value lists of a column in their stored order. The first and last number are only stored for hours with
+ * both strings and numbers. Otherwise they follow from the first and last reading.
+ */
 function listFields(summaries: readonly Summary[], isShort: boolean): HistoryValue[][] {
   const long = isShort ? summaries.filter(({ count }) => count > endsMax) : summaries;
   return [
@@ -309,6 +352,7 @@ interface HourTimes {
   readonly firstsMs: readonly number[];
   readonly lastsMs: readonly number[];
   readonly counts: readonly number[];
+  /** Number of string readings in each hour. */
   readonly texts: readonly number[];
 }
 
@@ -380,7 +424,7 @@ function readLists(
   return { ...lists, firstNumbers, lastNumbers };
 }
 
-/** The places of the hours that have both texts and numbers. */
+/** Returns the indexes of the hours that have both strings and numbers. */
 function listMixed({ counts, texts }: HourTimes): readonly number[] {
   const mixed: number[] = [];
   for (let at = 0; at < counts.length; at += 1) {
@@ -392,7 +436,7 @@ function listMixed({ counts, texts }: HourTimes): readonly number[] {
 
 type StoredFields = Pick<HourLists, 'mins' | 'maxes' | 'sums' | 'increases' | 'firsts' | 'lasts'>;
 
-/** Adds what the short form leaves out. */
+/** Computes the fields that the short form omits. */
 function deriveFields(stored: StoredFields, counts: readonly number[]): StoredFields {
   const needsSums = stored.sums !== undefined || stored.increases !== undefined;
   const lasts: HistoryValue[] = [];
@@ -421,12 +465,13 @@ function deriveFields(stored: StoredFields, counts: readonly number[]): StoredFi
   };
 }
 
-/** The summary of the hours from `start` to before `end`, which are at least one. */
+/** Combines the hours with indexes in the non-empty range [`start`, `end`) into one summary. */
 export function hoursToSummary(lists: HourLists, start: number, end: number): Summary {
   const summary = hourToSummary(lists, start);
   const { counts, texts } = lists.times;
   let at = start + 1;
-  // An object for each hour keeps the collector busy. Only texts and meters need one, and the last hour for its last reading.
+  // Fast path without an object per hour, to spare the garbage collector. It cannot handle strings or `increase`, and
+  // stops before the last hour, which supplies the last reading.
   const plainEnd = lists.increases === undefined && summary.numbers > 0 ? end - 1 : start;
   for (; at < plainEnd && texts[at] === 0; at += 1) {
     const min = toNumber(lists.mins?.[at]);

@@ -1,22 +1,31 @@
+/**
+ * Compact encoding of integer lists: division by the greatest common divisor, up to two rounds of delta encoding,
+ * zigzag encoding, and bit packing in groups.
+ */
 import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 
-/** The largest size of an integer in a list. Differences of its differences are still exact, also in zigzag form. */
+/**
+ * Maximum magnitude of an integer in a list. Up to it, second-order differences are still exact, even after zigzag
+ * encoding.
+ */
 export const integerMax: number = 2 ** 49;
 
-/** Integers that share one width. A jump, such as a pause of the device, makes only its own group wide. */
+/**
+ * Number of integers that share one bit width. An outlier, such as a pause of the device, widens only its own group.
+ */
 export const groupLength = 16;
 
-/** Wider integers are written in two parts, so that all shifts stay within 31 bits. */
+/** Wider integers are written in parts of this many bits, so that all shifts stay within 31 bits. */
 const partBits = 23;
 const partSize = 2 ** partBits;
 const widthMax = 53;
 
-/** Fractions, so that the engine keeps it as an array of doubles. */
+/** Template for `createDoubles`. It holds fractions so that the engine represents it as an array of doubles. */
 const doubles: readonly number[] = Array.from({ length: 16_384 }, () => 0.5);
 
 /**
- * Writes at least one integer. It chooses between the integers, their differences, and the differences of those: steady
- * times and meters become zeros in the last form. It takes the first `count` of `integers`, and changes them.
+ * Writes the first `count` of `integers` (at least one), and overwrites them in the process. Chooses between the plain
+ * values, their differences, and second-order differences, in which regular timestamps and steady meters become zeros.
  */
 export function writeIntegers(writer: ByteWriter, integers: Float64Array, count: number): void {
   const divisor = divide(integers, count);
@@ -37,7 +46,7 @@ export function writeIntegers(writer: ByteWriter, integers: Float64Array, count:
   }
 }
 
-/** Reads `count` integers, and divides each by `scale`. The reader says whether they were well-formed. */
+/** Reads `count` integers, and divides each by `scale`. Malformed input marks the reader as failed. */
 export function readIntegers(reader: ByteReader, count: number, scale: number): number[] {
   const head = reader.varint();
   const order = head % 4;
@@ -53,7 +62,7 @@ export function readIntegers(reader: ByteReader, count: number, scale: number): 
   let integer = 0;
   for (let at = 0; at < count; at += 1) {
     const zigzag = integers[at] ?? 0;
-    // The signs of noise are random, so a branch on them would be predicted wrongly half of the time.
+    // Branch-free zigzag decoding. The signs of noise are random, so a branch would be mispredicted half of the time.
     const odd = zigzag & 1;
     const rest = (zigzag + odd) * (0.5 - odd);
     step = order === 2 && at > 1 ? step + rest : rest;
@@ -63,12 +72,18 @@ export function readIntegers(reader: ByteReader, count: number, scale: number): 
   return integers;
 }
 
-/** A copy has its length at once. An array that grows leaves twice its size as garbage. */
+/**
+ * Allocates an array of doubles at its final length by copying a template. A growing array would leave twice its size
+ * as garbage.
+ */
 function createDoubles(count: number): number[] {
   return count <= doubles.length ? doubles.slice(0, count) : Array.from({ length: count }, () => 0.5);
 }
 
-/** Divides all by their greatest common divisor, and returns it. Many devices count time in seconds, or measure in steps of 0.25. */
+/**
+ * Divides the integers by their greatest common divisor, and returns it. Many devices count time in seconds, or measure
+ * in steps of 0.25.
+ */
 function divide(integers: Float64Array, count: number): number {
   let divisor = 0;
   for (let at = 0; at < count && divisor !== 1; at += 1) {
@@ -85,7 +100,7 @@ function divide(integers: Float64Array, count: number): number {
   return divisor;
 }
 
-/** Counts the bits of each form in a sample. */
+/** Returns the number of delta rounds (0, 1 or 2) that needs the fewest bits for a sample of the integers. */
 function chooseOrder(integers: Float64Array, count: number): number {
   if (count < 3) return 1;
   let plain = 0;

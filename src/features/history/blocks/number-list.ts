@@ -3,26 +3,33 @@ import { integerMax, readIntegers, writeIntegers } from './integer-list.js';
 
 const scales: readonly number[] = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
 
-/** The first byte is the number of decimals, perhaps plus these flags. */
+/**
+ * Flags in the first byte of a list, which also holds the number of decimals. `singleFlag`: the numbers are 32-bit
+ * floats. `exceptionsFlag`: exceptions follow the integers. The value `floatsForm` means that the list has only floats.
+ */
 const singleFlag = 0x20;
 const exceptionsFlag = 0x40;
 const floatsForm = 0x80;
 
-/** Estimates for the choice of the form. */
+/** Estimated costs in bits, for choosing the encoding. */
 const bitsOfDecimal = 3.3;
 const bitsOfSingle = 28;
 const bitsOfDouble = 56;
 const bitsOfException = 72;
 
-/** Used for one list at a time. */
+/** Scratch buffers, used by one list at a time. */
 const sharedList = new Float64Array(4096);
 const sharedCounts = new Uint32Array(scales.length + 1);
 
-/** Writes any numbers exactly. Those with few decimals become integers; the others are exceptions, which are written as floats. */
+/**
+ * Writes numbers losslessly. Numbers with few decimals are scaled to integers. The others are *exceptions*, and are
+ * written as floats.
+ */
 export function writeNumbers(writer: ByteWriter, numbers: readonly number[]): void {
   const count = numbers.length;
   if (count === 0) return;
-  // The engine has several kinds of arrays. Loops that see only one kind are several times faster.
+  // Copy into a typed array. The engine has several array representations, and loops that see only one are several
+  // times faster.
   const list = count <= sharedList.length ? sharedList : new Float64Array(count);
   list.set(numbers);
   const { decimals, isSingle } = chooseForm(list, count);
@@ -45,7 +52,7 @@ export function writeNumbers(writer: ByteWriter, numbers: readonly number[]): vo
   writeIntegers(writer, list, places.length);
 }
 
-/** Turns the numbers into integers, and returns the places of the exceptions. */
+/** Scales the numbers to integers in place, and returns the indexes of the exceptions. */
 function scaleNumbers(list: Float64Array, count: number, scale: number, isSingle: boolean): readonly number[] {
   const places: number[] = [];
   let integer = 0;
@@ -59,7 +66,7 @@ function scaleNumbers(list: Float64Array, count: number, scale: number, isSingle
   return places;
 }
 
-/** Reads `count` numbers. The reader says whether they were well-formed. */
+/** Reads `count` numbers. Malformed input marks the reader as failed. */
 export function readNumbers(reader: ByteReader, count: number): number[] {
   if (count === 0) return [];
   const form = reader.u8();
@@ -77,7 +84,10 @@ export function readNumbers(reader: ByteReader, count: number): number[] {
   return numbers;
 }
 
-/** The smallest power of ten that makes an integer of each number among the values. `undefined` if there is none. */
+/**
+ * Returns the smallest power of ten that turns every number among `values` into an integer, or `undefined` if there is
+ * none.
+ */
 export function findScale(values: readonly unknown[]): number | undefined {
   let decimals = 0;
   for (const value of values) {
@@ -93,7 +103,10 @@ function fits(number: number, scale: number, isSingle: boolean): boolean {
   return back === number && Math.abs(integer) <= integerMax && (number !== 0 || 1 / number > 0);
 }
 
-/** Returns `scales.length` for a number that has too many. */
+/**
+ * Returns the fewest decimals, starting at `least`, that represent `number` exactly, or `scales.length` if it needs too
+ * many.
+ */
 function countDecimals(number: number, least: number, isSingle: boolean): number {
   let decimals = least;
   while (decimals < scales.length && !fits(number, scales[decimals] ?? 1, isSingle)) decimals += 1;
@@ -106,7 +119,10 @@ interface Form {
   readonly bits: number;
 }
 
-/** Field buses carry floats of 32 bits, in which 21.3 is 21.299999237060547. Such a number has one decimal before that rounding. */
+/**
+ * Chooses the cheapest encoding. Field buses carry 32-bit floats, in which 21.3 is 21.299999237060547, so this also
+ * tries to treat the numbers as decimals that were rounded to 32 bits.
+ */
 function chooseForm(numbers: Float64Array, count: number): Form {
   const double = chooseDecimals(numbers, count, false);
   if (double.bits === 0) return double;
@@ -115,7 +131,10 @@ function chooseForm(numbers: Float64Array, count: number): Form {
   return single.bits < double.bits ? single : double;
 }
 
-/** One more decimal costs bits for every number, so a few numbers with many decimals are cheaper as exceptions. */
+/**
+ * Chooses the number of decimals. Each one costs bits for every number, so a few numbers with many decimals are cheaper
+ * as exceptions.
+ */
 function chooseDecimals(numbers: Float64Array, count: number, isSingle: boolean): Form {
   const counts = sharedCounts.fill(0);
   for (let at = 0; at < count; at += 1) {
@@ -138,7 +157,7 @@ function chooseDecimals(numbers: Float64Array, count: number, isSingle: boolean)
 const float = new DataView(new ArrayBuffer(8));
 const floatBefore = new Uint8Array(8);
 
-/** Writes any numbers exactly: for each one the bytes in which it differs from the one before, by XOR. */
+/** Writes numbers losslessly, each as the XOR with its predecessor, without the leading and trailing zero bytes. */
 function writeFloats(writer: ByteWriter, numbers: readonly number[]): void {
   floatBefore.fill(0);
   for (const number of numbers) {
@@ -155,7 +174,7 @@ function writeFloats(writer: ByteWriter, numbers: readonly number[]): void {
   }
 }
 
-/** Reads `count` numbers. The reader says whether they were well-formed. */
+/** Reads `count` numbers that `writeFloats` wrote. Malformed input marks the reader as failed. */
 function readFloats(reader: ByteReader, count: number): number[] {
   const numbers: number[] = [];
   float.setFloat64(0, 0);

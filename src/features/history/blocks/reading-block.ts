@@ -28,22 +28,27 @@ export function encodeReadings(columns: readonly Column[]): Uint8Array {
   return endBlock(writer);
 }
 
-/** A block of this version has no content. It says that the hourly summaries of its device and day hold the readings. */
+/**
+ * Version of a *reference* block. It has no content, and means that the readings are in the hourly summaries of the
+ * same device and day.
+ */
 const referenceVersion = 2;
 
-/** The block that stands for the readings given to `encodeCompleteHours`. Release 98126cf8 cannot read it. */
+/**
+ * Encodes the reference block that replaces readings stored by `encodeCompleteHours`. Release 98126cf8 cannot read it.
+ */
 export function encodeReference(): Uint8Array {
   return endBlock(beginBlock('readings', referenceVersion));
 }
 
-/** See `encodeReference`. Throws `damaged`. */
+/** Whether a block was written by `encodeReference`. Throws `damaged`. */
 export function isReference(block: Uint8Array): boolean {
   if (block[0] !== referenceVersion) return false;
   checkEnd(openBlock(block, 'readings'));
   return true;
 }
 
-/** Decodes the columns that the paths select, and skips the others. Throws `damaged` or `incompatible`. */
+/** Decodes the columns that `paths` selects, and skips the others. Throws `damaged` or `incompatible`. */
 export function decodeReadings(block: Uint8Array, paths?: readonly string[]): Column[] {
   const reader = openBlock(block, 'readings');
   const allMs = readNumbers(reader, reader.varint());
@@ -61,7 +66,7 @@ export function decodeReadings(block: Uint8Array, paths?: readonly string[]): Co
   return columns;
 }
 
-/** Joins blocks of one device. For the same property and time, the later block counts. */
+/** Merges blocks of one device. For the same property and time, the later block wins. */
 export function mergeReadings(blocks: readonly Uint8Array[]): Uint8Array {
   return encodeReadings(mergeColumns(blocks.map((block) => decodeReadings(block))));
 }

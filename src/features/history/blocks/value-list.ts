@@ -4,12 +4,16 @@ import { integerMax } from './integer-list.js';
 import { readNumbers, writeNumbers } from './number-list.js';
 import { readTexts, writeTexts } from './text-list.js';
 
+/** Values of the first byte of a list: it has only numbers, or values of mixed types. */
 const onlyNumbers = 0;
 const mixed = 1;
 
 const types = { false: 0, true: 1, number: 2, text: 3, long: 4 } as const;
 
-/** Writes readings of any types exactly: the type of each, and then a list for each type. */
+/**
+ * Writes values of any type losslessly. Unless all are numbers, it writes the type of each value, and then one list per
+ * type.
+ */
 export function writeValues(writer: ByteWriter, values: readonly HistoryValue[]): void {
   if (values.every((value) => typeof value === 'number')) {
     writer.u8(onlyNumbers);
@@ -32,7 +36,7 @@ export function writeValues(writer: ByteWriter, values: readonly HistoryValue[])
   );
 }
 
-/** Reads `count` readings. The reader says whether they were well-formed. */
+/** Reads `count` values. Malformed input marks the reader as failed. */
 export function readValues(reader: ByteReader, count: number): HistoryValue[] {
   const form = reader.u8();
   if (form === onlyNumbers) return readNumbers(reader, count);
@@ -57,7 +61,10 @@ function typeOf(value: HistoryValue): number {
   return typeof value === 'string' ? types.text : types.long;
 }
 
-/** Long integers are mostly counters, so their steps are small. After a large step, which is written as infinity, the digits are written. */
+/**
+ * Writes bigints as differences, which are small because most bigints are counters. A difference that is too large is
+ * written as infinity, and the value itself follows in decimal digits.
+ */
 function writeLongs(writer: ByteWriter, longs: readonly bigint[]): void {
   const steps = longs.map((long, at) => {
     const step = Number(long - (longs[at - 1] ?? 0n));

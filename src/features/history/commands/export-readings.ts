@@ -11,7 +11,7 @@ import { createProgress } from '../../../host/commands/progress.js';
 
 type Batches = AsyncIterable<readonly HistoryPoint[]>;
 
-/** Where and how to write. */
+/** Path and format options of an export. */
 export interface ExportFile {
   readonly path: string;
   readonly wide: boolean;
@@ -19,7 +19,10 @@ export interface ExportFile {
   readonly zone: string | undefined;
 }
 
-/** Writes readings into a file. It gets its name only when it is whole, so a failed export leaves an earlier file as it was. */
+/**
+ * Exports readings to a file. It writes to a temporary name and renames it at the end, so a failed export leaves an
+ * existing file intact.
+ */
 export async function exportReadings(
   work: Work,
   file: ExportFile,

@@ -24,12 +24,15 @@ interface Fault {
   readonly fault: string;
 }
 
-/** With a login a batch is the body of one HTTP request, which has a limit. A character can take three bytes. */
+/**
+ * Limit of a batch, as measured by `weighPoint`. With a login, a batch is the body of one HTTP request, whose size is
+ * limited, and a character can take three bytes.
+ */
 const batchWeightMax = 200_000;
-/** A wrong flag makes every row bad. */
+/** Maximum number of row errors that are printed. One wrong flag can make every row invalid. */
 const shownFaultsMax = 100;
 
-/** Imports the good rows of a file, and names the bad ones. Rejects if there was a bad one. */
+/** Imports the valid rows of a file, and reports the invalid ones. Rejects at the end if there were any. */
 export async function importReadings(
   work: GuestWork,
   path: string,
@@ -62,7 +65,7 @@ export async function importReadings(
   if (bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
 }
 
-/** They serve only for warnings, so the import goes on without them. */
+/** Fetches the product models. They are only used for warnings, so the import continues if this fails. */
 function askProducts(work: GuestWork): Promise<readonly ProductModel[]> {
   return listProducts(work).catch((error: unknown) => {
     work.terminal.note(escapeControls(`the columns are not compared with the products: ${errorText(error)}`));
@@ -70,14 +73,14 @@ function askProducts(work: GuestWork): Promise<readonly ProductModel[]> {
   });
 }
 
-/** One run through a file. Batches go one after the other, so that of two rows with the same reading the later one counts. */
+/** One import of a file. Batches are sent sequentially, so that the later of two rows with the same reading wins. */
 class Import {
   readonly counts = { readings: 0, empty: 0, bad: 0 };
   readonly #work: Work;
   readonly #path: string;
   readonly #write: (points: readonly HistoryPoint[]) => Promise<WriteResult>;
   readonly #spellings = new Spellings();
-  /** The warnings for each product, until its first row. */
+  /** Warnings by product name. They are printed and removed at the product's first row. */
   readonly #warnings = new Map<string, readonly string[]>();
   #batch: { readonly line: number; readonly point: HistoryPoint }[] = [];
   #faults: Fault[] = [];

@@ -13,18 +13,24 @@ import type { ParquetSource } from '../files/read-parquet.js';
 import type { FileOptions } from '../files/file-options.js';
 import type { ReadingsFile } from '../files/row-reader.js';
 
-/** A file that is being read. */
+/** A `ReadingsFile` that can report its progress. */
 export interface OpenedFile extends ReadingsFile {
-  /** The part of the file, from 0 to 1, that is read when this row is. */
+  /** Fraction of the file, from 0 to 1, that has been read when this line is reached. */
   shareAt(line: number): number;
 }
 
 const chunkBytes = 65_536;
-/** What is surveyed of a pipe stays in memory until it is read again. */
+/**
+ * How much of a pipe is surveyed to detect the formats. A pipe cannot be rewound, so that part stays in memory until
+ * the last pass.
+ */
 const pipeSurveyLength = 64_000_000;
 const rolesOfValues: ReadonlySet<string> = new Set(['reading', ...valueRoles.filter((role) => role !== 'text')]);
 
-/** Opens a CSV file, also with gzip, a workbook or a Parquet file, as its first bytes say. A pipe cannot bring Parquet. Throws `invalid-value`. */
+/**
+ * Opens a CSV file (plain or gzipped), a workbook or a Parquet file, as detected from its first bytes. Parquet cannot
+ * be read from a pipe. Throws `invalid-value`.
+ */
 export async function openReadingsFile(handle: FileHandle, options: FileOptions): Promise<OpenedFile> {
   const stats = await handle.stat();
   const { size } = stats;
@@ -69,7 +75,7 @@ async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<Op
     findHeader(bytesToText(sheetToCsv(all.slice(0, headLines))), options);
   const { rows, exact, notes } = await readSheet(bytes, options, (all) => findHeaderOf(all) !== undefined);
   const header = findHeaderOf(rows);
-  // With its zeros, the reading 00042 of a meter would be a text.
+  // Value columns must lose their leading zeros, or a meter reading such as 00042 would be imported as a string.
   const isValue = header && findColumns(header, options).map(({ role }) => rolesOfValues.has(role));
   const csv = sheetToCsv(rows, isValue);
   async function* read(): AsyncGenerator<Uint8Array> {
@@ -81,14 +87,14 @@ async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<Op
 
 async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
-    // An error of the pipeline also ends the iteration.
+    // The callback can ignore errors, because they also reject the iteration.
     yield* pipeline(chunks, zlib.createGunzip({ chunkSize: chunkBytes }), () => undefined);
   } catch (error) {
     throw invalid(`this compressed file is damaged or not complete: ${errorText(error)}`);
   }
 }
 
-/** Older versions of Node.js have no Zstandard. */
+/** Returns the Parquet decompressors that are available. Older versions of Node.js have no Zstandard. */
 function findCompressors(): ParquetSource['compressors'] {
   const zstd: unknown = Reflect.get(zlib, 'zstdDecompressSync');
   return {
@@ -98,7 +104,7 @@ function findCompressors(): ParquetSource['compressors'] {
   };
 }
 
-/** A page says how long it is, and must not grow beyond that. */
+/** Wraps a decompressor so that its output is limited to the length that the Parquet page declares. */
 function unpack(run: (bytes: Uint8Array, options: { maxOutputLength: number }) => Uint8Array) {
   return (bytes: Uint8Array, length: number): Uint8Array =>
     new Uint8Array(run(bytes, { maxOutputLength: Math.max(1, length) }));

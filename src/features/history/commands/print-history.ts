@@ -16,11 +16,14 @@ import { answerToRows } from '../query/answer-rows.js';
 import { aggregateNames } from '../query/questions.js';
 import { openZone } from '../query/time-text.js';
 
-/** A store that is less behind is not worth a line. */
+/** Lag of the store above which a note is printed. */
 const behindMsMax = 10_000;
 const widthMax = 40;
 
-/** Says what an answer lacks. It goes to standard error also with `--json`, because a script must not miss it silently. */
+/**
+ * Prints notes on what is missing from a result. They go to standard error even with `--json`, so that a script does
+ * not miss data silently.
+ */
 export function noteCompleteness({ terminal }: Work, { completeUntilMs, notes = [] }: HistoryCompleteness): void {
   if (terminal.clock.wallMs() - completeUntilMs > behindMsMax) {
     terminal.note(`reports that arrived after ${timeToText(completeUntilMs)} may be missing`);
@@ -80,14 +83,14 @@ export async function printEntries(
   if (!(await printPages(work, eachPage(read), toLine))) work.hint('no entries match');
 }
 
-/** One history for a person. */
+/** Formats the description of one history as a human-readable line. */
 export function infoToLine({ name, products, keepMs, keepSummariesMs, database }: HistoryInfo): string {
   const more = database === undefined ? `summaries ${durationToText(keepSummariesMs)}` : `in ${database}`;
   const kept = `readings ${durationToText(keepMs)}  ${more}`;
   return escapeControls(`${name}  ${kept}  ${products?.join(', ') ?? 'all other products'}`);
 }
 
-/** Returns false if there was no item. */
+/** Prints the items of all pages. Returns false if there were none. */
 async function printPages<Item>(
   work: Work,
   pages: AsyncIterable<HistoryPage<Item>>,
@@ -103,7 +106,9 @@ async function printPages<Item>(
   return hasItems;
 }
 
-/** Writes times with the offset of a zone, or in UTC. Throws `invalid-options` for an unknown zone. */
+/**
+ * Creates a formatter of times with the UTC offset of `zone`, or in UTC. Throws `invalid-options` for an unknown zone.
+ */
 export function createTimeText(zone: string | undefined): (timeMs: number) => string {
   if (zone === undefined) return timeToText;
   const offsetAt = openZone(zone);
@@ -114,7 +119,9 @@ export function createTimeText(zone: string | undefined): (timeMs: number) => st
   };
 }
 
-/** Twelve digits hide the noise of sums. `--json` has all of them. */
+/**
+ * Formats a table cell. Rounding to twelve digits hides the floating-point error of sums. `--json` prints all digits.
+ */
 function toCell(value: unknown): string {
   if (typeof value === 'number') return String(Number.isInteger(value) ? value : Number(value.toPrecision(12)));
   if (typeof value === 'bigint') return String(value);

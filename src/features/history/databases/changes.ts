@@ -2,10 +2,10 @@ import type { HistoryEntry } from '../api.js';
 import type { Taken } from '../intake/history-intake.js';
 import type { Changes, Reading } from './history-database.js';
 
-/** What one message of the queue does. */
+/** The effect of one queue message: rows to write, or a device to remove. */
 export type Change = Taken | { readonly removed: string };
 
-/** Takes out each row that a later one of these changes removes. */
+/** Drops the rows of each device that a later change in the list removes. */
 export function withoutRemovedRows(changes: readonly Change[]): Change[] {
   const removed = new Set<string>();
   const stays = ({ device }: { readonly device: string }): boolean => !removed.has(device);
@@ -17,12 +17,15 @@ export function withoutRemovedRows(changes: readonly Change[]): Change[] {
   return reversed.toReversed();
 }
 
-/** The devices that a change removes, or has rows of. */
+/** Returns the devices that a change removes or has rows for. */
 export function devicesOf(change: Change): string[] {
   return 'removed' in change ? [change.removed] : [...change.points, ...change.entries].map(({ device }) => device);
 }
 
-/** Joins the rows of changes in their order. A database refuses a key twice in one statement, or does not say which row wins. */
+/**
+ * Merges the rows of changes, so that the last row with each key wins. Given a key twice in one statement, a database
+ * either fails or does not define which row wins.
+ */
 export function joinChanges(changes: readonly Change[]): Changes {
   const readings = new Map<string, Map<string, Reading>>();
   const entries = new Map<string, Map<string, HistoryEntry>>();
@@ -39,7 +42,7 @@ export function joinChanges(changes: readonly Change[]): Changes {
   return { readings: flatten(readings), entries: flatten(entries) };
 }
 
-/** Entries with the same key are repetitions. */
+/** Returns the deduplication key of an entry. Entries with the same key are duplicates. */
 export function entryToKey({ device, timeMs, kind, name, value }: HistoryEntry): string {
   return JSON.stringify([timeMs, device, kind, name, value]);
 }

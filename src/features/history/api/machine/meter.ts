@@ -1,29 +1,41 @@
-/** Tells use, noise, wrong readings and a restart of a meter apart, for `delta` of rules and `increase` of the history. */
+/**
+ * Heuristics that classify the readings of a cumulative meter as consumption, noise, wrong readings or a reset. Used by
+ * `delta` in rules and by `increase` in the history.
+ */
 
-/** A meter that falls by at most this part of its reading has not started again. */
+/** A drop of at most this fraction of the previous reading is noise, and not a reset. */
 const noiseMax = 0.1;
-/** A meter that has started again does not climb back by this many of its usual steps at once. */
+/** A jump of more than this many times the meter's previous increase is implausible as consumption. */
 const stepsMax = 10;
-/** The same, where other readings speak against a mistake or the usual step is a guess. */
+/**
+ * A stricter `stepsMax`, for cases in which other readings suggest that the jump is real, or the typical increase is
+ * only a guess.
+ */
 const sureStepsMax = 1000;
-/** A meter near 0 goes on after a jump, and has not started again, if the jump is this many times its steps on both sides. */
+/**
+ * Threshold for meters near 0, where falling back after a spike resembles a reset. A jump of more than this many times
+ * the increases before and after it is a spike.
+ */
 const youngJumpMin = 100;
 
-/** What is remembered of a meter. Each reading goes to `undo`, and then to `advance`. */
+/** The state of one meter. Pass each reading to `undo`, and then to `advance`. */
 export interface Meter {
-  /** The reading that it counts from. */
+  /** Baseline from which the next increase is counted. */
   from: number;
-  /** The last increase; 0 if it has only stood still. */
+  /** The last increase. 0 if the meter has only stood still, and `undefined` before either has happened. */
   step: number | undefined;
-  /** The reading before a restart, until the meter is there again. */
+  /** The last reading before a presumed reset. Cleared when the meter gets near that value again. */
   total: number | undefined;
-  /** The reading before the last increase, unless the meter has gone back since. */
+  /** The reading before the last increase. Cleared when the baseline is reset or rolled back. */
   before: number | undefined;
   /** The increase before the last one. */
   earlierStep: number | undefined;
 }
 
-/** If a reading shows that earlier ones were wrong, the meter goes back. Returns the use that it has counted for them. */
+/**
+ * Rolls the meter back if `reading` shows that earlier readings were wrong. Returns the consumption that was counted
+ * for them, which the caller must subtract.
+ */
 export function undo(meter: Meter, reading: number): number {
   const { from, total, before, step = 0 } = meter;
   if (total !== undefined && isBackAt(total, meter, reading)) {
@@ -35,19 +47,22 @@ export function undo(meter: Meter, reading: number): number {
     Object.assign(meter, { from: before, step: meter.earlierStep, before: undefined });
     return step;
   }
-  // A meter may say 0 or -1 until it has its first reading.
+  // A meter may report 0 or -1 until it has a real reading. The jump from there is not consumption.
   const isFirst = (before === 0 || before === -1) && (meter.earlierStep ?? 0) === 0;
   return isFirst && reading > from && step > sureStepsMax * (reading - from) ? step : 0;
 }
 
-/** Says whether the meter jumps back to its old total, so that its restart was a wrong reading. */
+/** Whether the meter jumps back to its old total, which shows that the presumed reset was a wrong reading. */
 function isBackAt(total: number, { from, step, before }: Meter, reading: number): boolean {
-  // Without an increase so far, the one since the old total stands for it.
+  // No increase is known yet, so compare with the increase since the old total.
   if (step === undefined) return reading > total && reading - from > sureStepsMax * (reading - total);
   return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : sureStepsMax) * step;
 }
 
-/** Says whether the meter falls back to where it was before a jump, and has not started again there. */
+/**
+ * Whether the meter falls back to its level before the last jump, which shows that the jump was a spike and this drop
+ * is not a reset.
+ */
 function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, reading: number): boolean {
   const rise = reading - before;
   const goesOn = rise > 0 && earlierStep > 0;
@@ -57,14 +72,14 @@ function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, read
   return least > 0 && Math.min(step, reading) > least;
 }
 
-/** Returns the use that a reading shows. */
+/** Applies a reading, and returns the consumption since the previous one. */
 export function advance(meter: Meter, reading: number): number {
   const { from } = meter;
   if (reading === from) meter.step ??= 0;
   if (reading === from || isNoise(from, reading)) return 0;
   meter.from = reading;
   if (reading < from) {
-    // A meter that falls has started again at 0.
+    // A drop that is not noise is a reset to 0.
     meter.total = from > 0 ? from : undefined;
     meter.before = undefined;
     return reading;
@@ -76,12 +91,15 @@ export function advance(meter: Meter, reading: number): number {
   return meter.step;
 }
 
-/** A meter says 0 or -1 also when it has no reading, so only the next reading above 0 shows whether it has started again. */
+/**
+ * Whether a drop is ignored. That includes a drop to 0 or below: meters also report 0 or -1 when they have no reading,
+ * so only the next positive reading can show a reset.
+ */
 function isNoise(before: number, reading: number): boolean {
   return reading < before && (isNear(before, reading) || (before > 0 && reading <= 0));
 }
 
-/** Says whether a reading differs from a total by no more than noise does. */
+/** Whether `reading` differs from `total` by no more than noise. */
 export function isNear(total: number, reading: number): boolean {
   return Math.abs(total - reading) <= noiseMax * Math.abs(total);
 }
