@@ -20,21 +20,25 @@ import type {
 import { HttpDatabase } from './http-database.js';
 import { digestOf, escapeText, readNumber, readText, valueToCells } from './rows.js';
 
-/** Each partition is a week, and is deleted as a whole. */
+/** Time span of one table partition. Old data expires by dropping whole partitions. */
 const weekMs = 604_800_000;
-/** The server refuses an insert for more than 100 partitions. */
+/** Maximum number of weeks in one insert. The server rejects an insert that touches more than 100 partitions. */
 const weeksAtOnce = 64;
 const pollMs = 200;
 
-/** Two tables of the engine ReplacingMergeTree, read with FINAL. It uses only what version 18 has too. */
+/**
+ * Stores a history in two ReplacingMergeTree tables, which are read with FINAL. Uses only features that ClickHouse 18
+ * has.
+ */
 export class ClickHouse implements HistoryDatabase {
   readonly countsMeters = true;
-  /** A mutation writes whole parts again, for one device as for many. */
+  /** Large, because a mutation rewrites whole parts, and so costs the same for one device as for many. */
   readonly removedAtOnce = 1000;
   readonly #place: DatabasePlace;
   readonly #http: HttpDatabase;
   readonly #readings: string;
   readonly #entries: string;
+  /** Whether the server supports the deduplication token setting. `undefined` until the first insert has checked. */
   #knowsToken: boolean | undefined;
 
   constructor(place: DatabasePlace) {
@@ -46,7 +50,7 @@ export class ClickHouse implements HistoryDatabase {
 
   async prepare(): Promise<void> {
     const create = async (table: string, columns: string, key: string): Promise<void> => {
-      // A user without the right to create tables can use existing ones.
+      // Check first, so that a user without permission to create tables can use existing ones.
       if ((await this.#run(`EXISTS TABLE ${table}`)).trim() === '1') return;
       const engine = `ReplacingMergeTree PARTITION BY intDiv(ms, ${weekMs}) ORDER BY (${key})`;
       await this.#run(`CREATE TABLE IF NOT EXISTS ${table} (${columns}) ENGINE = ${engine}`);
@@ -138,20 +142,23 @@ export class ClickHouse implements HistoryDatabase {
     return this.#http.close();
   }
 
-  /** Resolves with the devices that have rows. The server deletes in the background, and no second mutation begins while one runs. */
+  /**
+   * Starts a mutation that deletes the matching rows, unless the table already has one running. The server deletes in
+   * the background. Resolves with the devices that still have matching rows.
+   */
   async #remove(table: string, where: string): Promise<readonly string[]> {
     const mutations = await this.#select(`SELECT * FROM system.mutations WHERE ${isOf(table)} AND NOT is_done`);
     const rows = await this.#select(`SELECT DISTINCT device FROM \`${table}\` WHERE ${where}`);
     const left = rows.map((row) => readText(row['device']));
     if (left.length === 0) return left;
-    // Version 18 lacks this column.
+    // Version 18 does not have this column.
     const fault = mutations.map((mutation) => mutation['latest_fail_reason']).find(Boolean);
     if (typeof fault === 'string') throw new ClusterError('unavailable', `a mutation of ${table} fails: ${fault}`);
     if (mutations.length === 0) await this.#run(`ALTER TABLE \`${table}\` DELETE WHERE ${where}`);
     return left;
   }
 
-  /** The rows are binary, because the server rounds some numbers that it reads as text. */
+  /** Inserts rows in a binary format, because the server rounds some numbers when it parses them from text. */
   async #insert<Item extends { readonly timeMs: number }>(
     target: string,
     items: readonly Item[],
@@ -166,7 +173,8 @@ export class ClickHouse implements HistoryDatabase {
     }
     if (writers.size === 0) return undefined;
     this.#knowsToken ??= (await this.#select(clickHouseToken.findSql)).length > 0;
-    // A replicated table would skip a value that comes again after another one. From version 26.2 on, only a new token prevents that.
+    // Disable deduplication: a replicated table would skip an insert that restores an earlier value. From version 26.2
+    // on, only a fresh token prevents that.
     const parameters = { query: `INSERT INTO ${target} FORMAT RowBinary`, insert_deduplicate: '0' };
     for (const { bytes } of writers.values()) {
       const refusal = await this.#http.insert({
@@ -189,7 +197,7 @@ export class ClickHouse implements HistoryDatabase {
 
   #run(sql: string): Promise<string> {
     const parameters = {
-      // Otherwise an error can follow the status 200.
+      // Without this setting, an error can follow a 200 status.
       wait_end_of_query: '1',
       max_execution_time: String(Math.ceil(this.#place.timeoutMs / 1000)),
       max_query_size: String(Math.max(262_144, 4 * sql.length)),
@@ -198,7 +206,7 @@ export class ClickHouse implements HistoryDatabase {
   }
 }
 
-/** Writes the format RowBinary. */
+/** Encodes rows in ClickHouse's RowBinary format. */
 class RowWriter {
   readonly bytes = new ByteWriter(4096);
   readonly #cell = new Uint8Array(8);
@@ -254,7 +262,7 @@ function oneOf(column: string, texts: readonly string[]): string {
   return `${column} IN (${texts.map((text) => quote(text)).join()})`;
 }
 
-/** `prefix` ends with `.` or `/`. A range can use the key of the table. */
+/** Builds a prefix test as a range condition, which can use the table's key. `prefix` ends with `.` or `/`. */
 function beginsWith(column: string, prefix: string): string {
   const next = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
   return `(${column} >= ${quote(prefix)} AND ${column} < ${quote(next)})`;

@@ -7,21 +7,23 @@ import type { RecordedEvent } from '../intake/history-intake.js';
 import { setStream } from './set-stream.js';
 import { builtIn } from '../../../cluster/bus/subscribe-options.js';
 
-/** What is collected, and who gets it. */
 export interface EdgeCollection {
   readonly history: string;
   readonly topics: readonly string[];
-  /** Resolves when the queue of the bridge has the event. */
+  /** Passes an event to the history's bridge. Resolves when it is in the bridge's queue. */
   readonly send: (event: RecordedEvent) => Promise<void>;
 }
 
 const usual: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
-/** A queue that is full or away refuses each record. These attempts last for three days. */
+/**
+ * Retry policy of the consumer. A queue that is full or unavailable rejects every record, so the attempts last for
+ * three days.
+ */
 const retry = { attempts: 1000, backoff: '1s', backoffMax: '5m' } as const;
 
 /**
- * Collects the inboxes of the edges that have an embedded history of this name. A bridge hears only the bus, so a consumer passes the
- * records on. The result stops the consumer on this node.
+ * Collects the inboxes of the edges that have an embedded history of this name into a stream. A bridge only subscribes
+ * to the bus, so a consumer forwards the records to it. Resolves with a function that stops the consumer on this node.
  */
 export async function collectEdges(
   host: FeatureHost,
@@ -36,7 +38,7 @@ export async function collectEdges(
   );
 }
 
-/** Edges send nothing more. The records that wait stay. */
+/** Stops the edges from sending to this history. Records that were already collected stay in the stream. */
 export async function stopCollectingEdges(host: FeatureHost, history: string): Promise<void> {
   const { streams } = await host.use(streamsFeature);
   if (streams.definitionOf(nameOf(history)) !== undefined) await define(streams, history, []);

@@ -8,29 +8,35 @@ import { HeldDevices, type HoldingParts } from './held-devices.js';
 import type { DatabasePlace, HistoryDatabase, OpenDatabase } from './history-database.js';
 import { Removals } from './removals.js';
 
-/** The removals of one link. */
+/** The removal state of one link to the database. */
 export interface LinkRemovals {
   readonly removals: Removals;
   readonly held: HeldDevices;
 }
 
-/** What the end needs of its history. */
 export interface DatabaseEndOptions extends Pick<DatabasePlace, 'tables' | 'timeoutMs'>, HoldingParts {
   readonly findKeepMs: () => number;
-  /** Throws if the message is to become a dead letter. */
+  /** Converts a queue message. Throws if the message should become a dead letter. */
   readonly toChange: (message: BridgeMessage) => Change;
-  /** Gets the error of each attempt to delete old rows, or `undefined` after a success. */
+  /** Called after each attempt to delete expired rows, with the error, or with `undefined` on success. */
   readonly onExpiry: (error: unknown) => void;
-  /** Has the removals of each open link. */
+  /** The removal state of all open links. Each link adds and removes its own. */
   readonly links: Set<LinkRemovals>;
 }
 
+/** Interval between deletions of expired rows. */
 const expiryMs = 3_600_000;
-/** A batch waits this long for its new removals, and as long for the stream of held changes. Each gets at most a quarter of its deadline. */
+/**
+ * How long a batch waits for its new removals, and again for the stream of held changes. Each wait is also capped at a
+ * quarter of the batch's deadline.
+ */
 const removalWaitMs = 1000;
 const heldText = 'the earlier messages of a removed device are not written yet';
 
-/** Writes the messages of a history's bridge. It runs only at the leader of the queue, so it also deletes the old rows. */
+/**
+ * Creates the connector that writes the messages of a history's bridge to the database. It runs only on the leader of
+ * the queue, which makes it the one place that also deletes expired rows.
+ */
 export function createDatabaseEnd(open: OpenDatabase, findOptions: () => DatabaseEndOptions): BridgeEnd {
   return {
     configure(plan) {
@@ -82,14 +88,18 @@ function createLink(database: HistoryDatabase, options: DatabaseEndOptions, cont
   };
 }
 
-/** Resolves with the devices whose removal has to wait in the queue. Each other removal is finished or pending. */
+/**
+ * Starts the removals in a batch. Resolves with the devices whose removal must wait in the queue. Every other removal
+ * has finished or has become pending.
+ */
 async function beginRemovals(
   items: readonly Item<Change>[],
   { removals, held }: LinkRemovals,
   waitMs: number,
 ): Promise<ReadonlySet<string>> {
   const removed = new Set(items.flatMap(({ data }) => ('removed' in data ? [data.removed] : [])));
-  // Otherwise a message overtakes the removal of its key only if somebody has skipped that.
+  // If a device's removal is neither in this batch nor pending, a later message can only have got here because someone
+  // skipped that removal. Abandon it.
   for (const { message } of items) {
     if (!removed.has(message.key) && !held.has(message.key)) removals.abandon(message.key);
   }
@@ -109,7 +119,10 @@ async function beginRemovals(
   return waiting;
 }
 
-/** Says what is written now and what is set aside, and lets the rest wait in the queue. So no unfinished removal meets a later row. */
+/**
+ * Splits a batch into changes to write now (`free`) and changes to hold (`aside`), and leaves the rest in the queue.
+ * This ensures that an unfinished removal never deletes a row that came after it.
+ */
 function sortChanges(
   items: readonly Item<Change>[],
   waitingRemovals: ReadonlySet<string>,

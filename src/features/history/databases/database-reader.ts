@@ -10,34 +10,46 @@ import { readByTime } from './read-by-time.js';
 import { isExactRow, readNumber, readText, rowToEntry, rowToReading, rowToSummary } from './rows.js';
 import { type Stretch, toStretches } from './stretches.js';
 
-/** What one question may cost in a database, beside the deadline of each statement. */
+/** Limits on the cost of one query in a database, in addition to the deadline of each statement. */
 export const databaseLimits = {
-  /** Periods times devices in one statement. */
+  /** Maximum of periods times devices in one statement. */
   groupsAtOnce: 2000,
   devicesAtOnce: 100,
-  /** Summaries in the answer to one statement. */
+  /** Maximum number of summaries in the result of one statement. */
   rowsMax: 50_000,
-  /** Readings that a node adds up itself, where the database would not be exact. */
+  /** Maximum number of raw readings that the node aggregates itself, in cases where the database would not be exact. */
   readingsMax: 5_000_000,
   namesMax: 1_000_000,
 } as const;
 
-/** Runs a statement for a question. */
+/** Runs a statement on behalf of a query. */
 export type Ask = <Result>(statement: (database: HistoryDatabase) => Promise<Result>) => Promise<Result>;
 
-/** The summaries of some devices: by device, property and period. */
+/** Summaries by device, property and period index. */
 type Found = Map<string, Map<string, Map<number, Summary>>>;
 
-/** Answers one question with statements of a limited size. */
+/**
+ * Runs one query against a database, as a series of statements of bounded size. `DatabaseStore` creates a reader per
+ * query.
+ *
+ * The database computes the summaries, for a batch of devices and one stretch of equally long periods at a time. If a
+ * result has too many rows, the statement is split in half, first by devices and then by periods. Where the database
+ * would not be exact (numbers beyond 2^53, or `increase` in InfluxDB), the reader fetches the raw readings and
+ * aggregates them itself, up to `databaseLimits.readingsMax` per query.
+ */
 export class DatabaseReader {
   readonly #ask: Ask;
   readonly #countsMeters: boolean;
   readonly #removed: ReadonlySet<string>;
+  /** Number of raw readings that this query has needed so far. */
   #readings = 0;
-  /** Counts the single readings that the rest of the question needs. It runs before the first one is read. */
+  /**
+   * Counts the raw readings that the rest of the query needs, and throws if they exceed the limit. Runs once, before
+   * the first raw reading is fetched.
+   */
   #checkAhead: (() => Promise<void>) | undefined;
 
-  /** No answer has the devices that are `removed`. */
+  /** Devices in `removed` are omitted from all results. */
   constructor(ask: Ask, countsMeters: boolean, cancel: CancelToken, removed: ReadonlySet<string> = new Set()) {
     this.#removed = removed;
     this.#countsMeters = countsMeters;
@@ -62,9 +74,10 @@ export class DatabaseReader {
     const stretches = query.properties?.length === 0 ? [] : toStretches(query, groupsAtOnce);
     const step = Math.max(1, Math.min(devicesAtOnce, Math.floor(groupsAtOnce / query.startsMs.length)));
     let at = 0;
-    // The answer to a single statement has the whole count itself.
+    // A query of a single statement needs no extra count, because that statement's result has it.
     if (stretches.length > 1 || query.devices.length > step) {
-      // Where all numbers are read singly, the limit also keeps these statements short.
+      // If all numbers are fetched raw, the limit on readings also keeps the counting statements short, so they can
+      // cover more devices.
       const countStep = this.#addsAllNumbers(query) ? devicesAtOnce : step;
       this.#checkAhead = () =>
         this.#checkReadings({ ...query, devices: query.devices.slice(at) }, stretches, countStep);
@@ -105,7 +118,7 @@ export class DatabaseReader {
   async *readEntries(query: StoreEntryQuery): AsyncIterable<readonly HistoryEntry[]> {
     const { devices, kinds } = query;
     if (devices?.length === 0 || kinds.length === 0) return;
-    // A long list would not fit into a statement.
+    // A long list of devices would not fit into a statement, so the rows are filtered here instead.
     const wanted =
       devices !== undefined && devices.length > databaseLimits.devicesAtOnce ? new Set(devices) : undefined;
     const batches = readByTime(query, async (window) => {
@@ -125,7 +138,7 @@ export class DatabaseReader {
     return devices.filter((device) => !this.#removed.has(device));
   }
 
-  /** `undefined` if the rows are too many for one answer. */
+  /** Resolves with `undefined` if there are too many rows for one result. */
   async #askSummaries(query: StoreQuery, stretch: Stretch): Promise<readonly Row[] | undefined> {
     const { devices, aggregates } = query;
     const needsIncrease = aggregates.includes('increase');
@@ -158,7 +171,10 @@ export class DatabaseReader {
     }
   }
 
-  /** With the stretch as one period, the answer has one row for each device and property. */
+  /**
+   * Counts the raw readings that a stretch needs. It treats the stretch as one period, so the result has one row per
+   * device and property.
+   */
   async #countReadings(query: StoreQuery, stretch: Stretch): Promise<number> {
     const whole = { ...stretch, count: 1, everyMs: stretch.toMs - stretch.originMs };
     const rows = await this.#askSummaries({ ...query, aggregates: ['count'] }, whole);
@@ -167,7 +183,7 @@ export class DatabaseReader {
     }
     const { devices } = query;
     const half = devices.length >> 1;
-    // A device with too many properties for one answer is counted while it is summarized.
+    // A single device with too many properties for one result is counted later, while it is summarized.
     if (half === 0) return 0;
     const first = await this.#countReadings({ ...query, devices: devices.slice(0, half) }, stretch);
     return first + (await this.#countReadings({ ...query, devices: devices.slice(half) }, stretch));
@@ -193,7 +209,7 @@ export class DatabaseReader {
     for (const [device, properties] of inexact) await this.#addUp(device, properties, stretch, found);
   }
 
-  /** For devices with many properties. */
+  /** Splits a statement whose result was too large, which happens for devices with many properties. */
   async #summarizeHalves(query: StoreQuery, stretch: Stretch, found: Found): Promise<void> {
     const { devices } = query;
     if (devices.length > 1) {
@@ -216,6 +232,7 @@ export class DatabaseReader {
     return this.#summarize(query, { ...stretch, ...rest }, found);
   }
 
+  /** Summarizes the given properties of a device from their raw readings. */
   async #addUp(device: string, properties: ReadonlySet<string>, stretch: Stretch, found: Found): Promise<void> {
     for await (const readings of this.#readReadings(device, { ...stretch, properties: [...properties] })) {
       for (const { property, timeMs, value } of readings) {

@@ -25,23 +25,25 @@ import { type Ask, DatabaseReader } from './database-reader.js';
 import type { HistoryDatabase } from './history-database.js';
 import { removeTopic, writeTopic } from './queue-messages.js';
 
-/** What a store in a database is made of. */
 export interface DatabaseStoreParts {
   readonly clock: Clock;
   readonly bridge: FeatureBridge;
-  /** For questions and corrections. */
+  /** This node's own connection, for queries and corrections. */
   readonly database: HistoryDatabase;
   readonly keepMs: number;
 }
 
-/** A question waits this long for the queue. */
+/** How long a query waits for the queue to be written to the database. */
 const catchUpMs = 2000;
-/** A correction fails after this time, so it waits longer. */
+/** How long a correction waits for the queue. Longer than `catchUpMs`, because the correction fails afterwards. */
 const correctionWaitMs = 10_000;
-/** Keeps a message far below the size of a batch. */
+/** Approximate size limit of one queue message, far below the size of a batch. */
 const sentBytesMax = 65_536;
 
-/** A history in the user's database. The bridge writes and removes devices. Each node asks the database itself, and corrects its rows. */
+/**
+ * A history in the user's database. Writes and removals of devices go through the bridge's queue. Each node runs
+ * queries and corrections directly against the database.
+ */
 export class DatabaseStore implements HistoryStore {
   readonly #parts: DatabaseStoreParts;
   #prepared: Promise<void> | undefined;
@@ -54,7 +56,7 @@ export class DatabaseStore implements HistoryStore {
   async catchUp(): Promise<StoreCompleteness> {
     const { clock, bridge } = this.#parts;
     const askedMs = Math.floor(majorityMs(clock));
-    // The key of a message is its device, and only a removal lets a key wait.
+    // Messages are keyed by device, and only a removal blocks a key, so the waiting keys are the devices being removed.
     const { untilMs: sentUntilMs, waitingKeys: removed } = await bridge.awaitSent(catchUpMs);
     const completeUntilMs = Math.max(this.#completeUntilMs, Math.min(askedMs, sentUntilMs));
     this.#completeUntilMs = completeUntilMs;
@@ -100,7 +102,7 @@ export class DatabaseStore implements HistoryStore {
   }
 
   async write(points: readonly HistoryPoint[]): Promise<void> {
-    // A message has one device, so that it waits only for the removal of that device.
+    // Each message has a single device, so that only the removal of that device can block it.
     const messages = [...groupBy(points, ({ device }) => device).values()].flatMap((own) => cutIntoMessages(own));
     await Promise.all(messages.map((message) => this.#parts.bridge.send(writeTopic, message)));
   }
@@ -116,7 +118,10 @@ export class DatabaseStore implements HistoryStore {
     }
   }
 
-  /** Not every database can change a key, so it copies the rows. The old ones go only when all are there. */
+  /**
+   * Copies the rows to `target`, because not every database can update a key. The old rows are removed only after all
+   * are copied.
+   */
   async move(device: string, target: string, cancel: CancelToken): Promise<void> {
     await this.#requireSent([device, target]);
     const rename = <Row>(rows: readonly Row[]): Row[] => rows.map((row) => ({ ...row, device: target }));
@@ -126,7 +131,7 @@ export class DatabaseStore implements HistoryStore {
       throw new ClusterError('unavailable', `the database refuses rows of ${target}: ${refusal.reason}`);
     };
     const range = { devices: [device], fromMs: 0, toMs: readingLimits.timeMsMax };
-    // Also the rows that a grace period hides, because the removal takes them too.
+    // Read without `#clip`: the rows that a grace period hides must be copied too, because the removal deletes them.
     const reader = this.#read(cancel, undefined);
     for await (const points of reader.readPoints({ ...range, properties: undefined })) {
       await write({ points: rename(points), entries: [] });
@@ -137,7 +142,10 @@ export class DatabaseStore implements HistoryStore {
     await this.remove(device);
   }
 
-  /** A correction passes the queue, so nothing of these devices may wait there. */
+  /**
+   * Waits until the queue is written, and throws if it is not or if one of `devices` is being removed. A correction
+   * bypasses the queue, so no change of its devices may be waiting there.
+   */
   async #requireSent(devices: readonly string[]): Promise<void> {
     const { untilMs, waitingKeys } = await this.#parts.bridge.awaitSent(correctionWaitMs);
     const removed = devices.find((device) => waitingKeys.includes(device));
@@ -146,7 +154,10 @@ export class DatabaseStore implements HistoryStore {
     throw new ClusterError('unavailable', `${why}, so nothing was changed: try again later`, { ran: false });
   }
 
-  /** Databases delete old rows at different times, so no answer has them. */
+  /**
+   * Limits a range to the retention period. Databases delete expired rows at different times, so queries never return
+   * them.
+   */
   #clip<Range extends Pick<StoreRange, 'fromMs' | 'toMs'>>(range: Range): Range {
     const { clock, keepMs } = this.#parts;
     const fromMs = Math.ceil(Math.max(0, range.fromMs, majorityMs(clock) - keepMs));
@@ -163,9 +174,9 @@ export class DatabaseStore implements HistoryStore {
       await (this.#prepared ??= database.prepare());
       return await statement(database);
     } catch (error) {
-      // The tables may be gone.
+      // Prepare again next time, in case the tables were dropped.
       this.#prepared = undefined;
-      // The cause is left out, because it may quote a secret.
+      // The cause is omitted, because it may contain a secret.
       const text = `the database of the history: ${bridge.describe(error)}`;
       const code = error instanceof ClusterError ? error.code : undefined;
       if (code === 'deadline-exceeded') {

@@ -6,16 +6,19 @@ import type { Taken } from '../intake/history-intake.js';
 import { heldTopic, readHeld } from './queue-messages.js';
 import { setStream } from './set-stream.js';
 
-/** The rows of one message, which are all of one device. */
+/** The rows of one queue message, which all belong to one device. */
 export interface HeldChange {
   readonly device: string;
   readonly change: Taken;
 }
 
-/** The memory of the changes that are written together. */
+/** Heap size at which `read` ends a batch. */
 const batchBytes = 1_048_576;
 
-/** The stream in which changes wait for the removal of their device. It is made by the first one, with the limits and replicas of the queue. */
+/**
+ * The stream in which changes wait until the removal of their device has finished. The first append creates it, with
+ * the limits and replication of the queue.
+ */
 export class HeldChanges {
   readonly #streams: NodeStreams;
   readonly #name: string;
@@ -30,7 +33,7 @@ export class HeldChanges {
     return this.#streams.definitionOf(this.#name) !== undefined;
   }
 
-  /** Resolves with the sequence of each change. */
+  /** Resolves with the sequence number of each change. */
   async append(changes: readonly HeldChange[], queue: StreamDefinition): Promise<readonly number[]> {
     if (this.#defined === undefined || !this.exists) {
       const retention = { ...queue.retention, untilAcknowledged: true };
@@ -42,7 +45,10 @@ export class HeldChanges {
     return (await Promise.all(appends)).map(({ sequence }) => sequence);
   }
 
-  /** The changes of each device from its sequence in `starts` until now, in batches. `reached` gets the sequence behind the last change of each. */
+  /**
+   * Reads, in batches, the changes of each device in `starts` from its sequence number there up to now. Records in
+   * `reached` the sequence number after the last change of each device.
+   */
   async *read(
     starts: ReadonlyMap<string, number>,
     reached: Map<string, number>,
@@ -64,7 +70,7 @@ export class HeldChanges {
     if (batch.length > 0) yield batch;
   }
 
-  /** `undefined` if somebody has removed the stream. Rejects while it is only away. */
+  /** Resolves with `undefined` if the stream was removed. Rejects if it is only unavailable. */
   async findInfo(): Promise<StreamInfo | undefined> {
     try {
       return await (await this.#open()).info();
@@ -74,12 +80,12 @@ export class HeldChanges {
     }
   }
 
-  /** The sequence of the next change. */
+  /** Resolves with the sequence number that the next change will get. */
   async readNext(): Promise<number> {
     return (await (await this.#open()).info()).next ?? 1;
   }
 
-  /** Frees the space of the changes before this sequence. */
+  /** Lets the stream delete the changes before sequence number `needed`. */
   async trim(needed: number): Promise<void> {
     await (await this.#open()).consumer('database').acknowledge(needed - 1);
   }

@@ -12,15 +12,18 @@ import { pendingMax, type PendingRemoval, type PendingRemovals } from './pending
 import { heldTopic } from './queue-messages.js';
 import type { Removals } from './removals.js';
 
-/** What outlasts a link. */
+/** Dependencies of `HeldDevices`. They outlive any one link to the database. */
 export interface HoldingParts {
   readonly pending: PendingRemovals;
   readonly held: HeldChanges;
-  /** False while the pending removals could be ignored or lost: a node of an earlier release could take over the queue, or the queue can merge. */
+  /**
+   * Whether changes may be held. False while pending removals could be ignored or lost: if a node of an earlier release
+   * could take over the queue, or if diverged replicas of the queue can be merged.
+   */
   readonly mayHold: () => boolean;
-  /** Gets what has happened to the stream of held changes, and the devices that may have lost some. */
+  /** Reports what happened to the stream of held changes, and which devices may have lost changes. */
   readonly onLoss: (cause: string, devices: readonly string[]) => void;
-  /** A short text for an error, without secrets. */
+  /** Formats an error as a short message without secrets. */
   readonly describe: (error: unknown) => string;
 }
 
@@ -28,8 +31,20 @@ const lookMs = 2000;
 const fullText = 'is full, and has dropped its oldest reports';
 
 /**
- * The devices with a pending removal, for one link. Their later changes go to a stream, and from there to the database when the old rows are
- * gone. Only the end of both is stored: the next link deletes again, and writes all held changes again.
+ * Keeps a slow removal of a device from blocking the bridge's queue. The connector creates one instance per link to the
+ * database.
+ *
+ * A removal that does not finish quickly leaves the queue and becomes *pending* (`add`). Later changes of its device
+ * are *held* in a stream (`hold`), so that the removal cannot delete them. A periodic poll then takes the device
+ * through these stages:
+ *
+ * 1. Deleting: `Removals` deletes its old rows.
+ * 2. Writing: its held changes are written to the database, while new ones are still appended to the stream.
+ * 3. Catching up: its new changes wait in the queue, while the last held ones are written.
+ * 4. Released: the pending removal is dropped, and the stream is trimmed.
+ *
+ * No held change is written while rows of its device may still be deleted. Only the release is stored, not the stages
+ * before it, so the next link deletes again and rewrites all held changes.
  */
 export class HeldDevices {
   readonly #parts: HoldingParts;
@@ -37,18 +52,26 @@ export class HeldDevices {
   readonly #removals: Removals;
   readonly #context: Pick<BridgeContext, 'clock' | 'cancel'>;
   readonly #log: LimitedLog;
-  /** Their held changes are being written. */
+  /** Devices whose held changes are being written to the database. */
   #writing: ReadonlySet<string> = new Set();
-  /** Their new changes wait in the queue, or a busy device would never catch up. */
+  /**
+   * True while new changes of the devices in `#writing` must wait in the queue. Otherwise a busy device would never
+   * catch up.
+   */
   #isCatchingUp = false;
+  /** The latest append to the stream of held changes. Never rejects. */
   #appending: Promise<unknown> = Promise.resolve();
+  /** True while a poll writes or trims. Polls that start meanwhile only keep the removals going. */
   #isRunning = false;
+  /** True if the stream may contain changes that are no longer needed. */
   #isTrimDue = true;
-  /** The id of the stream at the last look, or an empty text if it was removed. `undefined` while no change is held. */
+  /**
+   * Id of the stream at the last poll, or an empty string if it had been removed. `undefined` while no change is held.
+   */
   #streamId: string | undefined;
   #fault: string | undefined;
 
-  /** Works until the link ends. */
+  /** Starts polling, which continues until the link closes. */
   constructor(
     parts: HoldingParts,
     database: Pick<HistoryDatabase, 'write'>,
@@ -65,7 +88,7 @@ export class HeldDevices {
     void this.#look();
   }
 
-  /** Why held changes cannot be written. */
+  /** Why held changes cannot be written, or `undefined` if the last poll succeeded. */
   get fault(): string | undefined {
     return this.#fault;
   }
@@ -74,19 +97,25 @@ export class HeldDevices {
     return this.#parts.pending.all.has(device);
   }
 
-  /** Whether `hold` takes a change of this device now. */
+  /** Whether `hold` currently accepts a change of this device. */
   takes(device: string): boolean {
     return this.has(device) && !(this.#isCatchingUp && this.#writing.has(device)) && this.#parts.mayHold();
   }
 
-  /** Takes over an unfinished removal from the queue, unless it has to wait there. */
+  /**
+   * Makes an unfinished removal pending, so that it can leave the queue. Does nothing if it must wait there, which the
+   * caller checks with `has`.
+   */
   add(device: string): void {
     const { pending, mayHold } = this.#parts;
     if (this.#context.cancel.cancelled || pending.all.size >= pendingMax || !mayHold()) return;
     pending.all.set(device, { from: 0, isSkipped: false });
   }
 
-  /** A further removal of a held device voids its changes. Returns false if it has to wait in the queue, as it does while those are written. */
+  /**
+   * Restarts a pending removal for another removal of the same device, which discards its held changes. Returns false
+   * if the new removal must wait in the queue, as it must while those changes are being written.
+   */
   renew(device: string): boolean {
     if (this.#writing.has(device) || !this.#parts.mayHold()) return false;
     this.#parts.pending.all.set(device, { from: 0, isSkipped: false });
@@ -95,7 +124,10 @@ export class HeldDevices {
     return true;
   }
 
-  /** Resolves with the reason if the changes have to wait in the queue. Calls MUST NOT overlap. */
+  /**
+   * Appends changes to the stream. Resolves with a reason if that fails and they must wait in the queue. Calls MUST NOT
+   * overlap.
+   */
   hold(changes: readonly HeldChange[], timeoutMs: number): Promise<string | undefined> {
     const appending = this.#append(changes, timeoutMs).catch((cause: unknown) => {
       const error = this.#parts.describe(cause);
@@ -114,7 +146,7 @@ export class HeldDevices {
     this.#checkOpen();
     for (const [at, { device }] of changes.entries()) {
       const [removal, sequence = 0] = [pending.all.get(device), sequences[at]];
-      // The sequences begin again if somebody has removed the stream.
+      // A lower sequence number means that the stream was removed and has started over.
       if (removal !== undefined && (removal.from === 0 || sequence < removal.from)) removal.from = sequence;
     }
   }
@@ -144,7 +176,10 @@ export class HeldDevices {
     this.#isRunning = false;
   }
 
-  /** Tells of held changes that their stream no longer has. Each `from` moves behind them, so that they are counted once. */
+  /**
+   * Reports held changes that are no longer in the stream. Advances each `from` past them, so that they are counted
+   * only once.
+   */
   async #findLosses(): Promise<void> {
     const { pending, held, onLoss } = this.#parts;
     const listBefore = (first: number): [string, PendingRemoval][] =>
@@ -169,7 +204,7 @@ export class HeldDevices {
     );
   }
 
-  /** Returns the devices of which no more rows will be deleted. */
+  /** Requests the pending removals that are unfinished. Returns the devices for which no more rows will be deleted. */
   #askRemovals(): string[] {
     const removals = this.#removals;
     const asked: string[] = [];
@@ -185,6 +220,7 @@ export class HeldDevices {
     return ended;
   }
 
+  /** Writes the held changes of devices whose deletion has ended, and drops their pending removals. */
   async #release(devices: readonly string[]): Promise<void> {
     const { pending } = this.#parts;
     const positions = new Map<string, number>();
@@ -214,7 +250,7 @@ export class HeldDevices {
     for await (const changes of held.read(starts, positions, onGap)) await this.#write(changes);
   }
 
-  /** Writes halves until the refused changes are found. */
+  /** Writes changes. If the database rejects them, bisects the batch to find the rejected ones, and discards those. */
   async #write(changes: readonly Taken[]): Promise<void> {
     this.#checkOpen();
     const refusal = await this.#database.write(joinChanges(changes));
@@ -227,7 +263,10 @@ export class HeldDevices {
     await this.#write(changes.slice(half));
   }
 
-  /** A crash must not bring back a removal whose changes are gone, so the state is stored first. */
+  /**
+   * Trims the stream. The pending removals are stored first, because a crash must not bring back a removal whose held
+   * changes are gone.
+   */
   async #trim(): Promise<void> {
     const { pending, held } = this.#parts;
     const next = await held.readNext();
@@ -239,7 +278,7 @@ export class HeldDevices {
     this.#isTrimDue = false;
   }
 
-  /** The state may belong to the next link by now. */
+  /** Throws if the link has closed, because the shared state may already belong to the next link. */
   #checkOpen(): void {
     if (this.#context.cancel.cancelled) throw new ClusterError('cancelled', 'the link to the database has ended');
   }

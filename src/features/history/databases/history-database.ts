@@ -4,10 +4,10 @@ import type { Refusal } from '../../bridges/api/feature-bridge.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.js';
 import type { DeviceRange } from '../history-store.js';
 
-/** A row of an answer, by the names of its columns. `rows.ts` reads it. */
+/** A result row, keyed by column name. `rows.ts` has the functions that parse it. */
 export type Row = Readonly<Record<string, unknown>>;
 
-/** One row of the table of readings. */
+/** One row of the readings table. */
 export interface Reading {
   readonly device: string;
   readonly property: string;
@@ -15,85 +15,100 @@ export interface Reading {
   readonly value: HistoryValue;
 }
 
-/** What a batch writes. No reading and no entry is in it twice. */
+/** The rows that one batch writes. Contains no duplicate readings or entries. */
 export interface Changes {
   readonly readings: readonly Reading[];
   readonly entries: readonly HistoryEntry[];
 }
 
-/** The first rows of a range of time. */
+/** Selects the first `limit` rows of a time range. */
 export interface Window {
   readonly fromMs: number;
-  /** Not included. */
+  /** Exclusive. */
   readonly toMs: number;
   readonly limit: number;
 }
 
-/** Selects readings. No list is empty. */
+/** Selects readings. The lists are never empty. */
 export interface ReadingFilter extends Window {
   readonly devices: readonly string[];
   readonly properties: readonly string[] | undefined;
 }
 
-/** Asks for summaries of periods of one length. The range may cut the first and the last one. */
+/** Selects summaries of equally long periods. The range may cover only part of the first and the last period. */
 export interface SummaryFilter extends ReadingFilter {
   /** The start of period 0. */
   readonly originMs: number;
   readonly everyMs: number;
-  /** Without it, the columns `first_…` and `last_…` may be missing, except for the times. */
+  /**
+   * Whether the first and last values are needed. If false, the columns `first_…` and `last_…` may be missing, except
+   * for the times.
+   */
   readonly needsEnds: boolean;
   readonly needsIncrease: boolean;
 }
 
-/** Selects entries. No list is empty. */
+/** Selects entries. The lists are never empty. */
 export interface EntryFilter extends Window {
   readonly devices: readonly string[] | undefined;
   readonly kinds: readonly HistoryEntryKind[];
   readonly name: string | undefined;
 }
 
-/** The statements of one kind of database. It connects when it is needed, and each statement has a deadline. */
+/**
+ * The operations that each kind of database implements. An implementation connects on demand, and gives each statement
+ * a deadline.
+ */
 export interface HistoryDatabase {
-  /** False if `summarize` never has the column `increase`. */
+  /** Whether `summarize` can compute the column `increase`. */
   readonly countsMeters: boolean;
-  /** The most devices for one call of `remove`. */
+  /** Maximum number of devices in one call of `remove`. */
   readonly removedAtOnce: number;
-  /** Creates the tables that are missing. Several nodes may do that at once. */
+  /** Creates any missing tables. Several nodes may call this concurrently. */
   prepare(): Promise<void>;
-  /** Doing it twice MUST change nothing. Resolves with the reason if the server refuses a row; rejects if the server is at fault. */
+  /**
+   * Writes rows, and MUST be idempotent. Resolves with a refusal if the server rejects a row, and rejects if the server
+   * itself fails.
+   */
   write(changes: Changes): Promise<Refusal | undefined>;
-  /** One step in deleting all rows of these devices, for which nobody writes meanwhile. Resolves with those that need a further step. */
+  /**
+   * Runs one step of deleting all rows of these devices. Nothing is written for them meanwhile. Resolves with the
+   * devices that need another step.
+   */
   remove(devices: readonly string[]): Promise<readonly string[]>;
-  /** One step in deleting readings. Resolves with true if none is left. */
+  /** Runs one step of deleting readings. Resolves with true if none are left. */
   removeRange(range: DeviceRange): Promise<boolean>;
-  /** Deletes rows before this time. Some may stay until a later call. */
+  /** Deletes rows older than `beforeMs`. Some may remain until a later call. */
   expire(beforeMs: number): Promise<void>;
-  /** Rows with `device`, in any order and with repetitions. Each name begins with `prefix`. */
+  /**
+   * Returns rows with the column `device`, for the names that begin with `prefix`. The rows are unordered and may
+   * repeat.
+   */
   listDevices(prefix: string, limit: number): Promise<readonly Row[]>;
-  /** Rows for `rowToSummary`, in any order. They need not be exact for numbers beyond 2^53. */
+  /** Returns unordered rows for `rowToSummary`. They need not be exact for numbers beyond 2^53. */
   summarize(filter: SummaryFilter): Promise<readonly Row[]>;
-  /** Rows for `rowToReading`, by time. */
+  /** Returns rows for `rowToReading`, ordered by time. */
   readReadings(filter: ReadingFilter): Promise<readonly Row[]>;
-  /** Rows for `rowToEntry`, by time. */
+  /** Returns rows for `rowToEntry`, ordered by time. */
   readEntries(filter: EntryFilter): Promise<readonly Row[]>;
-  /** Ends the statements that run. */
+  /** Aborts the running statements. */
   close(): Promise<void>;
 }
 
-/** The names of the tables. They have only letters, digits, `_` and `-`. */
+/** Table names. They contain only letters, digits, `_` and `-`. */
 export interface Tables {
   readonly readings: string;
   readonly entries: string;
 }
 
-/** Where a database is. */
+/** How to reach the database of a history, and which tables to use. */
 export interface DatabasePlace {
   readonly clock: Clock;
-  /** Gives the current secrets. */
+  /** Resolves with the server's address and the current secrets. */
   readonly openServer: () => Promise<BridgeServer>;
   readonly tables: Tables;
   readonly timeoutMs: number;
 }
 
-/** Opens nothing yet. */
+/** Creates a `HistoryDatabase` without connecting yet. */
 export type OpenDatabase = (place: DatabasePlace) => HistoryDatabase;

@@ -5,25 +5,27 @@ import { type HttpAnswer, HttpClient } from '../../../io/http-client/http-client
 import { firstHost, type Refusal, toError, toRefusal } from '../../bridges/api/feature-bridge.js';
 import type { DatabasePlace } from './history-database.js';
 
-/** What differs between the databases that speak HTTP. */
+/** The settings that differ between the databases with an HTTP API. */
 export interface HttpDialect {
-  /** The port without TLS, and with it. */
+  /** Default ports without and with TLS. */
   readonly ports: readonly [plain: number, secure: number];
-  /** The parameter that names the database. */
+  /** Name of the query parameter that selects the database. */
   readonly parameter: string;
 }
 
-/** One request. */
 export interface DatabaseRequest {
   readonly path: string;
   readonly parameters: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array;
   readonly contentType?: string;
-  /** @defaultValue that of the place */
+  /** @defaultValue `DatabasePlace.timeoutMs` */
   readonly timeoutMs?: number | undefined;
 }
 
-/** Posts to a database. The last part of the path in its address is the name of the database, and the rest is the path of a proxy. */
+/**
+ * Sends POST requests to a database. The last segment of the URL path is the database name, and anything before it is
+ * the path prefix of a proxy.
+ */
 export class HttpDatabase {
   readonly #place: DatabasePlace;
   readonly #dialect: HttpDialect;
@@ -34,20 +36,20 @@ export class HttpDatabase {
     this.#dialect = dialect;
   }
 
-  /** Resolves with the text of the answer. */
+  /** Resolves with the response body. Rejects for a status of 300 or above. */
   async ask(request: DatabaseRequest): Promise<string> {
     const answer = await this.#post(request);
     if (answer.status >= 300) throw toError(answer, this.#place.clock.wallMs());
     return answer.text;
   }
 
-  /** See `HistoryDatabase.write`. */
+  /** Sends rows, with the result that `HistoryDatabase.write` specifies. */
   async insert(request: DatabaseRequest): Promise<Refusal | undefined> {
     const answer = await this.#post(request);
     if (answer.status < 300) return undefined;
     const wallMs = this.#place.clock.wallMs();
     const refusal = toRefusal(answer, wallMs);
-    // The rows always have the same form, so one of them is no likely cause.
+    // All rows have the same form, so an unclear error is unlikely to be caused by one of them.
     if (refusal.kind === 'unclear') throw toError(answer, wallMs);
     return refusal;
   }

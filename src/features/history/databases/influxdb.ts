@@ -18,22 +18,28 @@ import type {
 import { HttpDatabase } from './http-database.js';
 import { digestOf, escapeText, isExactRow, readNumber, valueToCells } from './rows.js';
 
-/** A tag cannot be empty. No device has this name, because it lacks a slash. */
+/**
+ * Tag value for entries without a device, since a tag cannot be empty. It has no slash, so it is never a device name.
+ */
 const noDevice = '-';
-/** The server deletes shard by shard, and goes on when its client gives up. It could then delete what is written afterwards. */
+/**
+ * Timeout of a `DELETE`. It is long because the server deletes shard by shard, and continues after the client times
+ * out. It could then delete rows that are written later.
+ */
 const deleteTimeoutMs = 3_600_000;
 
-/** Two measurements, written as lines and read with InfluxQL. */
+/** Stores a history in two measurements, which are written in the line protocol and read with InfluxQL. */
 export class InfluxDb implements HistoryDatabase {
-  /** InfluxQL cannot add the value after a fall in place of the difference. */
+  /** InfluxQL cannot express `increase`, which counts the new value instead of the difference after a meter resets. */
   readonly countsMeters = false;
-  /** Conditions in one statement. The server reads them by recursion. */
+  /** Each device adds a condition to the statement, and the server parses conditions recursively. */
   readonly removedAtOnce = 100;
   readonly #http: HttpDatabase;
   readonly #tables: Tables;
   readonly #place: DatabasePlace;
+  /** Writes in flight. Expiry waits for them. */
   readonly #writes = new Set<Promise<unknown>>();
-  /** Writes wait for it. It never rejects. */
+  /** The latest expiry, for which writes wait. Never rejects. */
   #expiry: Promise<unknown> = Promise.resolve();
 
   constructor(place: DatabasePlace) {
@@ -42,7 +48,7 @@ export class InfluxDb implements HistoryDatabase {
     this.#tables = place.tables;
   }
 
-  /** The first point makes a measurement, so this only checks the login and the database. */
+  /** Only checks the login and the database, because a measurement is created by its first point. */
   async prepare(): Promise<void> {
     await this.#select(`SELECT ms FROM "${this.#tables.readings}" WHERE time < 0ms LIMIT 1`);
   }
@@ -72,8 +78,9 @@ export class InfluxDb implements HistoryDatabase {
   }
 
   /**
-   * A `DELETE` drops the series without points from the index. InfluxDB 1.6 counts among them a series whose first point is being written, and
-   * then hides that point until the next one arrives. So writes pause, but not so long that their batch fails.
+   * Deletes old points, and pauses writes meanwhile, though not long enough to fail their batch. A `DELETE` drops empty
+   * series from the index. InfluxDB 1.6 also drops a series whose first point is being written, and then hides that
+   * point until the next one arrives.
    */
   expire(beforeMs: number): Promise<void> {
     const { clock, timeoutMs } = this.#place;
@@ -104,7 +111,8 @@ export class InfluxDb implements HistoryDatabase {
     const ends = cells.map((cell) => `first("${cell}") AS first_${cell}, last("${cell}") AS last_${cell}`);
     const counts = 'count(ms) AS readings, min(ms) AS first_ms, max(ms) AS last_ms';
     const all = await select([counts, 'min(number) AS low, max(number) AS high', ...ends], '');
-    // One statement, so that the mean is right while reports arrive. JSON has no infinite sum, so the server would fail at huge numbers.
+    // Count and sum come from one statement, so that the mean is right while reports arrive. Huge numbers are excluded,
+    // because the server fails on an infinite sum, which JSON cannot represent.
     const small = await select(
       ['count(number) AS numbers, min(number) AS low, max(number) AS high, sum(number) AS total'],
       ` AND "type" != 'text' AND number < 10000000000000000.0 AND number > -10000000000000000.0`,
@@ -151,7 +159,7 @@ export class InfluxDb implements HistoryDatabase {
     }
   }
 
-  /** The rows of all series, each with the tags of its series. */
+  /** Runs a statement, and returns the rows of all series, each with the tags of its series. */
   async #select(q: string, timeoutMs?: number): Promise<readonly Row[]> {
     const body = new URLSearchParams({ q }).toString();
     const contentType = 'application/x-www-form-urlencoded';
@@ -188,21 +196,28 @@ function keyOf({ device, property, time }: Row): string {
   return JSON.stringify([device, property, time]);
 }
 
-/** A new point replaces only the fields that it has, so each has all. A period has no time of its first point without `ms`. */
+/**
+ * Formats a reading as a line, without the measurement. Every point has all fields, because an overwrite only replaces
+ * the fields that it has. The field `ms` repeats the time, since aggregates could not otherwise return the time of a
+ * period's first point.
+ */
 function readingToLine({ device, property, timeMs, value }: Reading): string {
   const { type, number = 0, text = '' } = valueToCells(value, escapeField);
   const cells = `ms=${timeMs}i,number=${number},text=${toField(text)},type="${type}"`;
   return `,device=${toTag(device)},property=${toTag(property)} ${cells} ${BigInt(timeMs) * 1_000_000n}`;
 }
 
-/** A series has one point at a time. The nanoseconds come from the value, because a tag would make a series for each entry. */
+/**
+ * Formats an entry as a line, without the measurement. A series has one point per timestamp, so a hash of the value
+ * supplies the nanoseconds. A tag with the hash would create a series for each entry.
+ */
 function entryToLine({ device, timeMs, kind, name, value }: HistoryEntry): string {
   const json = JSON.stringify(value);
   const time = BigInt(timeMs) * 1_000_000n + BigInt(digestOf(json) % 1_000_000);
   return `,device=${toTag(device || noDevice)},kind=${kind},name=${toTag(name)} value=${toField(escapeField(json))} ${time}`;
 }
 
-/** Lines have no escape for a line break, and none for a backslash at the end of a tag. */
+/** The line protocol cannot escape a line break, or a backslash at the end of a tag. */
 function escapeTag(text: string): string {
   return escapeText(text, /[\p{Cc}\\␛]/gu);
 }

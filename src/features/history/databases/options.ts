@@ -27,7 +27,9 @@ const queueFields = fields({
   copies: count({ most: 3 }),
 });
 
-/** The field `database` of a history. A bridge gets these fields, and `table` stays here. */
+/**
+ * The `database` field of a history. All of its fields except `type` and `table` are passed to the history's bridge.
+ */
 export const databaseFields = fields({
   /** The kind of database. TimescaleDB is `postgresql`. */
   type: choice(['postgresql', 'clickhouse', 'influxdb'], { usual: 'postgresql' }),
@@ -47,5 +49,5 @@ export const databaseFields = fields({
   queue: queueFields,
 });
 
-/** The field `database` after its check. */
+/** The `database` field after validation. */
 export interface DatabaseSettings extends Resolved<typeof databaseFields> {}

@@ -3,30 +3,37 @@ import { ClusterError } from '../../../base/errors.js';
 import type { EndState, EndStateOwner } from '../../bridges/api/feature-bridge.js';
 import { removeTopic } from './queue-messages.js';
 
-/** A removal that has left the queue before its end. */
+/** A removal of a device that has left the queue before it finished. */
 export interface PendingRemoval {
-  /** The sequence in the stream of held changes at which those of its device begin, or 0 if it has none. */
+  /** Sequence number of the device's first change in the stream of held changes, or 0 if it has none. */
   from: number;
-  /** The rest of the old rows stay. */
+  /** True if the removal was abandoned, so that the remaining old rows stay in the database. */
   isSkipped: boolean;
 }
 
 type StoredRemoval = readonly [device: string, from: number, isSkipped: boolean];
 
-/** Each write of the position of the queue has all of them. Further removals wait in the queue. */
+/**
+ * Maximum number of pending removals, since all are stored with every write of the queue's position. Further removals
+ * wait in the queue.
+ */
 export const pendingMax = 10_000;
 
-/** What the pending removals need of their history. */
 export interface PendingParts {
-  /** Whether the rows of a device are gone, so that only its held changes are left to do. */
+  /** Whether the rows of a device are deleted, so that only its held changes remain to be written. */
   readonly isDeleted: (device: string) => boolean;
-  /** Gets the devices whose removal is given up, because an earlier release may have written later rows of them. */
+  /**
+   * Called with the devices whose removal is abandoned because an earlier release may have written newer rows for them.
+   */
   readonly onOutdated: (devices: readonly string[]) => void;
 }
 
-/** The pending removals of a history, which its bridge stores; see docs/reference/formats.md. */
+/**
+ * The pending removals of a history. Its bridge stores them with the position of the queue; see
+ * docs/reference/formats.md.
+ */
 export class PendingRemovals implements EndState {
-  /** By device, the oldest first. */
+  /** Pending removals by device, oldest first. */
   readonly all = new Map<string, PendingRemoval>();
   readonly #parts: PendingParts;
   #owner: EndStateOwner | undefined;

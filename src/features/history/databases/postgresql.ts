@@ -29,7 +29,8 @@ export async function loadPostgresql(): Promise<OpenDatabase> {
       connectionsMax: 4,
       connect: async (handle) => {
         const login = await serverToLogin(await openServer(), databasePorts.postgresql, undefined);
-        // A function, because for an empty password the client would send that of this machine's environment.
+        // Pass the password as a function. Given an empty string, the client would use the password from the process
+        // environment.
         const client = await connect(login, handle, () => handle.destroy(), { password: () => login.password });
         return {
           run: async (text, values) => {
@@ -44,35 +45,47 @@ export async function loadPostgresql(): Promise<OpenDatabase> {
   };
 }
 
+/** SQL expression for the column `time` in milliseconds since the epoch. */
 const ms = 'round(extract(epoch FROM time) * 1000)::float8';
 const decompressedMax = 'timescaledb.max_tuples_decompressed_per_dml_transaction';
+/** Settings that are sent before each of our statements. */
 const settings = [
-  // Compiling a plan takes longer than most of these statements, and a server may be set to round numbers.
+  // JIT compilation takes longer than most of these statements, and a server may be configured to round floats.
   'SET LOCAL jit = off; SET LOCAL extra_float_digits = 3;',
-  // Our statements change few rows, but TimescaleDB may decompress those of all devices around them. At its limit it would refuse them for ever.
+  // Our statements change few rows, but TimescaleDB may decompress the neighbouring rows of all devices. With its limit
+  // in place, such a statement would fail forever.
   `SELECT set_config('${decompressedMax}', '0', true) WHERE current_setting('${decompressedMax}', true) IS NOT NULL;`,
 ].join('');
-/** Only the statement of a removal begins like this. */
+/** Prefix that identifies the statement of a removal. No other statement begins with it. */
 const removalStart = 'DELETE ';
-/** Few removals run at once, so one whose rows are locked must fail soon and leave its place. Fewer rows would not help it. */
+/**
+ * Sets the lock timeout of a removal. Few removals run concurrently, so one whose rows are locked must fail quickly and
+ * free its slot. Deleting fewer rows would not help it.
+ */
 const lockLimit = (timeoutMs: number): string =>
   `SET LOCAL lock_timeout = ${Math.ceil(Math.min(1000, timeoutMs / 8))};`;
-/** The rows that one statement deletes. */
+/** Initial and maximum number of rows that one statement deletes. */
 const stepRows = { first: 1000, most: 50_000 };
-/** A wrong value, a constraint, a key that is too long for its index. */
+/** SQLSTATE codes that blame a row: an invalid value, a violated constraint, or a key too long for its index. */
 const rowStates = /^(?:2[23]...|54000)$/;
 
+/**
+ * Stores a history in two tables of PostgreSQL or TimescaleDB. Writes are upserts, so they can be repeated. Removals
+ * and expiry delete in steps, whose size adapts so that each statement meets its deadline (see `#throttle`).
+ * Hypertables expire by dropping chunks instead.
+ */
 class Postgresql implements HistoryDatabase {
   readonly countsMeters = true;
-  /** So a device whose rows are locked or protected keeps no other one. */
+  /** One device per call, so that a device whose rows are locked or protected does not block others. */
   readonly removedAtOnce = 1;
   readonly #pool: DatabasePool;
   readonly #tables: Tables;
   readonly #readings: string;
   readonly #entries: string;
   readonly #clock: Clock;
-  /** A step that takes less may grow. */
+  /** After a delete step that took less than this, the step size doubles. */
   readonly #quickMs: number;
+  /** Number of rows that the next delete step covers. Shared by removals and expiry. */
   #stepRows = stepRows.first;
 
   constructor(pool: DatabasePool, tables: Tables, clock: Clock, timeoutMs: number) {
@@ -104,7 +117,8 @@ class Postgresql implements HistoryDatabase {
       await this.#write(changes);
       return undefined;
     } catch (error) {
-      // A table that the user has split may lack a partition for all new rows.
+      // A missing partition is not an error of one row: if the user has partitioned the table, it may affect all new
+      // rows.
       const isRow =
         rowStates.test(String(readField(error, 'code'))) && readField(error, 'routine') !== 'ExecFindPartition';
       if (!isRow) throw error;
@@ -146,7 +160,7 @@ class Postgresql implements HistoryDatabase {
   }
 
   async listDevices(prefix: string, limit: number): Promise<readonly Row[]> {
-    // It jumps through the index from each name to the next. DISTINCT would read all rows.
+    // The recursive query skips through the index from each name to the next. DISTINCT would read all rows.
     const list = (table: string): Promise<readonly Row[]> => {
       const next = (condition: string): string =>
         `(SELECT device FROM ${table} WHERE device ${condition} ORDER BY device LIMIT 1)`;
@@ -162,7 +176,7 @@ class Postgresql implements HistoryDatabase {
   summarize(filter: SummaryFilter): Promise<readonly Row[]> {
     const { originMs, everyMs, needsEnds, needsIncrease, limit } = filter;
     const { where, values } = selectReadings(filter);
-    // A sum beyond the range of its type would be an error.
+    // Huge numbers are excluded from sums, because an overflow would fail the statement.
     const small = `CASE WHEN abs(number) < 1e16 THEN number END`;
     const period = `floor((date_part('epoch', time - '${timeToText(originMs)}'::timestamptz) * 1000 + 0.5) / ${everyMs})`;
     let rows = `SELECT device, property, time, number, ${small} AS small, ${period} AS period FROM ${this.#readings} WHERE ${where}`;
@@ -219,7 +233,10 @@ class Postgresql implements HistoryDatabase {
     return this.#pool.close();
   }
 
-  /** One transaction, so no other node sees the table without its index. A user without the right to create tables can use existing ones. */
+  /**
+   * Creates a table and its index in one transaction, so that no other node sees the table without the index. It checks
+   * first, so that a user without permission to create tables can use existing ones.
+   */
   async #create(table: string, columns: string, index: string): Promise<void> {
     const exists = async (): Promise<boolean> =>
       (await this.#run('SELECT 1 WHERE to_regclass($1) IS NOT NULL', `"${table}"`)).length > 0;
@@ -229,12 +246,15 @@ class Postgresql implements HistoryDatabase {
       statements.push(toHypertableSql({ schema: String(schema), version: String(version) }, table, 'time'));
     }
     await this.#run(statements.join(';')).catch(async (error: unknown) => {
-      // Another node may have been faster.
+      // Another node may have created the table concurrently.
       if (!(await exists())) throw error;
     });
   }
 
-  /** Resolves with true if no row is left. A step ends at a time, because a compressed row of TimescaleDB has no `ctid`. */
+  /**
+   * Deletes the oldest matching rows. Resolves with true if none are left. A step is bounded by a timestamp, because
+   * compressed rows in TimescaleDB have no `ctid`.
+   */
   #removeStep(table: string, { where, values: given }: Pick<Conditions, 'where' | 'values'>): Promise<boolean> {
     return this.#throttle(async (rows) => {
       const nth = `SELECT time FROM ${table} WHERE ${where} ORDER BY time OFFSET ${rows - 1} LIMIT 1`;
@@ -247,7 +267,10 @@ class Postgresql implements HistoryDatabase {
     });
   }
 
-  /** Runs a step that says whether it was the last one. A step that is too slow is rolled back, so the next one gets fewer rows. */
+  /**
+   * Runs a delete step, which resolves with whether it was the last one, and adapts the step size. A step that times
+   * out is rolled back, so the next one gets fewer rows.
+   */
   async #throttle(step: (rows: number) => Promise<boolean>): Promise<boolean> {
     const [rows, beganMs] = [this.#stepRows, this.#clock.now()];
     try {
@@ -255,7 +278,7 @@ class Postgresql implements HistoryDatabase {
       if (!isLast && this.#clock.now() - beganMs < this.#quickMs) this.#stepRows = Math.min(stepRows.most, 2 * rows);
       return isLast;
     } catch (error) {
-      // The second code is that of the server's own `statement_timeout`.
+      // 57014 is the code of the server's own `statement_timeout`.
       if (rows === 1 || !['deadline-exceeded', '57014'].includes(String(readField(error, 'code')))) throw error;
       this.#stepRows = Math.ceil(rows / 8);
       return false;
@@ -291,7 +314,7 @@ class Postgresql implements HistoryDatabase {
 
   async #run(sql: string, ...values: readonly string[]): Promise<readonly Row[]> {
     const rows = await this.#pool.run(sql, values).catch((error: unknown) => {
-      // If all addresses of a host fail, the error of Node has no message.
+      // If all addresses of a host fail, Node.js throws an `AggregateError` without a message.
       throw error instanceof AggregateError
         ? new ClusterError('unavailable', errorText(error.errors[0]), { cause: error })
         : error;
@@ -300,7 +323,7 @@ class Postgresql implements HistoryDatabase {
   }
 }
 
-/** The condition of a statement. Texts of users are only in its values. */
+/** Builds a WHERE clause. User-supplied strings only go into the bound `values`. */
 class Conditions {
   readonly values: string[];
   where = 'time >= $1 AND time < $2';
@@ -309,7 +332,9 @@ class Conditions {
     this.values = [timeToText(fromMs), timeToText(toMs)];
   }
 
-  /** Only with `=` does the server see that an index gives the order of time. */
+  /**
+   * Uses `=` for a single value, because only then does the planner see that an index returns the rows in time order.
+   */
   oneOf(column: string, texts: readonly string[]): this {
     const [only] = texts;
     if (texts.length > 1 || only === undefined) return this.any(`${column} =`, texts);

@@ -1,4 +1,7 @@
-/** What a store puts into the queue of its bridge, beside the events of the bus. So all changes of a device have one order. */
+/**
+ * The messages that a database store puts into its bridge's queue, in addition to events from the bus. Sharing one
+ * queue keeps all changes of a device in order.
+ */
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { hasFields } from '../../../base/value-paths.js';
@@ -10,18 +13,25 @@ import { findMeaning } from '../intake/topic-meaning.js';
 import { entryKinds } from '../query/questions.js';
 import type { Change } from './changes.js';
 
-/** Its value is a list of points. No history subscribes to these topics, so publishing there does nothing. */
+/**
+ * Topic for a list of points to write. No history subscribes to any topic in this file, so publishing to them on the
+ * bus has no effect.
+ */
 export const writeTopic = '/scalebus/history/write';
 
-/** Its value is the name of a device. */
+/** Topic for the name of a device to remove. */
 export const removeTopic = '/scalebus/history/remove';
 
-/** Its value is an event that an edge has recorded, with the time of the edge. */
+/** Topic for an event that an edge has recorded, with the edge's timestamp. */
 export const collectedTopic = '/scalebus/history/collected';
 
-/** Its value is `{ points, entries }` of one device, which have waited for its removal. The queue gets it only from the dead letters. */
+/**
+ * Topic for `{ points, entries }` of one device that were held during its removal. Such a message only enters the queue
+ * from the dead letters.
+ */
 export const heldTopic = '/scalebus/history/held';
 
+/** Size of the cache from topics to message keys. */
 const topicsMax = 100_000;
 
 /** Reads a value on `collectedTopic`. Throws `invalid-value`. */
@@ -37,7 +47,10 @@ export function readHeld(given: unknown): Taken {
   return { points: points.map((point) => readPoint(point)), entries: entries.map((entry) => readEntry(entry)) };
 }
 
-/** `undefined` for an event of the bus. Throws `invalid-value`, because a program can send anything to a bridge. */
+/**
+ * Parses a message on the write, remove or held topic, and returns `undefined` for any other topic. Throws
+ * `invalid-value`, because a program can send anything to a bridge.
+ */
 export function findSentChange(topic: string, value: unknown): Change | undefined {
   if (topic === removeTopic) return { removed: findName(value) ?? refuse() };
   if (topic === heldTopic) return readHeld(value);
@@ -46,8 +59,8 @@ export function findSentChange(topic: string, value: unknown): Change | undefine
 }
 
 /**
- * Makes the function that gives the key of a message: its device. It is empty for a message without a device, and for points of several devices,
- * which only an earlier release sends.
+ * Creates the function that returns the key of a message, which is its device. The key is empty for a message without a
+ * device, and for points of several devices, which only earlier releases send.
  */
 export function createKeyReader(): (event: { readonly topic: string; readonly value: unknown }) => string {
   const known = new BoundedMap<string, string>(topicsMax);

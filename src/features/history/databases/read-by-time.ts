@@ -2,11 +2,12 @@ import { ClusterError } from '../../../base/errors.js';
 import type { Window } from './history-database.js';
 
 const rowsAtOnce = 2048;
+/** Maximum number of rows with the same timestamp, which must fit into one batch. */
 const sameTimeMax = 100_000;
 
 /**
- * Reads a range in batches, and never cuts between items of one millisecond. After a full batch it asks for a shorter range, because some
- * databases sort all of it for the first rows.
+ * Reads a time range in batches, and never splits the items of one millisecond. After a full batch it queries a shorter
+ * range, because some databases sort the whole range to return its first rows.
  */
 export async function* readByTime<Item extends { readonly timeMs: number }>(
   range: Omit<Window, 'limit'>,
