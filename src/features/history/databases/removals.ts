@@ -8,34 +8,45 @@ import type { HistoryDatabase } from './history-database.js';
 interface Removal {
   stage: 'waiting' | 'running' | 'done';
   readonly beganMs: number;
-  /** When it was last asked for. */
+  /** When the removal was last requested. `-Infinity` if it was abandoned during a step. */
   askedMs: number;
+  /** Earliest time for the next step. */
   dueMs: number;
+  /** Number of consecutive failed steps. */
   failures: number;
-  /** Why its last step has failed. */
+  /** Error message of the last step, if it failed. */
   fault: string | undefined;
+  /** Whether the warning about a slow removal was logged. */
   isLogged: boolean;
 }
 
-/** With expiry and the writes, these use the four connections to PostgreSQL. */
+/** Maximum number of concurrent delete steps. With expiry and writes, that makes the four connections to PostgreSQL. */
 const stepsAtOnce = 2;
 const pauses = { backoffMs: 1000, backoffMaxMs: 30_000 };
-/** The queue and the pending removals ask every two seconds for a removal that they still have. */
+/**
+ * A removal that is not requested for this long is dropped. The queue and the pending removals repeat their requests
+ * every two seconds.
+ */
 const unaskedMsMax = 60_000;
+/** Duration after which a removal is logged as slow. */
 const slowMs = 10_000;
 
 /**
- * Deletes the rows of devices beside the writes of one link. The removals take turns, step by step. It stores nothing: a removal
- * stays in the queue or among the pending ones until its rows are gone, so the next link begins it again.
+ * Deletes the rows of removed devices in the background, alongside the writes of one link. Removals run in steps,
+ * round-robin, and a failed step is retried with backoff.
+ *
+ * Nothing is stored here. A removal stays in the queue or among the pending removals until its rows are deleted, so the
+ * next link starts it again.
  */
 export class Removals {
   readonly #database: Pick<HistoryDatabase, 'remove' | 'removedAtOnce'>;
   readonly #context: Pick<BridgeContext, 'clock' | 'cancel'>;
   readonly #describe: (error: unknown) => string;
   readonly #log: LimitedLog;
-  /** The one that has had no step for the longest time is first. */
+  /** Removals by device, in round-robin order: the one that has waited longest for a step is first. */
   readonly #all = new Map<string, Removal>();
   readonly #stepListeners = new Listeners<void>();
+  /** Number of running steps. */
   #steps = 0;
 
   constructor(
@@ -49,7 +60,7 @@ export class Removals {
     this.#log = new LimitedLog(context.logger, context.clock);
   }
 
-  /** Names a removal whose last step has failed. One that is only slow is no fault. */
+  /** Describes a removal whose last step failed. One that is merely slow is not an error. */
   findFault(): string | undefined {
     for (const device of this.#all.keys()) {
       const fault = this.#find(device)?.fault;
@@ -58,7 +69,7 @@ export class Removals {
     return undefined;
   }
 
-  /** Begins or continues these removals. It waits up to `waitMs` for the new ones, because most are quick. */
+  /** Starts these removals, or keeps them going. Waits up to `waitMs` for the new ones, because most finish quickly. */
   async ask(devices: readonly string[], waitMs: number): Promise<void> {
     const { clock } = this.#context;
     const nowMs = clock.now();
@@ -79,7 +90,10 @@ export class Removals {
     await waitUntil(clock, waitMs, hasEnded, (listener) => this.#stepListeners.add(listener));
   }
 
-  /** Why no row of this device may be written now. An operator reads it when the waiting messages hold up all devices. */
+  /**
+   * Returns why no row of this device may be written now, if its removal is unfinished. Operators see this message when
+   * waiting messages block all devices.
+   */
   findHindrance(device: string): string | undefined {
     const removal = this.#find(device);
     if (removal === undefined) return undefined;
@@ -90,19 +104,22 @@ export class Removals {
     return this.#all.get(device)?.stage === 'done';
   }
 
-  /** Forgets a removal whose rows are gone. */
+  /** Drops a removal if its rows are deleted. */
   finish(device: string): void {
     if (this.isDone(device)) this.#all.delete(device);
   }
 
-  /** Forgets a removal that was skipped, unless a step still runs. No further step begins. */
+  /**
+   * Drops a removal that was skipped. If a step is running, the removal is dropped after it, and no further step
+   * starts.
+   */
   abandon(device: string): void {
     const removal = this.#all.get(device);
     if (removal?.stage === 'running') removal.askedMs = -Infinity;
     else this.#all.delete(device);
   }
 
-  /** Forgets the removal if nobody asks for it any more. */
+  /** Returns the removal of a device, but drops it if it is no longer being requested. */
   #find(device: string): Removal | undefined {
     const removal = this.#all.get(device);
     if (removal === undefined || removal.stage === 'running') return removal;

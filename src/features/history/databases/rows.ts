@@ -1,18 +1,18 @@
-/** The columns that all databases have, and how their rows are read. */
+/** The columns that all databases share, and the parsing of their rows. */
 import { ClusterError } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.js';
 import type { Summary } from '../machine/summary.js';
 import type { Reading, Row } from './history-database.js';
 
-/** A value in three columns. A long integer has its digits in `text`, and the nearest number in `number`. */
+/** A value, spread over three columns. A bigint has its digits in `text`, and the nearest float in `number`. */
 export interface Cells {
   readonly type: 'number' | 'integer' | 'boolean' | 'text';
   readonly number: number | undefined;
   readonly text: string | undefined;
 }
 
-/** The cells of a value. The text is escaped. */
+/** Converts a value to its cells, and escapes a string. */
 export function valueToCells(value: HistoryValue, escape: (text: string) => string = escapeText): Cells {
   if (typeof value === 'number') return { type: 'number', number: value, text: undefined };
   if (typeof value === 'string') return { type: 'text', number: undefined, text: escape(value) };
@@ -20,24 +20,27 @@ export function valueToCells(value: HistoryValue, escape: (text: string) => stri
   return { type: 'integer', number: Number(value), text: String(value) };
 }
 
-/** A character that a database cannot hold is stored as `␛` and four hexadecimal digits. `unsafe` MUST also match `␛`. */
+/** Replaces each character that a database cannot store with `␛` and four hex digits. `unsafe` MUST also match `␛`. */
 export function escapeText(text: string, unsafe = /[\0␛]/g): string {
   return text.replaceAll(unsafe, (char) => `␛${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** The opposite of `escapeText`. */
+/** Reads a string cell, and reverses `escapeText`. */
 export function readText(cell: unknown): string {
   if (typeof cell !== 'string') return refuse('text');
   return cell.replaceAll(/␛([\da-f]{4})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
-/** Some databases write integers of 64 bits as texts. */
+/** Reads a numeric cell. Some databases return 64-bit integers as strings. */
 export function readNumber(cell: unknown): number {
   const number = typeof cell === 'number' || typeof cell === 'string' ? Number(cell) : Number.NaN;
   return Number.isFinite(number) ? number : refuse('number');
 }
 
-/** Tells entries of one device, time, kind and name apart, so that only a repetition replaces a row. */
+/**
+ * Hashes the value of an entry. The hash is part of the row's key, so that only a true duplicate replaces an entry with
+ * the same device, time, kind and name.
+ */
 export function digestOf(json: string): number {
   return hashText(json);
 }
@@ -59,15 +62,18 @@ export function rowToEntry(row: Row, kinds: readonly HistoryEntryKind[]): Histor
   };
 }
 
-/** False if a number is beyond 2^53. A database would round a long integer, or fail at a sum that is too large. */
+/**
+ * False if the row summarizes a number beyond 2^53. A database would round such an integer, or fail on a sum that is
+ * too large.
+ */
 export function isExactRow(row: Row): boolean {
   if (readNumber(row['numbers']) === 0) return true;
   return Math.max(-readNumber(row['low']), readNumber(row['high'])) <= Number.MAX_SAFE_INTEGER;
 }
 
 /**
- * Reads `readings`, `first_ms`, `last_ms`, `numbers`, `low`, `high` and `total`. If they are there, it also reads the three cells after `first_` and
- * `last_`, and `meter_first`, `meter_last` and `increase`.
+ * Reads `readings`, `first_ms`, `last_ms`, `numbers`, `low`, `high` and `total`. If present, it also reads the value
+ * cells with the prefixes `first_` and `last_`, and `meter_first`, `meter_last` and `increase`.
  */
 export function rowToSummary(row: Row): Summary {
   const numbers = readNumber(row['numbers']);

@@ -35,7 +35,7 @@ import { findStoredKeeping } from '../stored-keeping.js';
 
 const http = { schemes: ['http'], tlsSchemes: ['https'] };
 
-/** The kinds of database, by their `type`. */
+/** The supported databases, by `type`. */
 export const systems = {
   postgresql: {
     schemes: ['postgresql', 'postgres'],
@@ -60,14 +60,14 @@ export const systems = {
 
 type Hooks = Omit<DatabaseEndOptions, 'tables' | 'timeoutMs'>;
 
-/** Rejects with `invalid-options` if a bridge would refuse the field `database`. It opens nothing. */
+/** Validates the `database` field as its bridge would, without connecting. Rejects with `invalid-options`. */
 export async function checkDatabase(definition: HistoryDefinition, clock: Clock): Promise<void> {
   await checkFeatureBridge(toPlan(definition), clock).catch((cause: unknown) => {
     throw new ClusterError('invalid-options', `database: ${withoutCode(errorText(cause))}`, { cause });
   });
 }
 
-/** Starts the bridge of a history that has the field `database`. It does not wait for the server. */
+/** Starts the bridge and the store of a history that has a `database` field. Does not wait for the server. */
 export async function runDatabaseStore(host: FeatureHost, context: StoreContext): Promise<RunningStore> {
   const { name, settings } = context;
   const { clock } = host.parts;
@@ -87,7 +87,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const isDeleted = (device: string): boolean => [...links].some(({ removals }) => removals.isDone(device));
   const pending = new PendingRemovals({ isDeleted, onOutdated });
   const held = new HeldChanges((await host.use(streams)).streams, name);
-  // The bridge can send before it is returned.
+  // Undefined at first, because the bridge can start sending before `runFeatureBridge` returns it.
   let started: FeatureBridge | undefined;
   const describe = (error: unknown): string => started?.describe(error) ?? 'the database has failed';
   const mayHold = (): boolean => started?.hasEarlierRelease() === false && !pending.owner.canMerge;
@@ -95,7 +95,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, held, mayHold, onLoss };
   const bridge = await runFeatureBridge(host, { ...toPlan(context, hooks), endState: pending });
   started = bridge;
-  // If the rest fails, reports go on waiting in its queue, and the next attempt replaces it.
+  // If the rest of the start fails, the bridge keeps queueing reports until the next attempt replaces it.
   leftBridgesOf(host).set(name, bridge);
   await stopInbox(host, name);
   const stopConsumer = await collectEdges(host, {
@@ -120,7 +120,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
     },
     stop: async (reason) => {
       await Promise.all([stopConsumer(), database.close()]);
-      // The node stops its bridges itself, after all that may publish.
+      // When the node stops, it stops its bridges itself, after everything that may publish.
       if (reason === 'replaced') leftBridgesOf(host).set(name, bridge);
       if (reason !== 'removed') return;
       await bridge.stop(true);
@@ -129,7 +129,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   };
 }
 
-/** Each writes to the log and to `scalebus status`. */
+/** Creates the callbacks for lost data. Each logs it and raises a warning for `scalebus status`. */
 function createLossReports(host: FeatureHost, history: string): Pick<Hooks & PendingParts, 'onLoss' | 'onOutdated'> {
   const { logger, clock } = host.parts;
   const log = new LimitedLog(logger, clock);
@@ -147,7 +147,7 @@ function createLossReports(host: FeatureHost, history: string): Pick<Hooks & Pen
       });
     },
     onOutdated: (devices) => {
-      // The only complete list.
+      // This log line has the only complete list of the devices.
       logger.warn(
         'a history has given up removals, because an earlier release has written rows meanwhile: repeat them',
         { history, devices },
@@ -159,7 +159,10 @@ function createLossReports(host: FeatureHost, history: string): Pick<Hooks & Pen
   };
 }
 
-/** The history may have been embedded before. Nobody reads its inbox now, so it would fill the disk. */
+/**
+ * Stops the inbox from recording, in case the history was embedded before. Nothing reads the inbox now, so it would
+ * fill the disk.
+ */
 async function stopInbox(host: FeatureHost, name: string): Promise<void> {
   const running = await host.use(streams);
   const count = listStoredCounts(running.streams).get(name) ?? 1;
@@ -176,7 +179,7 @@ function toPlace(definition: HistoryDefinition): Pick<DatabasePlace, 'tables' | 
   return { tables: { readings: `${table}_readings`, entries: `${table}_entries` }, timeoutMs: sendTimeoutMs };
 }
 
-/** A plan without hooks can only be checked. */
+/** Builds the plan of the history's bridge. Without `hooks`, the plan can only be validated, not run. */
 function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan {
   const { type } = settingsOf(definition);
   const system = systems[type];
@@ -185,7 +188,8 @@ function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan
     ...toPlace(definition),
     ...must(hooks, 'the hooks of a history that runs'),
   });
-  // `keyOf` replaces this key. It stays because a queued record names its forward by these fields, and an earlier release needs the one order.
+  // `keyOf` overrides this key. It stays because a queued record identifies its forward by these fields, and an earlier
+  // release needs all messages in a single order.
   const forwards = [{ from: historyTopics(definition), key: "''" }];
   const toBridge = (all: object): object => {
     const given = readField(all, findSpelling('database', Object.keys(all)) ?? '');

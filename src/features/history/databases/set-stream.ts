@@ -1,7 +1,7 @@
 import type { StreamSettings } from '../../../state/streams/api.js';
 import type { NodeStreams } from '../../../state/streams/api/engine.js';
 
-/** Makes a stream, or gives these settings to the one that exists. */
+/** Creates a stream with these settings, or updates the existing one. */
 export async function setStream(streams: NodeStreams, name: string, settings: StreamSettings): Promise<void> {
   const isOther = streams.definitionOf(name) !== undefined && !streams.hasDefinition(name, settings);
   await (isOther ? streams.update(name, settings) : streams.join(name, settings));

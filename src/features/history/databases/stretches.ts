@@ -1,8 +1,11 @@
 import type { StoreQuery } from '../history-store.js';
 
-/** Neighbouring periods of one length, which one statement can group. The range may cut the first and the last one. */
+/**
+ * Consecutive periods of equal length, which one statement can group. The range may cover only part of the first and
+ * the last period.
+ */
 export interface Stretch {
-  /** The index of its first period in `startsMs`. */
+  /** Index of the first period in the query's `startsMs`. */
   readonly first: number;
   readonly count: number;
   readonly originMs: number;
@@ -11,7 +14,10 @@ export interface Stretch {
   readonly toMs: number;
 }
 
-/** Cuts periods where their length changes, as at a change of the clocks, and after `countMax` of them. */
+/**
+ * Splits the periods of a query into stretches: wherever their length changes, as it does with daylight saving time,
+ * and after `countMax` periods.
+ */
 export function toStretches(
   { startsMs, fromMs, toMs }: Pick<StoreQuery, 'startsMs' | 'fromMs' | 'toMs'>,
   countMax: number,

@@ -3,17 +3,17 @@ import type { DeviceSummaries } from '../history-store.js';
 import type { Summary } from '../machine/summary.js';
 import { cutByWeight } from '../machine/cut-by-weight.js';
 
-/** Values in one batch. */
+/** Maximum number of values in one batch. */
 const batchValuesMax = 8192;
-/** So the texts of a batch have about half a million characters. */
+/** This many characters count as one value, which limits the strings of a batch to about half a million characters. */
 const charactersPerValue = 64;
 
-/** A batch may travel to another node as one message. */
+/** Splits items into batches that are small enough to be sent to another node as one message. */
 export function toBatches<Item>(items: readonly Item[], valuesOf: (item: Item) => number): Iterable<readonly Item[]> {
   return cutByWeight(items, valuesOf, batchValuesMax);
 }
 
-/** Like `toBatches`. An item that is too large for one batch becomes several. */
+/** Like `toBatches`, but also splits an item that is too large for one batch. */
 export function toSummaryBatches(items: readonly DeviceSummaries[]): Iterable<readonly DeviceSummaries[]> {
   const parts = items.flatMap((item) => (weighItem(item) <= batchValuesMax ? item : [...cutItem(item)]));
   return toBatches(parts, weighItem);

@@ -35,54 +35,79 @@ import { type JobParts, runJob } from './run-job.js';
 import { StoreView } from './store-view.js';
 import { measureWrites, type WriterParts } from './table-writer.js';
 
-/** Compaction must keep up on a busy node, so it gets longer slices than questions. */
+/** Time slice of compaction. Longer than that of queries, because compaction must keep up on a busy node. */
 const sliceMs = 4;
 
 /** The state for which a job was planned. */
 type Planned = Pick<JobParts, 'view' | 'keepMs' | 'nowMs'>;
 
-/** Has the data of a leader, and moves it from memory into tables and from small tables into large ones. */
+/**
+ * Holds the data of a history's leader and compacts it, as in an LSM tree. `HistoryLeader` owns it, and `InboxFollower`
+ * feeds it. `machine/manifest.ts` defines the terms.
+ *
+ * Inbox records collect in the `active` buffer. `freeze` makes that the frozen buffer, which a *flush* writes as
+ * tables. *Jobs*, chosen by `planJob`, then merge, summarize, move and expire tables. A *rewrite* corrects the data of
+ * one device. Each of these takes effect with one commit to the `Ledger`.
+ *
+ * Invariants:
+ * - At most one buffer is frozen, and it stays visible to queries until its flush is committed.
+ * - One flush and several jobs can run concurrently. A rewrite runs alone.
+ * - If `Ledger.isStored` is false, the repaired manifest is committed before any flush or job.
+ * - Flushes and jobs check for disk space before they write, and are retried with backoff if they fail.
+ * - The errors `conflict` and `not-found` mean that another leader has committed or a stream was removed. They end this
+ *   leader through `onReplaced`.
+ */
 export class Compactor {
   readonly devices: DeviceList = new DeviceList();
-  /** Told when a work has ended. */
+  /** Notified whenever a flush, job, rewrite or trim ends. */
   readonly changes: Listeners<void> = new Listeners();
   readonly #parts: LeaderParts;
   readonly #ledger: Ledger;
   readonly #pages: PageStore;
   readonly #headroom: HeadroomGuard;
-  /** For the first table of a job that ran out of space halfway: what it asks for next time. */
+  /** Bytes to claim on the next attempt of a job that ran out of space halfway, keyed by the job's first table. */
   readonly #largerNeeds = new WeakMap<Table, number>();
-  /** For the first table of an outdated day: what its settling writes, and for how many tables that was measured. */
+  /**
+   * Cached dry runs of settling an outdated day, keyed by the job's first table: the bytes that it writes, and the
+   * number of tables that were measured.
+   */
   readonly #measured = new WeakMap<Table, { readonly tables: number; readonly bytes: number }>();
   readonly #end: CancelToken;
   readonly #onReplaced: (error: unknown) => void;
   readonly #yield: () => Promise<void>;
   readonly #jobs = new Set<Job>();
   #active = new FreshData();
-  /** `keptDay` is the first day to keep when it was frozen, if the inbox had been read by then. */
+  /**
+   * The buffer that is being flushed, and the inbox position that it reaches. `keptDay` is the first retained day at
+   * the time of freezing, or `undefined` if the inbox had not been read by then.
+   */
   #frozen: { readonly data: FreshData; readonly place: InboxPlace; readonly keptDay: number | undefined } | undefined;
-  /** All readings that came while their day was kept are in tables, as long as this is the first day to keep. */
+  /**
+   * The `keptDay` of the last flush. While it is still the first retained day, all readings that arrived while their
+   * day was retained are in tables.
+   */
   #flushedForDay: number | undefined;
-  /** The size of the tables of `#frozen`, once it is measured. */
+  /** Size of the tables that `#frozen` will become, once a dry run has measured it. */
   #frozenBytes: number | undefined;
   #isFlushing = false;
   #isTrimming = false;
-  /** While it is set, no flush and no job begins. */
+  /** True during a rewrite. No flush or job starts meanwhile. */
   #isRewriting = false;
+  /** The revision of `devices` that the last flush stored. */
   #storedDevices = 0;
-  /** Set from the loss of the list of devices until a commit has the rebuilt one. */
+  /** Rebuilds the device list. Set from the loss of the list until the rebuilt one is committed. */
   #search: DeviceSearch | undefined;
   readonly #flushFailures: Failures;
   readonly #jobFailures: Failures;
-  /** Callers that wait until all is compacted. */
+  /** Number of callers that wait for a full compaction. While there are any, jobs run without their normal delays. */
   urgency = 0;
-  /** Such a caller was refused for lack of space. Its work stays due until it is done for the inbox before this sequence. */
+  /** Inbox sequence up to which a full compaction is still due, after its caller was refused for lack of space. */
   owedUntil: number | undefined;
-  /** What the inbox had when this leader began has been read. */
+  /** True once the records that were in the inbox when this leader started have been read. */
   hasReadInbox = false;
-  /** The erasures that this leader has ended. */
+  /** Number of erasures that this leader has completed. */
   erasures = 0;
-  /** Counts the losses that were found since the leader began. */
+  /** Number of data losses found since this leader started. */
   losses = 0;
 
   constructor(parts: LeaderParts, ledger: Ledger, end: CancelToken, onReplaced: (error: unknown) => void) {
@@ -113,37 +138,37 @@ export class Compactor {
     });
   }
 
-  /** Takes the records of the inbox. */
+  /** The buffer that receives inbox records. */
   get active(): FreshData {
     return this.#active;
   }
 
-  /** The last failure, until that work succeeds. */
+  /** The last error of a flush or a job, until that kind of work succeeds again. */
   get trouble(): unknown {
     return this.#flushFailures.last ?? this.#jobFailures.last;
   }
 
-  /** True while flushes fail. Then the inbox may not be read to its end. */
+  /** True while flushes fail. The inbox may then never be read to its end. */
   get cannotFlush(): boolean {
     return this.#flushFailures.last !== undefined;
   }
 
-  /** True while records before `owedUntil` are in no table. */
+  /** True while records before `owedUntil` are not yet in a table. */
   get owesFlush(): boolean {
     return this.#ledger.manifest.inboxNext < (this.owedUntil ?? 0);
   }
 
-  /** True while the rebuilt list of devices is in no table. */
+  /** True while the rebuilt device list is not yet in a table. */
   get owesNames(): boolean {
     return this.#search?.isDone === true;
   }
 
-  /** True while a flush or a job waits for space on a disk. */
+  /** True while a flush or a job waits for disk space. */
   get lacksHeadroom(): boolean {
     return this.#flushFailures.lacksHeadroom || this.#jobFailures.lacksHeadroom;
   }
 
-  /** How often a work has failed for lack of space. */
+  /** Number of flushes and jobs that have failed for lack of space. */
   get shortages(): number {
     return this.#flushFailures.shortages + this.#jobFailures.shortages;
   }
@@ -152,7 +177,7 @@ export class Compactor {
     return this.#frozen === undefined;
   }
 
-  /** True while days that are too old wait for a flush of their late readings. */
+  /** True while the expiry of old days must wait for a flush of their late readings. */
   get holdsExpiry(): boolean {
     const keptDay = this.#keptDay;
     if (keptDay === undefined || keptDay === this.#flushedForDay) return false;
@@ -160,7 +185,10 @@ export class Compactor {
     return fresh.some((data) => data.hasReadings(manifest.goneBeforeDay, keptDay));
   }
 
-  /** A grace period also ends when the disk of another replica is short. */
+  /**
+   * The retention that compaction applies. It includes any grace period, unless work waits for space because the disk
+   * of any replica is short.
+   */
   get #keeping(): Keeping {
     const isShort = this.lacksHeadroom && this.#headroom.spareBytes <= 0;
     return (isShort ? undefined : this.#parts.findStoredKeeping?.()) ?? this.#parts;
@@ -170,7 +198,10 @@ export class Compactor {
     return this.hasReadInbox ? firstKeptDay(cautiousMs(this.#parts.clock), this.#keeping.keepMs) : undefined;
   }
 
-  /** For jobs, no readings expire until late ones are in tables. A flush may need their space, though. */
+  /**
+   * The `keepMs` for jobs. It is infinite until late readings are in tables, unless space is short, because the flush
+   * may then need what expiry frees.
+   */
   get #keepMs(): number {
     const mustWait = !this.hasReadInbox || this.holdsExpiry;
     return mustWait && !this.lacksHeadroom ? Infinity : this.#keeping.keepMs;
@@ -204,12 +235,12 @@ export class Compactor {
       }
     } catch (error) {
       if (readField(error, 'code') !== 'damaged') throw error;
-      // A malformed block has no gap yet.
+      // Record the loss here, because a malformed block, unlike a corrupt page, has not been reported as a gap.
       this.#active.addGap(gapOfNames(this.#ledger.manifest));
     }
   }
 
-  /** Rebuilds the list of devices, if it is lost. */
+  /** Starts or resumes rebuilding the device list, if it was lost. */
   searchDevices(): void {
     if (this.#search === undefined && this.gaps.some(isGapOfNames)) {
       const own = { devices: this.devices, end: this.#end, view: () => this.view(), pause: () => this.#pause() };
@@ -232,7 +263,7 @@ export class Compactor {
     concerns.raise({ kind: 'lost', subject: `history ${streams.history}`, message: why, remedy });
   }
 
-  /** Begins to flush what was read of the inbox up to this place. Only if `canFreeze`. */
+  /** Freezes the active buffer, which has the inbox up to `place`, and starts to flush it. Requires `canFreeze`. */
   freeze(place: InboxPlace): void {
     this.#frozen = { data: this.#active, place, keptDay: this.#keptDay };
     this.#frozenBytes = undefined;
@@ -240,14 +271,14 @@ export class Compactor {
     this.proceed();
   }
 
-  /** Like `proceed`, and a work that lacks space looks for it now. */
+  /** Like `proceed`, but first shortens the retry delays. Work that waits for space checks again immediately. */
   hurry(): void {
     this.#flushFailures.hurry();
     this.#jobFailures.hurry();
     this.proceed();
   }
 
-  /** Begins all that is due. */
+  /** Starts the flush and the jobs that are due. */
   proceed(): void {
     if (this.#end.cancelled || this.#isRewriting) return;
     const { isStored } = this.#ledger;
@@ -256,7 +287,7 @@ export class Compactor {
       const flush = (work: Work): Promise<void> => (isStored ? this.#flush(work) : this.#ledger.commit(work, {}));
       void this.#run(flush, this.#flushFailures, () => (this.#isFlushing = false));
     }
-    // A settle after the flush has all of its day.
+    // In a full compaction, jobs wait for the flush, so that a settle job gets all data of its day.
     const awaitsFlush = !isStored || (this.urgency > 0 && this.#frozen !== undefined);
     if (!awaitsFlush && this.#jobFailures.mayTry) this.#beginJobs();
   }
@@ -284,12 +315,15 @@ export class Compactor {
         () => this.#jobs.delete(job),
       );
     }
-    // The job that has failed may not be due any more.
+    // With no job left, a failed one is no longer due, so clear its error.
     if (this.#jobs.size === 0) this.#jobFailures.clear();
     if (this.#jobs.size === 0 && this.#frozen === undefined && !this.owesFlush) this.owedUntil = undefined;
   }
 
-  /** Corrects what the tables have of a device, in one commit. `wait` resolves when its condition holds. Calls MUST NOT overlap. */
+  /**
+   * Applies a correction to the stored data of a device, in one commit. `wait` resolves once its condition holds. Calls
+   * MUST NOT overlap.
+   */
   async rewrite(rewrite: Rewrite, wait: (isDone: () => boolean) => Promise<void>, cancel: CancelToken): Promise<void> {
     this.#isRewriting = true;
     const work = this.#ledger.begin();
@@ -297,7 +331,8 @@ export class Compactor {
       await wait(() => !this.#isFlushing && this.#jobs.size === 0);
       const { to, from, ...devices } = rewrite;
       if (to !== undefined) {
-        // Nothing is flushed meanwhile, so the removal takes exactly what was copied.
+        // The target's partition copies the data. Nothing is flushed here meanwhile, so the commit removes exactly what
+        // was copied.
         const { streams, partitionAt } = this.#parts;
         const own = { index: must(streams.partition, 'a partition').index, rank: this.#ledger.manifest.rank };
         await partitionAt(to).store.rewrite({ ...devices, from: own }, cancel);
@@ -311,7 +346,7 @@ export class Compactor {
         cancel.cancelled ? Promise.reject(ClusterError.from(cancel.reason, 'cancelled')) : this.#pause();
       const write = (own: Partial<JobParts>): Promise<readonly Table[]> =>
         new DeviceRewriter(rewrite, { ...parts, pause, ...own }, sourceView).write();
-      // The first pass stores nothing, so a refusal leaves no pages.
+      // The first pass is a dry run, so a rejected rewrite leaves no pages behind.
       const claim = await this.#headroom.claim(await measureWrites(write));
       const tables = await write({ takeHeadroom: claim.take }).finally(() => claim.release());
       await this.#commitRewrite(rewrite, tables, work, sourceView?.manifest);
@@ -327,7 +362,10 @@ export class Compactor {
     }
   }
 
-  /** The tables of another partition. Every node can read its streams. */
+  /**
+   * Opens the tables of another partition, whose streams any node can read. Throws `overloaded` unless its last commit
+   * has the given rank.
+   */
   async #openPartition({ index, rank }: NonNullable<Rewrite['from']>): Promise<StoreView> {
     const { partitionAt, clock, sizes, metrics } = this.#parts;
     const { streams } = partitionAt(index);
@@ -344,7 +382,7 @@ export class Compactor {
       clock,
       cacheBytes: sizes.cacheBytes,
       onRead: (bytes) => metrics.readBytes.add(bytes),
-      // In both cases the read fails too, and the move with it.
+      // Nothing to do: in both cases the read fails too, and with it the move.
       onReplaced: () => undefined,
       onLost: () => undefined,
     });
@@ -352,8 +390,8 @@ export class Compactor {
   }
 
   /**
-   * It is a flush that reads nothing of the inbox, so leaders of all releases understand it. What the `origin` of copied data lacks, this
-   * partition lacks from now on too.
+   * Commits a rewrite in the form of a flush that consumes nothing from the inbox, which leaders of all releases
+   * understand. For data copied from another partition, this one inherits the gaps and deleted days of `origin`.
    */
   async #commitRewrite(rewrite: Rewrite, tables: readonly Table[], work: Work, origin?: Manifest): Promise<void> {
     const { source, target } = rewrite;
@@ -376,12 +414,18 @@ export class Compactor {
     }
   }
 
-  /** New tables lack the damaged pages, so after a crash no reader would find those losses again. */
+  /**
+   * Returns the uncommitted losses, which jobs and rewrites must commit. New tables omit the corrupt pages, so after a
+   * crash no reader would find those losses again.
+   */
   #listLosses(): readonly HistoryGap[] {
     return this.view().fresh.flatMap(({ gaps }) => gaps.filter((gap) => gap.reason === 'lost' || isGapOfNames(gap)));
   }
 
-  /** A failure costs only space on the disk, until the next call. */
+  /**
+   * Deletes records that are no longer needed. A failure is only logged, since it just wastes disk space until the next
+   * call.
+   */
   async trim(isUrgent: boolean): Promise<void> {
     if (this.#isTrimming) return;
     this.#isTrimming = true;
@@ -435,7 +479,7 @@ export class Compactor {
       if (restoresNames) this.#search = undefined;
       this.#flushedForDay = keptDay;
     });
-    // A fast writer fills a small inbox before the next tick.
+    // Trim now, because a fast writer can fill a small inbox before the next tick.
     void this.trim(false);
   }
 
@@ -445,14 +489,14 @@ export class Compactor {
   }
 
   async #runInHeadroom(job: Job, work: Work): Promise<void> {
-    // The job works with the state for which it was planned. Late readings and removals may come while it waits.
+    // Capture the state for which the job was planned. Late readings and removals may arrive while it waits for space.
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
     const planned = { view, keepMs: this.#keepMs, nowMs: cautiousMs(this.#parts.clock) };
     const [first] = job.tables;
     const usualBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
     if (usualBytes === 0) return this.#runJob(job, work, planned);
     if (job.kind === 'settle' && isOutdated(job.tables, planned)) {
-      // Young tables leave in no other way, so this job must not wait for the space that it frees.
+      // Young tables are only deleted by settling them, so this job must not wait for the space that it frees.
       await this.#headroom.checkFreeing(usualBytes, () => this.#measureJob(job, planned));
       return this.#runJob(job, work, planned);
     }

@@ -7,16 +7,15 @@ import { firstKeptDay } from './machine/plan-job.js';
 import { wholeRun } from './run-cursor.js';
 import type { StoreView } from './store-view.js';
 
-/** What a search needs. */
 export interface SearchParts extends LeaderParts {
   readonly devices: DeviceList;
   readonly view: () => StoreView;
-  /** Throws when the leader has ended. */
+  /** Yields to the event loop. Throws if the leader has ended. */
   readonly pause: () => Promise<void>;
   readonly end: CancelToken;
 }
 
-/** The tables whose blocks are sorted by device. */
+/** The spaces and shelves whose blocks are keyed by device. */
 const places = [
   ['readings', 'young'],
   ['entries', 'young'],
@@ -25,11 +24,11 @@ const places = [
   ['hours', 'hours'],
 ] as const;
 
-/** Rebuilds a lost list of devices from the keys of the blocks. It reads every page once, and decodes no block. */
+/** Rebuilds a lost device list from the keys of the stored blocks. It reads every page once, and decodes no block. */
 export class DeviceSearch {
   readonly #parts: SearchParts;
   readonly #failures: Failures;
-  /** The earlier days are searched. */
+  /** The next day to search, or `Infinity` when the search is done. */
   #day: number;
   #isRunning = false;
 
@@ -44,7 +43,7 @@ export class DeviceSearch {
     return this.#day === Infinity;
   }
 
-  /** Begins, or goes on after a failure. */
+  /** Starts the search, or resumes it after a failure. */
   proceed(): void {
     if (!this.#isRunning && !this.isDone && this.#failures.mayTry) void this.#run();
   }
@@ -65,7 +64,10 @@ export class DeviceSearch {
     this.#isRunning = false;
   }
 
-  /** Resolves with the next day that has blocks. Each day takes the newest view, because jobs replace tables meanwhile. */
+  /**
+   * Searches one day, and resolves with the next day that has blocks. Each day uses the latest view, because jobs
+   * replace tables meanwhile.
+   */
   async #searchDay(day: number): Promise<number> {
     const { devices, pause } = this.#parts;
     const view = this.#parts.view();

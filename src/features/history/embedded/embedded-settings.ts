@@ -12,21 +12,21 @@ import { firstKeptDay } from './machine/plan-job.js';
 import { findStoreSizes, type StoreSizes } from './store-sizes.js';
 import { findStoredKeeping } from '../stored-keeping.js';
 
-/** What an embedded history records and keeps. It MUST be the same on all nodes. */
+/** What an embedded history records, and for how long. The settings MUST be the same on all nodes. */
 export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs' | 'findStoredKeeping'> {
   readonly name: string;
   readonly take: HistoryIntake['take'];
-  /** The patterns that the inbox records. */
+  /** Topic patterns that the inbox records. */
   readonly topics: readonly string[];
-  /** The inbox refuses records while it has this size. */
+  /** Size at which the inbox rejects records. */
   readonly inboxBytesMax: number;
   /** Streams of edges that the inbox collects. */
   readonly sources?: readonly StreamSource[];
-  /** @defaultValue those for the heap of this process */
+  /** @defaultValue derived from the heap limit of this process */
   readonly sizes?: StoreSizes;
 }
 
-/** The settings of a history. `owns` says whether it records a product now. */
+/** Derives the settings from a history's definition. `owns` returns whether the history currently records a product. */
 export function toEmbeddedSettings(
   host: FeatureHost,
   definition: HistoryDefinition & { readonly owns: (product: string) => boolean },
@@ -34,7 +34,7 @@ export function toEmbeddedSettings(
   const { name, tenant, products, settings, owns } = definition;
   const { keepMs, keepSummariesMs, inboxBytesMax } = settings;
   const intake = openIntake(host, { name, tenant, owns }, (kind, timeMs, recordedMs) => {
-    // A record may have got its time from a clock that was ahead and has returned.
+    // The record may be dated by a clock that was ahead and has since been corrected.
     const nowMs = Math.min(recordedMs, cautiousMs(host.parts.clock));
     const field = kind === 'report' ? 'keepSummariesMs' : 'keepMs';
     if (dayOf(timeMs) >= firstKeptDay(nowMs, settings[field])) return false;

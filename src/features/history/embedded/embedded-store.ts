@@ -26,37 +26,42 @@ import type { LeaderSeat } from './leader-seat.js';
 import { isLessComplete, type HistoryLeader } from './history-leader.js';
 import type { Rewrite } from './rewrite-device.js';
 
-/** What the store of a node is built on. */
 export interface EmbeddedParts {
   readonly self: string;
   readonly streams: HistoryStreams;
   readonly seat: LeaderSeat;
   readonly client: ServiceClient<typeof leaderContract.methods>;
-  /** The node that should be the leader now. */
+  /** Returns the node that should currently be the leader. */
   readonly findLeader: () => string;
   readonly hasOlderNode: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The same question for the leader of this node, and for that of another one. */
+/** One request in two forms: for a leader on this node (`here`), and for one on another node (`there`). */
 interface Question<Item> {
   readonly here: (leader: HistoryLeader) => AsyncIterable<Item>;
   readonly there: (options: CallOptions) => AsyncIterable<Item>;
 }
 
-/** How long a question waits for a new leader, from its first failure on. */
+/** How long a request waits for a new leader, counted from its first failure. */
 const takeOverMs = 15_000;
 const pace = { budget: 'history', pause: 100 };
-/** Batches that the leader may send ahead. */
+/** Number of batches that the leader may send ahead. */
 const credit = 2;
-/** About the bytes of one record of `write`. The leader takes it in one step. */
+/** Approximate size limit of one inbox record from `write`. The leader processes a record without yielding. */
 const writeBytesMax = 128 * 1024;
 const writesAtOnce = 8;
-/** How long a write waits for the leader's word on its devices. */
+/** How long a write waits for the leader to accept its devices. */
 const expectMs = 2000;
 
-/** An embedded history as every node has it: it writes to the inbox, and asks the leader. */
+/**
+ * An embedded history, or one partition of it, as seen from any node.
+ *
+ * Writes and removals of devices are appended to the inbox stream, so they work even without a leader. Queries,
+ * corrections and `compact` go to the `HistoryLeader`, directly if it is on this node and by RPC otherwise. During a
+ * failover they are retried for up to `takeOverMs`, but never after part of the result has been delivered.
+ */
 export class EmbeddedStore implements HistoryStore {
   readonly #parts: EmbeddedParts;
 
@@ -76,7 +81,7 @@ export class EmbeddedStore implements HistoryStore {
     );
   }
 
-  /** Does now what the leader would do within the next hours. */
+  /** Runs now the compaction that the leader would otherwise do over the next hours. */
   compact(cancel: CancelToken): Promise<void> {
     return this.#call(
       cancel,
@@ -161,7 +166,11 @@ export class EmbeddedStore implements HistoryStore {
     );
   }
 
-  /** The leader must store all that the inbox has acknowledged, so a refusal comes before. The inbox also takes writes while the leader is away. */
+  /**
+   * Checks with the leader that it has room for these devices, and resolves with the reason if not. The leader must
+   * store whatever the inbox acknowledges, so the check comes before the write. If the leader is unreachable, the write
+   * goes ahead.
+   */
   async #expectDevices(names: readonly string[]): Promise<string | undefined> {
     const { self, seat, client, findLeader, streams, logger } = this.#parts;
     const node = findLeader();
@@ -174,7 +183,7 @@ export class EmbeddedStore implements HistoryStore {
     }
   }
 
-  /** The remedies of a full stream are not those of an inbox. */
+  /** Rethrows an error. That of a full stream gets a new message, because an inbox has different remedies. */
   readonly #throwRefusal = (cause: unknown): never => {
     const { streams } = this.#parts;
     if (!isAtLimit(cause)) throw cause;
@@ -189,7 +198,7 @@ export class EmbeddedStore implements HistoryStore {
     let appends: Promise<unknown>[] = [];
     for (const part of cutPoints(points)) {
       if (cancel.cancelled) break;
-      // One record for many devices is faster, but a hub does not collect it.
+      // One record for many devices is faster, but a hub does not collect such records from an edge.
       const records = streams.isAtEdge ? toDeviceRecords(part) : [{ topic: ownTopics.write, value: part }];
       appends.push(Promise.all(records.map(({ topic, value }) => stream.append(value, { topic }))));
       if (appends.length < writesAtOnce) continue;
@@ -213,7 +222,9 @@ export class EmbeddedStore implements HistoryStore {
     throw new ClusterError('internal', 'the leader of a history gave no answer');
   }
 
-  /** Asks again while the leader moves, unless a part of the answer has come. */
+  /**
+   * Sends a request to the current leader. Retries during a failover, unless part of the result has already arrived.
+   */
   async *#ask<Item>(cancel: CancelToken, { here, there }: Question<Item>): AsyncGenerator<Item, void> {
     const { self, seat, findLeader, clock, streams } = this.#parts;
     let untilMs: number | undefined;
@@ -238,7 +249,8 @@ export class EmbeddedStore implements HistoryStore {
         } catch (error) {
           if (hasBegun || cancel.cancelled || !isPassing(error)) throw error;
           untilMs ??= clock.now() + takeOverMs;
-          // With a passing code, the caller's node would repeat the whole wait, and its deadline would hide the reason.
+          // Use a non-transient code. Otherwise the caller's node would repeat the whole wait, and its deadline would
+          // hide the reason.
           if (clock.now() >= untilMs) {
             throw new ClusterError('deadline-exceeded', withoutCode(errorText(error)), { cause: error });
           }

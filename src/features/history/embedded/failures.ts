@@ -4,23 +4,28 @@ import { historyParts } from './history-streams.js';
 import type { LeaderParts } from './leader-parts.js';
 
 const backoff = { backoffMs: 500, backoffMaxMs: 60_000 };
-/** A work that lacks space is refused before it writes, so a try costs little. */
+/**
+ * Backoff for lack of space. It is short, because such work is refused before it writes, so an attempt costs little.
+ */
 const headroomBackoff = { ...backoff, backoffMaxMs: 4000 };
-/** The longest pause of any work while a caller waits for it. */
+/** Maximum retry delay while a caller waits for the work. */
 const hurriedPauseMs = 4000;
-/** The first failures usually come from a stream that changes its leader. */
+/**
+ * Number of consecutive failures at which a warning is raised. The first ones usually come from a stream changing its
+ * leader.
+ */
 const quietFailures = 3;
 
-/** The failures in a row of one kind of work. They delay the next try, and become a warning. */
+/** Tracks the consecutive failures of one kind of work. They delay the next attempt, and eventually raise a warning. */
 export class Failures {
   readonly #parts: LeaderParts;
   readonly #work: string;
-  /** All failures for lack of space so far. */
+  /** Total number of failures for lack of space. Never reset. */
   shortages = 0;
   #count = 0;
   #failedAtMs = -Infinity;
   #retryAtMs = -Infinity;
-  /** Where the streams were at the last failure. */
+  /** Leaders and replicas of the history's streams at the last failure, as JSON. */
   #places = '';
   #last: unknown;
   #clearConcern: (() => void) | undefined;
@@ -30,7 +35,7 @@ export class Failures {
     this.#work = work;
   }
 
-  /** `undefined` after a success. */
+  /** The last error, or `undefined` after a success. */
   get last(): unknown {
     return this.#last;
   }
@@ -39,12 +44,15 @@ export class Failures {
     return readField(this.#last, 'code') === 'disk-full';
   }
 
-  /** Ends the pause of a work that lacks space, and shortens any other. */
+  /** Ends the retry delay if the work failed for lack of space, and shortens it otherwise. */
   hurry(): void {
     this.#retryAtMs = this.lacksHeadroom ? -Infinity : Math.min(this.#retryAtMs, this.#failedAtMs + hurriedPauseMs);
   }
 
-  /** A pause ends when a stream gets another leader or other replicas, because their lack is the usual cause. */
+  /**
+   * Whether the retry delay is over. It ends early when a stream's leader or replicas change, because missing ones are
+   * the most common cause of failure.
+   */
   get mayTry(): boolean {
     return this.#parts.clock.now() >= this.#retryAtMs || this.#findPlaces() !== this.#places;
   }

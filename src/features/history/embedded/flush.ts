@@ -5,14 +5,13 @@ import type { BlockKey, Space, Table } from './machine/manifest.js';
 import { cutRows, entriesShape, readingsShape, type Shape } from './shapes.js';
 import { TableWriter, type WriterParts } from './table-writer.js';
 
-/** What a flush needs. */
 export interface FlushParts extends WriterParts {
   readonly rank: number;
   readonly nowMs: number;
   readonly pause: () => Promise<void>;
 }
 
-/** Writes data from memory as young runs. */
+/** Writes a buffer of unflushed data as new runs on the `young` shelf. */
 export async function flushData(fresh: FreshData, parts: FlushParts): Promise<readonly Table[]> {
   const { pause } = parts;
   const readings = openWriter('readings', parts);
@@ -41,7 +40,7 @@ export async function flushData(fresh: FreshData, parts: FlushParts): Promise<re
   return [...(await readings.finish()), ...(await entries.finish()), ...(await timeline.finish())];
 }
 
-/** Writes the whole list of devices. */
+/** Writes the whole device list, without the devices whose data ends before `firstDay`. */
 export async function flushNames(list: DeviceList, firstDay: number, parts: FlushParts): Promise<readonly Table[]> {
   const writer = openWriter('names', parts);
   for (const bytes of list.encode(firstDay)) {

@@ -4,31 +4,40 @@ import { dayOf, type HistoryGap, joinGaps } from './machine/manifest.js';
 import { weighEntry } from './shapes.js';
 import { inboxPerFreshByte } from './store-sizes.js';
 
-/** What is known of one day. */
+/** The unflushed data of one day. */
 export interface FreshDay {
   readonly readings: Map<string, ColumnsBuilder>;
-  /** By device, in the order of their arrival. */
+  /** Entries by device, in arrival order. */
   readonly entries: Map<string, HistoryEntry[]>;
 }
 
-/** A new leader reads all of it again, so a small fleet flushes long before its memory is full. */
+/**
+ * Number of readings that triggers a flush in a small fleet, long before memory is full. A new leader must read all
+ * unflushed data again.
+ */
 const readingsLeast = 1_000_000;
-/** A large fleet needs some readings in each block, or names and headers would be most of a page. */
+/**
+ * Average readings per block that a large fleet must reach before a flush. With fewer, names and headers would be most
+ * of a page.
+ */
 const readingsPerBlock = 48;
-/** These are sorted in one step. */
+/** Limits that force a flush, because each of these collections is sorted without yielding. */
 const blockReadingsMax = 100_000;
 const blockPropertiesMax = 10_000;
 const entriesMax = 20_000;
 const ageMaxMs = 3_600_000;
-/** The end of an import is flushed soon. */
+/**
+ * Data with at least `worthReadings` readings is flushed after this long without a new record, as at the end of an
+ * import.
+ */
 const quietMs = 30_000;
 const worthReadings = 50_000;
 const removalsMax = 10_000;
 
-/** The part of the inbox that is in no table yet. */
+/** The in-memory buffer (memtable) for inbox records that are not yet in a table. */
 export class FreshData {
   readonly days: Map<number, FreshDay> = new Map();
-  /** All older data of these devices is void. */
+  /** Devices that were removed. All of their data that is older than this buffer is void. */
   readonly removed: Set<string> = new Set();
   gaps: readonly HistoryGap[] = [];
   #heapBytes = 0;
@@ -36,6 +45,7 @@ export class FreshData {
   #entries = 0;
   #blocks = 0;
   #hasLargeBlock = false;
+  /** Monotonic time of the first record, or `undefined` while the buffer is empty. */
   #firstAtMs: number | undefined;
   #lastAtMs = 0;
   #inboxBytes = 0;
@@ -48,14 +58,14 @@ export class FreshData {
     return this.#firstAtMs === undefined;
   }
 
-  /** Records of the inbox were read at this time of the monotonic clock. */
+  /** Registers that `bytes` of inbox records were read at the monotonic time `nowMs`. */
   noteRecords(nowMs: number, bytes: number): void {
     this.#firstAtMs ??= nowMs;
     this.#lastAtMs = nowMs;
     this.#inboxBytes += bytes;
   }
 
-  /** Returns the number of its readings. */
+  /** Returns the number of readings added. */
   addPoint({ device, timeMs, properties }: HistoryPoint): number {
     const { readings } = this.#dayAt(timeMs);
     let builder = readings.get(device);
@@ -97,13 +107,13 @@ export class FreshData {
     return [...this.days.values()].some(({ readings, entries }) => readings.has(device) || entries.has(device));
   }
 
-  /** Says whether it has readings of a day from `firstDay` to before `endDay`. */
+  /** Whether there are readings for any day in [`firstDay`, `endDay`). */
   hasReadings(firstDay: number, endDay: number): boolean {
     for (const [day, { readings }] of this.days) if (day >= firstDay && day < endDay && readings.size > 0) return true;
     return false;
   }
 
-  /** True if it must take no more. */
+  /** Whether the buffer must be flushed before it takes more records. */
   isFull(heapBytesMax: number): boolean {
     if (this.#heapBytes >= heapBytesMax || this.#hasLargeBlock) return true;
     if (this.#inboxBytes >= inboxPerFreshByte * heapBytesMax) return true;
@@ -111,7 +121,7 @@ export class FreshData {
     return this.#readings >= Math.max(readingsLeast, readingsPerBlock * this.#blocks);
   }
 
-  /** True if it should be flushed although it has space. */
+  /** Whether the buffer should be flushed even though it is not full. */
   isRipe(nowMs: number): boolean {
     if (this.#firstAtMs === undefined) return false;
     if (nowMs - this.#firstAtMs >= ageMaxMs) return true;

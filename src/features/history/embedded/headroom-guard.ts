@@ -5,39 +5,42 @@ import { sleep } from '../../../base/time/waiting.js';
 import type { LeaderParts } from './leader-parts.js';
 import { describeShortage, findTightest, type Reserve, type Tightest } from './machine/disk-headroom.js';
 
-/** The disk space of one job. */
+/** Disk space reserved for one job. */
 export interface HeadroomClaim {
-  /** Comes before each write. Rejects with `disk-full` if others have taken the space since the job began. */
+  /** Call before each write. Rejects with `disk-full` if others have used the space since the job began. */
   readonly take: (bytes: number) => Promise<void>;
   readonly takenBytes: number;
   release(): void;
 }
 
-/** A job looks at the disks again when it has written an eighth of their space, or this much. */
+/** A job checks the disks again after writing an eighth of their spare space, or at most this many bytes. */
 const betweenLooksBytes = 8 * 1024 * 1024;
-/** Files are deleted a moment after a trim, and later still on the replicas. */
+/** Delays between checks after a trim. Files are deleted shortly after it, and later still on the replicas. */
 const deletionWaitsMs = [50, 250, 700];
 
 /**
- * Keeps the work of a leader out of the space that recording needs. A stream cannot delete its newest records, so the pages of a work that
- * fails halfway stay for long. That is why each one asks before it begins.
+ * Keeps compaction from using the disk space that recording needs. A stream cannot delete its newest records, so the
+ * pages of work that fails halfway stay on disk for a long time. All work therefore checks for space before it starts.
  */
 export class HeadroomGuard {
   readonly #parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>;
   readonly #trim: () => Promise<boolean>;
   readonly #inTurn = createSerializer();
-  /** What running jobs will still write, and their ends. */
+  /** The open claims: the bytes that each job will still write, and a promise for its end. */
   readonly #claims = new Set<{ leftBytes: number; readonly ended: Pending }>();
-  /** What a job could have taken at the last look. */
+  /** Bytes that a job could have claimed at the last check. */
   spareBytes = 0;
 
-  /** `trim` deletes all replaced pages now, and says whether there may have been some. */
+  /** `trim` deletes all replaced pages immediately, and resolves with whether there may have been any. */
   constructor(parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>, trim: () => Promise<boolean>) {
     this.#parts = parts;
     this.#trim = trim;
   }
 
-  /** Waits for other jobs if their space is needed. Rejects with `disk-full` if that is not enough. */
+  /**
+   * Reserves space for a job. Waits for other jobs to end if their space is needed, and rejects with `disk-full` if
+   * that is not enough.
+   */
   claim(bytes: number): Promise<HeadroomClaim> {
     return this.#inTurn(async () => {
       const claimedBytes = [...this.#claims].reduce((sum, { leftBytes }) => sum + leftBytes, 0);
@@ -48,7 +51,10 @@ export class HeadroomGuard {
     });
   }
 
-  /** A flush and the end of an outdated day free more than they write, so they may take all that recording could. They are measured only if `bytesMax` does not fit. */
+  /**
+   * Checks the space for work that frees more than it writes: a flush, or the settling of an outdated day. Such work
+   * may use all the space that recording could. `measure` is only called if the upper bound `bytesMax` does not fit.
+   */
   async checkFreeing(bytesMax: number, measure: () => Promise<number>): Promise<void> {
     if ((await this.#look('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');
   }
@@ -74,7 +80,10 @@ export class HeadroomGuard {
     return claim;
   }
 
-  /** Resolves with the spare bytes. */
+  /**
+   * Resolves with the spare bytes if there are at least `bytes`, after a trim if necessary. Rejects with `disk-full`
+   * otherwise.
+   */
   async #require(bytes: number, reserve: Reserve): Promise<number> {
     let tightest = await this.#look(reserve);
     const waitsMs = tightest.spareBytes < bytes && (await this.#trim()) ? deletionWaitsMs : [];

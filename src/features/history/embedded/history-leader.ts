@@ -22,37 +22,63 @@ import { StoreReader } from './store-reader.js';
 import type { StoreView } from './store-view.js';
 
 const tickMs = 5000;
-/** After it, a question gets an answer that says how far it is complete. */
+/** How long a query waits for the leader to read the inbox. After that, its result states how far it is complete. */
 const catchUpMs = 5000;
-/** An acknowledgement needs several turns, and waits for one slice in each. */
+/**
+ * Time slice of queries. It is short because acknowledging a report takes several turns of the event loop, and waits
+ * for one slice in each.
+ */
 const sliceMs = 0.5;
-/** `compact` tries this often for space. Replicated streams leave a full node one after the other, which takes some tries each. */
+/**
+ * How often `compact` retries for lack of space. Replicated streams move off a full node one by one, and each move
+ * takes some attempts.
+ */
 const headroomTries = { alone: 4, withCopies: 16 };
 const headroomPauseMs = 500;
 const questionsMax = 64;
 const namesPerBatch = 5000;
 
-/** True if a leader has less than was promised when the question began. Only a new question gets an answer then, with new notes. */
+/**
+ * Whether an error means that the leader has less data than `catchUp` promised when the query began. The query must
+ * then start over, to get new completeness notes.
+ */
 export function isLessComplete(error: unknown): boolean {
   return readField(readField(error, 'details'), 'reason') === 'less-complete';
 }
 
-/** The node that compacts a history and answers for it. A leader that has ended is not used again. */
+/**
+ * The leader of an embedded history or partition: it reads the inbox, compacts the data, and serves queries and
+ * corrections. `LeaderSeat` creates it with `load`, and calls `run`.
+ *
+ * It runs until it is stopped, another leader commits, or one of its streams is removed. An ended leader is never
+ * reused. Meanwhile `InboxFollower` feeds the `Compactor`, and a periodic tick starts the flushes, jobs and trims that
+ * are due.
+ *
+ * A query has two phases. `catchUp` waits for the inbox, and promises how complete the result will be. `ask` then reads
+ * the data, and checks before each batch and at the end that the promise still holds, since the leader may have changed
+ * or a loss may have been found in between.
+ *
+ * Corrections run one at a time, each after all previously acknowledged records have been flushed.
+ */
 export class HistoryLeader {
   readonly #parts: LeaderParts;
-  /** Differs from that of each other leader of the history. */
+  /** Unique among all leaders of the history, past and present. */
   readonly #id: string;
   readonly #end = new CancelSource();
   readonly #compactor: Compactor;
   readonly #follower: InboxFollower;
   readonly #yield: () => Promise<void>;
   readonly #inTurn = createSerializer();
-  /** The end of the inbox when this leader began. An earlier one may have called all of it complete. */
+  /**
+   * End of the inbox when this leader started. Queries wait until it is reached, because an earlier leader may have
+   * reported all of it as complete.
+   */
   #firstEnd: number;
+  /** Number of running queries. */
   #questions = 0;
-  /** The moves that wait for another partition, or will. */
+  /** Number of queued or running moves to another partition. */
   #movesOut = 0;
-  /** The end of the inbox when the expected devices were last aged. */
+  /** End of the inbox at the last call of `DeviceList.ageExpected`. */
   #agedAt = 0;
 
   private constructor(parts: LeaderParts, ledger: Ledger, firstEnd: number) {
@@ -64,7 +90,7 @@ export class HistoryLeader {
     this.#follower = new InboxFollower(parts, ledger, this.#compactor, this.#end);
   }
 
-  /** Reads the last commit. The leader works from `run` on. */
+  /** Loads the last commit. The leader does no work until `run` is called. */
   static async load(parts: LeaderParts): Promise<HistoryLeader> {
     await parts.streams.defineMissing();
     const ledger = await Ledger.load(parts.streams, parts.clock);
@@ -74,12 +100,12 @@ export class HistoryLeader {
     return leader;
   }
 
-  /** See `InboxFollower.position`. */
+  /** Sequence number of the next inbox record to read. */
   get position(): number {
     return this.#follower.position;
   }
 
-  /** Resolves with the reason when the leader has ended. */
+  /** Runs the leader, and resolves with the reason when it has ended. */
   async run(stop: CancelToken): Promise<unknown> {
     const { clock, metrics } = this.#parts;
     const unlisten = stop.listen((reason) => this.#end.cancel(reason));
@@ -98,7 +124,7 @@ export class HistoryLeader {
   ): Promise<StoreCompleteness> {
     const nowMs = majorityMs(this.#parts.clock);
     const { next, failingSinceMs } = await this.#parts.streams.checkedEnds('inbox');
-    // The log takes back records that it could not write.
+    // The end of the inbox can move back, because a log discards records that it could not write.
     this.#firstEnd = Math.min(this.#firstEnd, next);
     const isComplete = await this.#wait(catchUpMs, () => this.#follower.position >= next, this.#follower.moves, cancel);
     const behind = `the history has not read the last ${next - this.#follower.position} records of its inbox yet`;
@@ -127,14 +153,14 @@ export class HistoryLeader {
     const pause = (): Promise<void> => this.#pause(cancel);
     return this.ask(cancel, promised, async function* () {
       const all = await finishWithPauses(devices.list(firstDay), pause);
-      // A 0 follows the slash.
+      // `0` is the character after `/`, so these bounds enclose the names of the product.
       const start = product === undefined ? 0 : findFirst(all, (name) => name >= `${product}/`);
       const end = product === undefined ? all.length : findFirst(all, (name) => name >= `${product}0`);
       for (let at = start; at < end; at += namesPerBatch) yield all.slice(at, Math.min(end, at + namesPerBatch));
     });
   }
 
-  /** To ask before a write. Returns why the list of devices has no space for these. */
+  /** Reserves space in the device list before a write. Returns the reason if there is not enough. */
   expectDevices(names: readonly string[]): string | undefined {
     const { sizes, streams } = this.#parts;
     if (this.#compactor.devices.expect(names, sizes.namesBytes)) return undefined;
@@ -142,7 +168,7 @@ export class HistoryLeader {
     return `history ${streams.history} cannot record further devices: ${why}. Remove the history of some, or give the node a larger heap`;
   }
 
-  /** Runs a question. Rejects with `overloaded` if too many run. */
+  /** Runs a query. Throws `overloaded` if too many are running. */
   async *ask<Item>(
     cancel: CancelToken,
     promised: StoreCompleteness | undefined,
@@ -161,7 +187,7 @@ export class HistoryLeader {
       let confirmed = await this.#confirm(promised, cancel);
       const pause = (): Promise<void> => this.#pause(cancel);
       const view = (): StoreView => this.#compactor.view();
-      // A damaged page that other work has found meanwhile is left out without an error.
+      // Confirm after every read: a corrupt page that other work has found meanwhile is skipped without an error.
       for await (const item of read(
         new StoreReader({ keepMs, keepSummariesMs, nowMs: majorityMs(clock), view, pause }),
       )) {
@@ -174,15 +200,21 @@ export class HistoryLeader {
     }
   }
 
-  /** Does now all that would come later: flushes, settles the days that are over, erases removed devices, and frees the disk. Rejects with `disk-full` if it lacks space. */
+  /**
+   * Runs all deferred work now: flushes, settles past days, erases removed devices, and frees disk space. Rejects with
+   * `disk-full` if there is not enough space.
+   */
   async compact(cancel: CancelToken): Promise<void> {
     const { erasures } = this.#compactor;
     await this.#compactOnce(cancel);
-    // The old file of the inbox goes with the flush after an erasure.
+    // After an erasure, it takes another flush to delete the old file of the inbox.
     if (this.#compactor.erasures > erasures) await this.#compactOnce(cancel);
   }
 
-  /** Corrects all that the inbox has acknowledged of a device. Rejects with `disk-full` if it lacks space, and has changed nothing then. */
+  /**
+   * Applies a correction to everything that the inbox has acknowledged for a device. Rejects with `disk-full`, without
+   * changing anything, if there is not enough space.
+   */
   async rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
     const [compactor, follower] = [this.#compactor, this.#follower];
     const { clock, streams } = this.#parts;
@@ -195,7 +227,7 @@ export class HistoryLeader {
       }
     };
     const { next } = await streams.checkedEnds('inbox');
-    // Partitions that move devices to each other would wait for each other.
+    // Two partitions that move devices to each other would deadlock.
     if (rewrite.from !== undefined && this.#movesOut > 0) {
       throw new ClusterError(
         'overloaded',
@@ -206,7 +238,7 @@ export class HistoryLeader {
     this.#movesOut += movesOut;
     await this.#inTurn(async () => {
       await wait(() => follower.position >= next, follower.moves);
-      // Another flush may begin before this step goes on. It has these records too.
+      // Another flush may start between the wait and `freeze`. It then includes these records too.
       await wait(() => compactor.canFreeze);
       follower.freeze();
       await wait(() => compactor.view().manifest.inboxNext >= next);
@@ -249,8 +281,9 @@ export class HistoryLeader {
   }
 
   /**
-   * An answer has the notes from its beginning. Since then the leader may have changed to one that has read less, or a loss may have
-   * been found. Rejects if the notes no longer tell all, and otherwise returns the promise as this leader gives it now.
+   * Checks that the completeness promised at the start of a query still holds. Since then, a leader that has read less
+   * may have taken over, or a loss may have been found. Rejects if the promised notes no longer cover everything that
+   * is missing. Otherwise returns the promise, renewed by this leader.
    */
   async #confirm(promised: StoreCompleteness | undefined, cancel: CancelToken): Promise<StoreCompleteness | undefined> {
     if (promised?.origin === undefined) return promised;
@@ -312,7 +345,7 @@ export class HistoryLeader {
       (wake) => this.#end.listen(wake),
     );
     this.#check(cancel);
-    // Another waiter may have begun new work since the condition held.
+    // Trust `hasHeld`, because another waiter may have started new work since the condition held.
     return hasHeld || isDone();
   }
 

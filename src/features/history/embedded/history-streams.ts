@@ -7,13 +7,15 @@ import { cleanedFileBytes, type NodeStreams } from '../../../state/streams/api/e
 import { shelves, type StreamEnds } from './machine/manifest.js';
 import { deviceKey, type HistoryPartition } from './partitions.js';
 
-/** The streams of a history. */
+/**
+ * The five streams of an embedded history: the inbox of incoming records, the log of commits, and one stream of pages
+ * per shelf.
+ */
 export const historyParts = ['inbox', 'commits', ...shelves] as const;
 
-/** See `historyParts`. */
 export type HistoryPart = (typeof historyParts)[number];
 
-/** The topics of the records that no bus event has caused. */
+/** Topics of the records that the history writes itself, as opposed to events from the bus. */
 export const ownTopics = {
   write: '/$history/write',
   remove: '/$history/remove',
@@ -23,28 +25,28 @@ export const ownTopics = {
 } as const;
 
 /**
- * A stream deletes only whole files, and never its last one. The record behind this value begins a new file on every node that has the stream,
- * so no replica needs an order of its own.
+ * Creates a value large enough to fill a log file, since a stream deletes only whole files, and never its last one. The
+ * record after it starts a new file on every replica, without a separate command to each.
  */
 export function createFiller(): Uint8Array {
   return new Uint8Array(cleanedFileBytes);
 }
 
-/** `failingSinceMs` is set while the stream misses events, and cannot store that. */
+/** The bounds of a stream. `failingSinceMs` is set while the stream is missing events and cannot store the gap. */
 export type PartState = StreamEnds & { readonly failingSinceMs?: number };
 
-/** The consumer of the leader, under its stored name. Its position says what may be deleted. */
+/** Stored name of the leader's consumer on each stream. Its position determines what may be deleted. */
 const consumer = '$keeper';
 const usual: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
-/** The leader of a new inbox gets this time to start the history, before another node makes the other streams. */
+/** How long the leader of a new inbox gets to start the history, before another node may create the other streams. */
 const startMs = 10_000;
 
-/** The streams of one embedded history or of one partition, wherever they live. */
+/** Access to the streams of one embedded history or partition, on whichever nodes they are. */
 export class HistoryStreams {
   readonly streams: NodeStreams;
-  /** The name in messages, such as `meters` or `meters/part-0`. */
+  /** Name for use in messages, such as `meters` or `meters/part-0`. */
   readonly history: string;
-  /** The id with which nodes serve its leader. No name of a history begins like that of a partition. */
+  /** Instance id under which nodes serve `leaderContract`. No history's name can begin like the id of a partition. */
   readonly id: string;
   readonly partition: HistoryPartition | undefined;
   readonly #name: string;
@@ -58,7 +60,10 @@ export class HistoryStreams {
     this.#name = history;
   }
 
-  /** The other streams have the number of partitions in their names, so that it is still known after a removal of the inbox. */
+  /**
+   * Returns the name of a stream. For a partition, all but the inbox include the number of partitions, so that it is
+   * still known if the inbox is removed.
+   */
   nameOf(part: HistoryPart): string {
     const whole = `history.${this.#name}.${part}`;
     if (this.partition === undefined) return whole;
@@ -66,12 +71,15 @@ export class HistoryStreams {
     return part === 'inbox' ? partitionName(whole, index) : `${whole}.${index}-of-${count}`;
   }
 
-  /** The inboxes of all partitions are defined together. */
+  /** Name of the inbox as a whole. The inboxes of all partitions share one definition under this name. */
   get #wholeInbox(): string {
     return `history.${this.#name}.inbox`;
   }
 
-  /** Lets the other streams of a partition follow its inbox to this node, until the result is called. */
+  /**
+   * Makes this node the preferred leader of a partition's other streams, so that they follow its inbox here, until the
+   * returned function is called.
+   */
   preferAsLeaders(): Unlisten {
     const parts =
       this.partition === undefined || this.streams.local === undefined
@@ -83,10 +91,13 @@ export class HistoryStreams {
     };
   }
 
-  /** Makes the inbox, or gives it these topics. `sources` are streams of edges; an edge with a history of the same name sends its inbox. */
+  /**
+   * Creates the inbox, or updates its topics. `sources` are streams of edges to collect. An edge that has a history of
+   * the same name also sends its inbox.
+   */
   async defineInbox(topics: readonly string[], sources: readonly StreamSource[], bytesMax?: number): Promise<void> {
     const name = this.#wholeInbox;
-    // No edge belongs to a tenant, and an edge needs no right for what a stream collects.
+    // A tenant's inbox collects nothing: edges belong to no tenant, and need no permission for what a stream collects.
     const all = findTenant(this.history) === undefined ? [{ edge: '*', stream: name, topics }, ...sources] : [];
     const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
     const base = {
@@ -100,7 +111,10 @@ export class HistoryStreams {
     await (isOther ? streams.update(name, this.#inbox) : this.#joinInbox());
   }
 
-  /** The next gap of the inbox begins at its last record. If this one cannot be stored, the gap only begins earlier. */
+  /**
+   * Appends an empty record, because the inbox's next gap begins at its last record. A failure is ignored, as it only
+   * makes the gap begin earlier.
+   */
   async markEnd(): Promise<void> {
     if (this.findMissing().includes('inbox')) return;
     await Promise.allSettled([this.append('inbox', new Uint8Array(0), { topic: ownTopics.filler })]);
@@ -110,25 +124,25 @@ export class HistoryStreams {
     return this.streams.join(this.#wholeInbox, this.#inbox, this.partition && deviceKey.keyAfter);
   }
 
-  /** The streams that do not exist yet, or that somebody has removed. */
+  /** Returns the streams that do not exist yet or were removed. */
   findMissing(): readonly HistoryPart[] {
     return historyParts.filter((part) => this.streams.definitionOf(this.nameOf(part)) === undefined);
   }
 
-  /** The nodes that have one of the streams. */
+  /** Returns the nodes that have a replica of any of the streams. */
   findReplicas(): readonly string[] {
     const places = historyParts.flatMap((part) => this.streams.parts.directory.find(this.nameOf(part)) ?? []);
     return [...new Set(places.flatMap(({ home: leader, copies = [] }) => copies.concat(leader)))];
   }
 
-  /** The leader does that, so the streams live where they are read. */
+  /** Creates the missing streams. The leader calls this, so that they are on the node that reads them. */
   async defineMissing(): Promise<void> {
     for (const part of this.findMissing()) {
       if (part === 'inbox') await this.#joinInbox();
       else if (this.#awaitsOtherNode()) throw new ClusterError('unavailable', 'the leader of its inbox still starts');
       else await this.streams.join(this.nameOf(part), usual);
     }
-    // At an edge, a stream without a consumer deletes all that the hub does not need.
+    // Register the consumer. At an edge, a stream without one deletes everything that the hub does not need.
     for (const part of historyParts) {
       const name = this.nameOf(part);
       const { consumers = [] } = await this.streams.hostOf(name).sourceInfo(name);
@@ -136,7 +150,10 @@ export class HistoryStreams {
     }
   }
 
-  /** Streams without replicas stay where they are made, so the first node to start must not make those of all partitions. */
+  /**
+   * Whether to leave creating the streams to the leader of this partition's inbox. Unreplicated streams stay where they
+   * are created, so the first node to start must not create those of all partitions.
+   */
   #awaitsOtherNode(): boolean {
     const { directory, self, clock } = this.streams.parts;
     const { home = self, createdMs = 0 } = directory.find(this.nameOf('inbox')) ?? {};
@@ -147,7 +164,10 @@ export class HistoryStreams {
     return (await (await this.open(part)).append(value, options)).sequence;
   }
 
-  /** Resolves with the sequence of a record that shares no file with the present ones. */
+  /**
+   * Forces the stream to start a new file. Resolves with the sequence number of a record that shares no file with the
+   * existing ones.
+   */
   async endFile(part: Exclude<HistoryPart, 'commits'>): Promise<number> {
     const options = { topic: ownTopics.filler };
     await this.append(part, createFiller(), options);
@@ -162,7 +182,7 @@ export class HistoryStreams {
     return this.streams.parts.edge !== undefined;
   }
 
-  /** When the inbox was made. */
+  /** When the inbox was created. */
   get createdMs(): number | undefined {
     return this.streams.parts.directory.find(this.nameOf('inbox'))?.createdMs;
   }
@@ -174,7 +194,10 @@ export class HistoryStreams {
     return { id, first, next, ...(failingSinceMs !== undefined && { failingSinceMs }) };
   }
 
-  /** Like `ends`, but a leader that was replaced without its knowledge does not answer. */
+  /**
+   * Like `ends`, but first reads from the stream, which fails on a stream leader that does not know that it was
+   * replaced.
+   */
   async checkedEnds(part: HistoryPart): Promise<PartState> {
     const stream = this.nameOf(part);
     const request = { stream, from: { kind: 'new' }, patterns: undefined, untilNow: true } as const;
@@ -183,7 +206,7 @@ export class HistoryStreams {
     return this.ends(part);
   }
 
-  /** Lets the stream delete its records before this one. */
+  /** Lets the stream delete its records before sequence number `before`. */
   async trim(part: HistoryPart, before: number): Promise<void> {
     const stream = this.nameOf(part);
     await this.streams.hostOf(stream).acknowledge({ stream, consumer, settings: {} }, Math.max(0, before - 1));
