@@ -5,17 +5,19 @@ import { hourMs } from '../machine/periods.js';
 import type { Summary } from '../machine/summary.js';
 import { blockBytesMax } from './machine/pages.js';
 
-/** Blocks are joined in groups, so that a day with many pieces takes little memory. */
+/** Number of blocks after which they are merged, so that a day with many chunks takes little memory. */
 const heldMax = 16;
 
 /**
- * Makes the hourly summaries of one device and day from pieces of readings. `base` is a block whose readings are gone. A reading
- * within the times that a summary of it covers may be a repetition, and is refused. So adding the same readings again changes nothing.
+ * Builds the hourly summaries of one device and day from chunks of readings.
+ *
+ * `base` is an existing block of summaries whose raw readings were deleted. A reading within the time span of one of
+ * those summaries may be a duplicate, and is rejected. Adding the same readings again therefore changes nothing.
  */
 export class HourBuilder {
   readonly #base: Uint8Array | undefined;
   readonly #pause: () => Promise<void>;
-  /** The hours of the base, for the properties of the present piece. */
+  /** The summaries of `#base` by property and hour, for the properties of the current chunk. */
   readonly #known = new Map<string, ReadonlyMap<number, Summary>>();
   #blocks: Uint8Array[] = [];
   #refused = 0;
@@ -26,21 +28,25 @@ export class HourBuilder {
     if (base !== undefined) this.#blocks.push(base);
   }
 
+  /** Number of readings that were rejected as possible duplicates. */
   get refused(): number {
     return this.#refused;
   }
 
-  /** True if the summaries are too large to be stored. It ignores further pieces then. A builder with a base is never full. */
+  /**
+   * True if the summaries are too large to be stored, in which case further chunks are ignored. A builder with a base
+   * is never full.
+   */
   get isFull(): boolean {
     return (this.#blocks[0]?.length ?? 0) > blockBytesMax;
   }
 
-  /** Pieces come in the order of time. */
+  /** Adds a chunk. Chunks must be added in time order. */
   async add(columns: readonly Column[]): Promise<void> {
     await this.#pause();
     if (this.#base === undefined) return this.#hold(columns);
     await this.#readKnown(this.#base, new Set(columns.map(({ property }) => property)));
-    // Two blocks, so that no new summary spans an old one.
+    // Readings before and after an existing summary go into separate blocks, so that no new summary spans an old one.
     const before = columns.map((column) =>
       this.#select(column, (timeMs, known) => timeMs < (known?.firstMs ?? -Infinity)),
     );
@@ -51,7 +57,10 @@ export class HourBuilder {
     for (const part of [before, after]) await this.#hold(part.filter(({ timesMs }) => timesMs.length > 0));
   }
 
-  /** `undefined` without any reading. */
+  /**
+   * Resolves with the block, or `undefined` if there are no readings. `shortens` allows the short form of
+   * `shortenHours`.
+   */
   async finish(shortens = false): Promise<Uint8Array | undefined> {
     const block = this.#blocks.length > 1 ? await this.#merge() : this.#blocks[0];
     return block !== undefined && shortens ? finishWithPauses(shortenHours(block), this.#pause) : block;
@@ -62,10 +71,10 @@ export class HourBuilder {
   }
 
   async #hold(columns: readonly Column[]): Promise<void> {
-    // The writer gives up such a block, and reports that.
+    // Once the block is too large, adding to it is pointless: `TableWriter` drops it and reports the loss.
     if (columns.length === 0 || this.isFull) return;
     this.#blocks.push(await finishWithPauses(encodeHours(columns), this.#pause));
-    // Joined with the base now, a summary could span the readings of the next piece.
+    // With a base, merging waits until `finish`. A summary merged now could span the readings of the next chunk.
     if (this.#blocks.length >= heldMax && this.#base === undefined) this.#blocks = [await this.#merge()];
   }
 

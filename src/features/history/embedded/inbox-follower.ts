@@ -19,9 +19,15 @@ import { dayMs, dayOf, endsTooLate } from './machine/manifest.js';
 const retryMs = 250;
 const fullWaitMs = 10_000;
 
-/** Reads the inbox into memory. It waits while the memory is full, and the inbox grows to its limit meanwhile. */
+/**
+ * Reads the inbox stream into the compactor's active buffer, for as long as its leader runs. It starts at the position
+ * of the last commit, and turns gaps in the stream into gaps of the history.
+ *
+ * When the buffer is full, it is frozen and flushed. If the previous flush is still running, reading pauses, and the
+ * inbox grows up to its limit meanwhile.
+ */
 export class InboxFollower {
-  /** Told when `position` has grown. */
+  /** Notified when `position` advances. */
   readonly moves: Listeners<void> = new Listeners();
   readonly #parts: LeaderParts;
   readonly #ledger: Ledger;
@@ -45,29 +51,34 @@ export class InboxFollower {
     this.#recordedMs = ledger.manifest.recordedMs;
   }
 
-  /** The records before this one are in the answers. */
+  /** Sequence number of the next record to read. All earlier ones are visible to queries. */
   get position(): number {
     return this.#position;
   }
 
-  /** The latest time of a record that was read. */
+  /** The latest time at which any record that was read had been recorded. */
   get recordedMs(): number {
     return this.#recordedMs;
   }
 
-  /** An inbox that is empty at a start knows only when it was made. The commit knows the time of its last record. */
+  /**
+   * Returns the start of a gap that the inbox dates at `sinceMs`. An inbox that was empty at startup only knows when it
+   * was created, while the commit has the time of its last record.
+   */
   findGapStart(sinceMs: number | undefined): number {
     if (sinceMs === undefined) return this.#recordedMs;
     return sinceMs === this.#parts.streams.createdMs ? Math.max(sinceMs, this.#recordedMs) : sinceMs;
   }
 
-  /** Flushes what was read, unless a flush runs. */
+  /** Starts a flush of everything read so far, unless a flush is running. */
   freeze(): void {
     if (!this.#compactor.canFreeze) return;
     this.#compactor.freeze({ inboxNext: this.#position, recordedMs: this.#recordedMs, lastTimes: this.#times.save() });
   }
 
-  /** Reads until the leader ends. Rejects if the inbox is another one now, or if another leader has deleted records of it. */
+  /**
+   * Reads until the leader ends. Rejects if the inbox was recreated, or if another leader has deleted records from it.
+   */
   async run(): Promise<void> {
     const { clock, logger, streams } = this.#parts;
     while (!this.#end.cancelled) {
@@ -135,7 +146,8 @@ export class InboxFollower {
     this.#compactor.active.noteRecords(this.#parts.clock.now(), batch.kind === 'records' ? batch.body.length : 0);
     this.#position = batch.next;
     if (batch.kind !== 'records') return;
-    // The own records of a log go back in time only when a clock that was far ahead returns. The flush ends the gaps that it has dated.
+    // The times of locally appended records only go back when a clock that was far ahead is corrected. A flush then
+    // shortens the gaps that this clock has dated.
     const hasReturned = batch.origin === undefined && batch.timeMs < this.#recordedMs - dayMs;
     this.#recordedMs = hasReturned ? batch.timeMs : Math.max(this.#recordedMs, batch.timeMs);
     if (hasReturned && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.freeze();
@@ -158,7 +170,10 @@ export class InboxFollower {
     }
   };
 
-  /** The next leader would read the same record, so an error must not end this one. */
+  /**
+   * Converts an event, and reports a failure as data loss. It must not end the leader, because the next one would fail
+   * on the same record.
+   */
   #takeOrReport(event: StreamEvent): Taken {
     try {
       return this.#parts.take(event, this.#times);
@@ -180,10 +195,13 @@ export class InboxFollower {
     this.#parts.metrics.readings.add(readings);
   }
 
-  /** No acknowledgement waits for a deleted history, whatever its inbox says. */
+  /**
+   * Adds the gaps for a time in which the inbox did not record. `isHeld` means that acknowledgements waited for it.
+   * That never applies while the history was deleted, whatever the inbox says.
+   */
   #addUnrecorded(fromMs: number, toMs: number, isHeld: boolean): void {
     const { active } = this.#compactor;
-    // An inbox without replicas dates its gap from its new definition, which follows the absence.
+    // An unreplicated inbox dates its gap from its new definition, which comes after the history's absence.
     const lastMs = Math.min(fromMs, this.#recordedMs);
     const absence = this.#parts
       .listAbsences?.()

@@ -1,24 +1,26 @@
-/** The data of one key lies in layers: one for each run, and one for each part that is still in memory. */
+/**
+ * Merging the data of one key. That data is spread over *layers*: one per run of tables, and one per buffer in memory.
+ */
 import type { HistoryEntry } from '../api.js';
 import type { BlockKey, Table } from './machine/manifest.js';
 import type { Block } from './machine/pages.js';
 import { blockWeightMax, cutRows, type Shape } from './shapes.js';
 import type { RunCursor } from './run-cursor.js';
 
-/** Rows of a layer. Later pieces of it have later times. */
+/** A chunk of the rows of a layer. Later chunks of the layer have later times. */
 export interface Piece<Row> {
   readonly rows: readonly Row[];
-  /** The layer has no other rows up to this time. `Infinity` for its last piece. */
+  /** The layer has no other rows up to this time. `Infinity` for its last chunk. */
   readonly untilMs: number;
 }
 
-/** Returns the next piece, or `undefined` at the end. */
+/** Returns the next chunk of a layer, or `undefined` at its end. */
 export type Layer<Row> = () => Promise<Piece<Row> | undefined> | Piece<Row> | undefined;
 
-/** The rank of the last removal of a device, or 0. */
+/** Returns the rank of the last removal of a device, or 0 if there is none. */
 export type RemovalOf = (device: string) => number;
 
-/** The next block of a key, unless its device was removed after it. */
+/** Returns the cursor's next block with this key, skipping blocks that were written before the device was removed. */
 export async function findBlock(cursor: RunCursor, key: BlockKey, removalOf: RemovalOf): Promise<Block | undefined> {
   const rank = removalOf(key.device);
   for (let block = await cursor.find(key); block !== undefined; block = await cursor.find(key)) {
@@ -28,7 +30,7 @@ export async function findBlock(cursor: RunCursor, key: BlockKey, removalOf: Rem
   return undefined;
 }
 
-/** The layers that these runs have of a key, the oldest first. */
+/** Returns one layer for each cursor that has the key, oldest first. */
 export async function findLayers<Row>(
   cursors: readonly RunCursor[],
   key: BlockKey,
@@ -52,7 +54,7 @@ export async function findLayers<Row>(
   return layers;
 }
 
-/** Rows in memory as a layer. */
+/** Wraps in-memory rows as a layer. */
 export function rowsToLayer<Row>(shape: Shape<Row>, all: readonly Row[]): Layer<Row> {
   const parts = [...cutRows(shape, all)];
   return () => {
@@ -61,7 +63,7 @@ export function rowsToLayer<Row>(shape: Shape<Row>, all: readonly Row[]): Layer<
   };
 }
 
-/** The entries of a table, without those of devices that were removed after it. */
+/** Filters out the entries of devices that were removed after `table` was written. */
 export function dropRemoved(
   entries: readonly HistoryEntry[],
   table: Table,
@@ -70,7 +72,7 @@ export function dropRemoved(
   return entries.filter(({ device }) => removalOf(device) <= table.purged);
 }
 
-/** Merges layers in the order of time. It holds one piece of each. */
+/** Merges layers in time order, with one chunk of each in memory. */
 export async function* mergeLayers<Row>(
   shape: Shape<Row>,
   layers: readonly Layer<Row>[],
@@ -107,7 +109,7 @@ function sliceHeads<Row>(
   return parts.filter((rows) => rows.length > 0);
 }
 
-/** Joins small pieces and cuts large ones, so that each makes a good block. */
+/** Joins small chunks and splits large ones, so that each has a good size for a block. */
 export async function* evenPieces<Row>(
   shape: Shape<Row>,
   pieces: AsyncIterable<readonly Row[]>,

@@ -14,18 +14,25 @@ import type {
 import type { LeaderSeat } from './leader-seat.js';
 import type { Rewrite } from './rewrite-device.js';
 
+/** The input of a query, with the completeness that `catchUp` promised for it. */
 type Promised<Input> = Input & { readonly promised: StoreCompleteness | undefined };
 
-/** How nodes ask the leader of a history. Each node that has the history serves it, with the name of the history as the id. */
+/**
+ * The RPC contract through which nodes reach the leader of a history. Every node that has the history serves it, with
+ * `HistoryStreams.id` as the instance id.
+ */
 export const leaderContract = defineService('scalebus.history-keeper', {
   version: '1.0.0',
   methods: {
     catchUp: call<{ readonly fromMs: number; readonly toMs: number }, StoreCompleteness>({ idempotent: true }),
     compact: call({ idempotent: true }),
     rewrite: call<Rewrite>({ idempotent: true }),
-    /** Every node answers for its own disk, unless its storage is no data folder. Nodes of earlier releases know it by this name. */
+    /**
+     * Returns the free space on the called node's own disk, or `undefined` if its storage is not a data directory. The
+     * name stays for nodes of earlier releases.
+     */
     readRoom: call<undefined, DiskHeadroom | undefined>({ idempotent: true }),
-    /** See `HistoryLeader.expectDevices`. A node without a running leader refuses nothing. */
+    /** See `HistoryLeader.expectDevices`. A node without a running leader accepts all devices. */
     expectDevices: call<readonly string[], string | undefined>({ idempotent: true }),
     listDevices: stream<Promised<{ readonly product: string | undefined }>, readonly string[]>(),
     summarize: stream<Promised<StoreQuery>, readonly DeviceSummaries[]>(),
@@ -34,7 +41,7 @@ export const leaderContract = defineService('scalebus.history-keeper', {
   },
 });
 
-/** Serves the leader of this node to others. */
+/** Creates the handlers that expose this node's leader to other nodes. */
 export function leaderHandlers(
   seat: LeaderSeat,
   readHeadroom: () => Promise<DiskHeadroom | undefined>,

@@ -12,23 +12,23 @@ import type { Rewrite } from './rewrite-device.js';
 import type { StoreMetrics } from './store-metrics.js';
 import type { StoreSizes } from './store-sizes.js';
 
-/** What a leader uses of another partition of its history. */
+/** Another partition of the same history, as a leader needs it for moving a device. */
 export interface OtherPartition {
   readonly streams: HistoryStreams;
   readonly store: { rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> };
 }
 
-/** What a leader is built on. */
+/** Dependencies and settings shared by the components of a leader. */
 export interface LeaderParts extends Keeping {
-  /** What compaction must keep, if that can be more than readers get. */
+  /** Returns the retention for compaction. During a grace period, it is longer than what queries see. */
   readonly findStoredKeeping?: (() => Keeping) | undefined;
   readonly streams: HistoryStreams;
-  /** When the resource of this history did not exist. */
+  /** Returns the periods in which the resource of this history did not exist. */
   readonly listAbsences?: () => readonly Absence[];
   readonly take: (event: RecordedEvent, times: OwnTimes) => Taken;
-  /** The disks of the nodes that hold the streams, as far as they answer. */
+  /** Reads the free disk space of the nodes that have the streams. Nodes that do not respond are omitted. */
   readonly readHeadrooms: () => Promise<readonly NodeHeadroom[]>;
-  /** Says whether a node of an earlier release could become the leader of this history. */
+  /** Whether a node of an earlier release could become the leader of this history. */
   readonly expectsOlderNode: () => boolean;
   readonly partitionAt: (index: number) => OtherPartition;
   readonly sizes: StoreSizes;

@@ -7,15 +7,21 @@ import type { LeaderParts } from './leader-parts.js';
 import { HistoryLeader } from './history-leader.js';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 5000 };
-/** The first tries usually wait for the new leader of a stream. */
+/** Number of failed attempts before a warning is raised. The first ones usually just wait for a stream's new leader. */
 const quietTries = 8;
+/** How long `find` waits for the leader to load. */
 const loadWaitMs = 2000;
 
-/** Runs the leader of a history on this node while it is chosen, and a new one after each that fails. */
+/**
+ * Runs a `HistoryLeader` on this node while the node is chosen to lead, and starts a new one, with backoff, whenever it
+ * fails.
+ */
 export class LeaderSeat {
   readonly #parts: LeaderParts;
   readonly #changes = new Listeners<void>();
+  /** Set while this node is chosen to lead, and cancelled when that ends. */
   #term: CancelSource | undefined;
+  /** Chains the terms, so that one starts only after the previous one has ended. */
   #running: Promise<void> = Promise.resolve();
   #leader: HistoryLeader | undefined;
   #trouble: string | undefined;
@@ -24,12 +30,12 @@ export class LeaderSeat {
     this.#parts = parts;
   }
 
-  /** Why the leader of this node does not run. */
+  /** Why this node's leader is not running, if it has failed. */
   get trouble(): string | undefined {
     return this.#trouble;
   }
 
-  /** The leader that runs here now. */
+  /** The leader that is currently running on this node. */
   get leader(): HistoryLeader | undefined {
     return this.#leader;
   }
@@ -42,7 +48,7 @@ export class LeaderSeat {
     if (term !== undefined) this.#running = this.#running.then(() => this.#serve(term));
   }
 
-  /** Rejects with `unavailable` if no leader runs here within a moment. */
+  /** Waits briefly for a leader on this node. Rejects with `unavailable` if there is none. */
   async find(): Promise<HistoryLeader> {
     const { clock, streams } = this.#parts;
     await waitUntil(

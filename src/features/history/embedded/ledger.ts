@@ -18,29 +18,44 @@ import {
 } from './machine/manifest.js';
 import { endOffset } from './machine/plan-job.js';
 
-/** A flush or a job that writes pages. Nothing that it has written is deleted while it lasts. */
+/** A running flush, job or rewrite. No page that it has written is deleted while it runs. */
 export interface Work {
+  /** The next sequence number of each shelf when the work began. */
   readonly from: Readonly<ByShelf>;
 }
 
-/** A step of a query that began before a commit still reads the tables that it has replaced. */
+/**
+ * Delay before replaced pages are deleted. A query step that began before a commit still reads the tables that it
+ * replaced.
+ */
 const trimDelayMs = 60_000;
 
 /**
- * The commits of a history. Each is appended with `expect`, so of two leaders only one goes on. A leader deletes only what
- * a commit of its own has made unnecessary, and only records that were there before that commit.
+ * The commit log of a history, and its leader's write access to the shelves (the streams of pages).
+ *
+ * Flushes and jobs `append` pages, which take effect when `commit` stores a manifest that refers to them. Commits are
+ * serialized, and each is a conditional append (`expect`) after the last known one. That fences leaders: of two, only
+ * one can continue.
+ *
+ * A leader deletes only what one of its own commits has made obsolete, and only records that existed before that
+ * commit. A deposed leader therefore cannot delete the pages of its successor.
  */
 export class Ledger {
   readonly #streams: HistoryStreams;
   readonly #clock: Clock;
   readonly #inTurn = createSerializer();
   readonly #works = new Set<Work>();
+  /** Total bytes of pages appended to each shelf so far. */
   readonly #offsets: ByShelf;
+  /** The next sequence number of each shelf, as far as this leader knows. */
   readonly #next: ByShelf;
   #manifest: Manifest;
+  /** Sequence number of the last commit, or 0 if there is none. */
   #sequence: number;
   #isStored: boolean;
+  /** Scheduled trims of the shelves, one per commit, oldest first. */
   #trims: { readonly atMs: number; readonly before: Readonly<ByShelf> }[] = [];
+  /** The commit for which the inbox and the commit log were last trimmed. */
   #trimmedFor = -1;
 
   private constructor(
@@ -57,16 +72,20 @@ export class Ledger {
     this.#offsets = byShelf((shelf) => endOffset(found.manifest, shelf));
   }
 
-  /** Reads the last commit. It writes nothing, so a history answers also on a full disk. */
+  /**
+   * Loads the last commit, and reconciles it with the streams. It writes nothing, so a history can serve queries on a
+   * full disk.
+   */
   static async load(streams: HistoryStreams, clock: Clock): Promise<Ledger> {
     const commits: Manifest[] = [];
     let sequence = 0;
     const stream = await streams.open('commits');
-    // A damaged commit must not look like one that another leader has made since.
+    // Count corrupt commits too. Otherwise one would look like a newer commit by another leader.
     const onGap = ({ to }: StreamGap): void => void (sequence = to - 1);
     for await (const event of stream.read({ untilNow: true, onGap })) {
       const manifest = readManifest(event.value);
-      // Two nodes that began apart have merged their streams. Only the commits of one name the pages rightly.
+      // Keep the last commit of each lineage. There are several if nodes that started separately have merged their
+      // streams, and only one of them refers to the right pages.
       if (commits.at(-1)?.ids.young === manifest.ids.young) commits.pop();
       commits.push(manifest);
       ({ sequence } = event);
@@ -84,7 +103,8 @@ export class Ledger {
       space === 'names' ? [] : [gapOfDays(first.day, last.day, 'lost')],
     );
     const fitted = fitToStreams(own, ends);
-    // The inbox does not go on where the commit ends. Without any commit, that is all of the past.
+    // The inbox does not continue where the commit ends, so records were lost. Without any commit, the gap covers all
+    // of the past.
     if (fitted.inboxNext !== own.inboxNext || (own.ids.inbox ?? inbox.id) !== inbox.id) {
       gaps.push({ fromMs: own.recordedMs, toMs: Math.max(own.recordedMs, clock.wallMs()) + 1, reason: 'lost' });
     }
@@ -97,17 +117,20 @@ export class Ledger {
     return this.#manifest;
   }
 
-  /** False if the streams lack something that the last commit names. That must be committed before their sequences are used again. */
+  /**
+   * False if `load` found data missing from the streams. The repaired manifest must be committed before their sequence
+   * numbers are reused.
+   */
   get isStored(): boolean {
     return this.#isStored;
   }
 
-  /** True if a trim may delete pages. */
+  /** True if a trim might delete pages. */
   get hasReplacedPages(): boolean {
     return this.#trims.length > 0;
   }
 
-  /** True if another leader has committed since. */
+  /** Whether another leader has committed since this one's last commit. */
   async isReplaced(): Promise<boolean> {
     return this.#inTurn(async () => (await this.#streams.ends('commits')).next > this.#sequence + 1);
   }
@@ -126,7 +149,7 @@ export class Ledger {
     return this.#offsets[shelf];
   }
 
-  /** Stores a page or an index, and resolves with its sequence. */
+  /** Stores a page or an index, and resolves with its sequence number. */
   async append(shelf: Shelf, bytes: Uint8Array): Promise<number> {
     const sequence = await this.#streams.append(shelf, bytes, { topic: ownTopics.page });
     this.#offsets[shelf] += bytes.length;
@@ -134,7 +157,10 @@ export class Ledger {
     return sequence;
   }
 
-  /** Lets the inbox and the shelves begin new files. Resolves with sequences behind which no record is in an earlier file. */
+  /**
+   * Makes the inbox and the shelves start new files. Resolves with a sequence number for each shelf, from which on no
+   * record is in an older file.
+   */
   async endFiles(): Promise<ByShelf> {
     await this.#streams.endFile('inbox');
     for (const shelf of shelves) {
@@ -144,7 +170,11 @@ export class Ledger {
     return { ...this.#next };
   }
 
-  /** `onStored` runs in the step in which `manifest` changes. Rejects with `conflict` if another leader was faster, or if a commit that seemed to fail was stored. */
+  /**
+   * Applies a change to the manifest and stores it. `onStored` runs synchronously with the update of `manifest`.
+   * Rejects with `conflict` if another leader committed first, or if an earlier commit that seemed to fail was in fact
+   * stored.
+   */
   commit(work: Work, change: ManifestChange, onStored?: () => void): Promise<void> {
     return this.#inTurn(async () => {
       await Promise.all(shelves.map((shelf) => this.#checkId(shelf)));
@@ -154,7 +184,7 @@ export class Ledger {
       for (const other of this.#works) {
         if (other !== work) for (const shelf of shelves) before[shelf] = Math.min(before[shelf], other.from[shelf]);
       }
-      // Earlier commits have the names of the removed devices.
+      // Earlier commits contain the names of removed devices. The filler ends their file, so that it can be deleted.
       if (change.erasure === 'over') await this.#appendCommit({ ...this.#manifest, filler: createFiller() });
       await this.#appendCommit(manifest);
       this.#manifest = manifest;
@@ -164,7 +194,7 @@ export class Ledger {
     });
   }
 
-  /** Deletes the records that nobody needs any more. With `isUrgent` it does not wait for running queries. */
+  /** Deletes the records that are no longer needed. With `isUrgent`, it does not wait for running queries. */
   async trim(isUrgent: boolean): Promise<void> {
     const [sequence, { inboxNext }] = [this.#sequence, this.#manifest];
     if (this.#isStored && sequence > this.#trimmedFor) {

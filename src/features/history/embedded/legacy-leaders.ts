@@ -1,20 +1,23 @@
-/** For nodes of release 98126cf8, which can lead a history but cannot rewrite it. */
+/** Compatibility with nodes of release 98126cf8, which can lead a history but cannot rewrite it. */
 import type { FeatureHost } from '../../../host/feature.js';
 import { leaderContract } from './leader-contract.js';
 import { dayMs } from './machine/manifest.js';
 
-/** The nodes of release 98126cf8 that have a history. */
+/** Tracks the nodes of release 98126cf8 that have a history. */
 export interface OlderNodes {
   readonly isRunning: () => boolean;
-  /** Also true for a day after one has left, unless it is back with a later release. It may only be restarting. */
+  /**
+   * Like `isRunning`, but also true for a day after such a node has left, since it may only be restarting, unless it is
+   * back with a later release.
+   */
   readonly isExpected: () => boolean;
   stop(): void;
 }
 
-/** Begins to watch the nodes that have this history. */
+/** Starts watching the nodes that have this history. */
 export function watchOlderNodes(host: FeatureHost, history: string): OlderNodes {
   const { clock } = host.environment;
-  /** For each such node: until when it is expected. */
+  /** For each node of the old release, the time until which it is expected. `Infinity` while it runs. */
   const untilMs = new Map<string, number>();
   const watching = host.clusterParts.rpc.instances$(leaderContract).subscribe(({ kind, instance }) => {
     const { id, node, service } = instance;

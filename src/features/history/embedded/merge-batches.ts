@@ -1,15 +1,15 @@
-/** A batch is merged without a pause. */
+/** Maximum size of an output batch, which is merged without yielding. */
 const batchItemsMax = 4096;
 
 interface Reader<Item> {
   readonly batches: AsyncIterator<readonly Item[]>;
-  /** The rest of its present batch, with the next item at the end. */
+  /** The rest of the current batch, reversed, so that the next item is last. */
   rest: Item[];
 }
 
 /**
- * Merges sorted lists, and holds one batch of each. The items of one list always keep their order. Nothing is given before each list has
- * begun, and the failure of one is that of all.
+ * Merges sorted lists, with one batch of each in memory. The items of one list keep their order. Nothing is yielded
+ * until every list has started, and if one list fails, the merge fails.
  */
 export async function* mergeBatches<Item>(
   lists: readonly AsyncIterable<readonly Item[]>[],
@@ -23,7 +23,7 @@ export async function* mergeBatches<Item>(
   }
 }
 
-/** Resolves with the readers that have not ended. */
+/** Fetches the next batch of each empty reader. Resolves with the readers that have not ended. */
 async function refill<Item>(readers: readonly Reader<Item>[]): Promise<readonly Reader<Item>[]> {
   const fill = async (reader: Reader<Item>): Promise<void> => {
     while (reader.rest.length === 0) {
@@ -36,7 +36,7 @@ async function refill<Item>(readers: readonly Reader<Item>[]): Promise<readonly 
   return readers.filter(({ rest }) => rest.length > 0);
 }
 
-/** Ends with the batch of any reader, because its next one may have the next item. */
+/** Merges one output batch. Stops as soon as any reader is empty, because its next batch may have the next item. */
 function takeFirst<Item>(readers: readonly Reader<Item>[], isBefore: (one: Item, other: Item) => boolean): Item[] {
   const items: Item[] = [];
   while (items.length < batchItemsMax) {

@@ -8,23 +8,25 @@ import { gapOfDays, type HistoryGap, type Manifest, type Shelf, type Table } fro
 import { type Block, indexToRefs, type PageRef, pageToBlocks } from './machine/pages.js';
 import { RecordCache } from './machine/record-cache.js';
 
-/** What the pages of a history need. */
 export interface PageStoreParts {
   readonly streams: HistoryStreams;
   readonly ids: Manifest['ids'];
   readonly clock: Clock;
   readonly cacheBytes: number;
-  /** A stream is not the one that the tables name. */
+  /** Called if a stream is not the one that the tables refer to, because it was removed or recreated. */
   readonly onReplaced: (error: unknown) => void;
   readonly onRead: (bytes: number) => void;
   readonly onLost: (gap: HistoryGap, why: string, table: Table) => void;
 }
 
-/** What a reader wants after a page. */
+/** Read-ahead hints for the pages after the requested one. */
 export interface Ahead {
-  /** The last record that it may need. Those up to it that come with the page are kept. */
+  /** The last record that the reader may need. Records up to it are cached if they arrive with the page. */
   readonly last: number;
-  /** The pages from this one on that it will surely need. The first ones are read with it. */
+  /**
+   * The pages that the reader will certainly need, starting with the requested one. The first few are read in the same
+   * request.
+   */
   readonly needed: Iterable<PageRef>;
 }
 
@@ -34,20 +36,27 @@ interface Cached {
   refs?: readonly PageRef[];
 }
 
-/** The heap of a block or of a line of an index. */
+/** Estimated heap use of a decoded block or index entry. */
 const itemBytes = 200;
 const readMs = 30_000;
 const damagedMax = 100_000;
-/** Finding a record in a stream costs as much as reading a megabyte. The part is small, because questions share the cache. */
+/**
+ * Fraction of the cache that one read-ahead may fill. Seeking to a record costs as much as reading a megabyte, but
+ * queries share the cache, so the fraction is small.
+ */
 const aheadPartOfCache = 1 / 16;
 const indexPartOfCache = 1 / 8;
 
-/** Reads the records of the shelves, and keeps those that were used last. */
+/** Reads pages and indexes from the shelves, through an LRU cache. */
 export class PageStore {
   readonly #parts: PageStoreParts;
   readonly #cache: RecordCache<Cached>;
-  /** A question that reads more than the cache holds must not push out the indexes, because each costs a search. */
+  /**
+   * A separate cache for indexes. A query that reads more than the cache holds must not evict them, because each costs
+   * a seek.
+   */
   readonly #indexes: RecordCache<readonly PageRef[]>;
+  /** Keys of the corrupt records that were already reported. */
   readonly #damaged = new Set<string>();
 
   constructor(parts: PageStoreParts) {
@@ -56,7 +65,7 @@ export class PageStore {
     this.#indexes = new RecordCache(parts.cacheBytes * indexPartOfCache);
   }
 
-  /** See `#read` for damage. */
+  /** Reads the index of a table. See `#read` for corrupt records. */
   async index(table: Table): Promise<readonly PageRef[]> {
     const key = `${table.shelf} ${table.index}`;
     const known = this.#indexes.use(key);
@@ -69,7 +78,7 @@ export class PageStore {
     return record.refs;
   }
 
-  /** See `#read` for damage. */
+  /** Reads the blocks of a page. See `#read` for corrupt records. */
   async page(table: Table, ref: PageRef, ahead: Ahead): Promise<readonly Block[]> {
     const gap: HistoryGap = { fromMs: ref.firstMs, toMs: ref.lastMs + 1, reason: 'lost' };
     const record = await this.#read(table, ref.sequence, ahead, gap);
@@ -77,7 +86,10 @@ export class PageStore {
     return (record.blocks ??= this.#weigh(table.shelf, ref.sequence, pageToBlocks(record.bytes, ref.day)));
   }
 
-  /** A damaged record fails its first reader, whose answer has no note of it. Later ones go on without it. */
+  /**
+   * Reads a record. The first reader of a corrupt record gets the error `damaged`, because its result has no note about
+   * the loss. Later readers get `undefined`, and continue without it.
+   */
   async #read(table: Table, sequence: number, ahead: Ahead, gap: HistoryGap): Promise<Cached | undefined> {
     const { shelf } = table;
     const key = `${shelf} ${sequence}`;
@@ -119,7 +131,7 @@ export class PageStore {
     }
   }
 
-  /** The sequence behind the records to read. */
+  /** Returns the exclusive end of the range of records to read. */
   #findEnd(shelf: Shelf, first: number, needed: Iterable<PageRef>): number {
     let end = first + 1;
     let leftBytes = this.#parts.cacheBytes * aheadPartOfCache;
@@ -131,7 +143,7 @@ export class PageStore {
     return end;
   }
 
-  /** Returns the record with this sequence, if the chunk has it. */
+  /** Caches the records of a chunk up to `last`. Returns the one with `sequence`, if the chunk has it. */
   #keepChunk(shelf: Shelf, chunk: Chunk, sequence: number, last: number): Cached | undefined {
     const { streams } = this.#parts.streams;
     let wanted: Cached | undefined;
@@ -140,11 +152,12 @@ export class PageStore {
       if (batch.kind === 'gap') continue;
       cursor.open(batch);
       while (cursor.move() && cursor.sequence <= Math.max(sequence, last)) {
-        // A record without a topic stands for one that a replica has never got.
+        // A record without a topic is a placeholder for one that a replica never received.
         if (cursor.topic === '') continue;
         const value = streams.parts.decoder.decode(cursor.bytes, cursor.valueStart, cursor.valueEnd);
         if (!(value instanceof Uint8Array)) continue;
-        // The cache counts only the bytes of the record, so it must keep no shared block alive.
+        // Copy a view into a larger buffer. The cache counts only the record's bytes, so it must not keep that buffer
+        // alive.
         const record = { bytes: value.length < value.buffer.byteLength ? new Uint8Array(value) : value };
         this.#parts.onRead(value.length);
         this.#cache.keep(`${shelf} ${cursor.sequence}`, record, value.length + itemBytes);

@@ -15,7 +15,10 @@ import { mergeBatches } from './merge-batches.js';
 import type { EmbeddedStore } from './embedded-store.js';
 import { compareEntries } from './shapes.js';
 
-/** The store in front of the partitions of an embedded history. A question fails if a partition that it needs fails. */
+/**
+ * Routes requests to the partitions of an embedded history, and merges their results. A query fails if any partition
+ * that it needs fails.
+ */
 export class PartitionedStore implements HistoryStore {
   readonly #partitions: readonly EmbeddedStore[];
   readonly #indexOf: (device: string) => number;
@@ -51,7 +54,7 @@ export class PartitionedStore implements HistoryStore {
     return mergeBatches(lists, (one, other) => one < other);
   }
 
-  /** The order of the devices decides how a sum over them is rounded, so it is kept. */
+  /** Merges by device name, because the order of the devices determines how a sum over them is rounded. */
   summarize(
     query: StoreQuery,
     cancel: CancelToken,
@@ -108,7 +111,7 @@ export class PartitionedStore implements HistoryStore {
     return this.#at(from).rewrite({ source, target, ...(to !== from && { to }) }, cancel);
   }
 
-  /** One after the other, so that the disks need little spare space. */
+  /** Compacts one partition at a time, so that little spare disk space is needed. */
   async compact(cancel: CancelToken): Promise<void> {
     for (const store of this.#partitions) await store.compact(cancel);
   }
@@ -117,7 +120,7 @@ export class PartitionedStore implements HistoryStore {
     return must(this.#partitions[index], 'a partition');
   }
 
-  /** The items of each partition that has some, in their order. */
+  /** Groups items by partition index, preserving their order. Partitions without items are omitted. */
   #split<Item>(items: readonly Item[], deviceOf: (item: Item) => string): readonly (readonly [number, Item[]])[] {
     const parts = new Map<number, Item[]>();
     for (const item of items) {

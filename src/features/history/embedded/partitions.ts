@@ -1,4 +1,7 @@
-/** Which partition of an embedded history has a device, and how many a stored one has (decision 127). */
+/**
+ * Maps devices to the partitions of an embedded history, and finds the number of partitions of a stored one (decision
+ * 127).
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { findTopicPartition } from '../../../base/partition.js';
 import { busRootOf, toOwnName } from '../../../base/tenant-names.js';
@@ -6,16 +9,18 @@ import { topicSegment } from '../../../base/topic.js';
 import type { NodeStreams } from '../../../state/streams/api/engine.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 
-/** One of several partitions. */
+/** Identifies one of the partitions of a history. */
 export interface HistoryPartition {
   readonly index: number;
   readonly count: number;
 }
 
-/** The key of each of `historyTopics` is its product and id. It is a part of the stored format. */
+/** The partition key of every topic in `historyTopics`: the product and the id. This is part of the stored format. */
 export const deviceKey = { keyAfter: ['/device', '/history', '/scalebus/history'], keyLevels: 2 } as const;
 
-/** The partition whose inbox records the events of a device. The empty name stands for the alarms without a device. */
+/**
+ * Returns the partition whose inbox records the events of a device. The empty name stands for alarms without a device.
+ */
 export function findDevicePartition(tenant: string | undefined, device: string, count: number): number {
   const ref = device === '' ? undefined : nameToRef(device);
   const topic =
@@ -25,14 +30,20 @@ export function findDevicePartition(tenant: string | undefined, device: string, 
   return findTopicPartition(busRootOf(tenant) + topic, { ...deviceKey, count });
 }
 
-/** The history to which a stream belongs, also one in a database. `count` is given if the name says it. */
+/**
+ * Parses the name of a stream of an embedded or database history. `count` is the number of partitions, if the name
+ * includes it.
+ */
 export function readStreamName(stream: string): { history: string; part: string; count?: number } | undefined {
   const [, history, part, count] = /^history\.(.+?)\.(\w+)(?:\.part-\d+|\.\d+-of-(\d+))?$/.exec(stream) ?? [];
   if (history === undefined || part === undefined) return undefined;
   return { history, part, ...(count !== undefined && { count: Number(count) }) };
 }
 
-/** The number of partitions of each stored history. If nodes that began apart have made streams for two numbers, the older ones count. */
+/**
+ * Returns the number of partitions of each stored history. If nodes that started separately have created streams for
+ * different numbers, the older streams win.
+ */
 export function listStoredCounts({ parts: { directory } }: NodeStreams): ReadonlyMap<string, number> {
   const found = [...directory.names()].flatMap((stream) => {
     const name = readStreamName(stream);
@@ -46,7 +57,7 @@ export function listStoredCounts({ parts: { directory } }: NodeStreams): Readonl
   return new Map(newestFirst.map(({ history, count }) => [history, count]));
 }
 
-/** Throws `invalid-options` if the history is stored with another number of partitions. */
+/** Throws `invalid-options` if the history is stored with a different number of partitions. */
 export function checkPartitionCount(streams: NodeStreams, history: string, count: number): void {
   const stored = listStoredCounts(streams).get(history) ?? count;
   if (stored === count) return;

@@ -9,7 +9,10 @@ import type { NodeHeadroom } from './machine/disk-headroom.js';
 
 const answerMs = 2000;
 
-/** Asks the nodes that hold the streams of a history for their space. A node that is away must not stop the work, so it is left out. */
+/**
+ * Fetches the free disk space of the nodes that have a history's streams. An unreachable node is omitted, so that it
+ * does not block compaction.
+ */
 export async function readHeadrooms(
   host: FeatureHost,
   streams: HistoryStreams,
@@ -19,7 +22,7 @@ export async function readHeadrooms(
   const { history } = streams;
   const ask = async (node: string): Promise<DiskHeadroom | undefined> => {
     if (node === host.name) return host.storage?.readHeadroom?.();
-    // The work does not end with the call of `compact` that has begun it.
+    // Detach from the current RPC call, because the work outlives the `compact` call that started it.
     return outsideCalls(() => client.readRoom(undefined, { node, instanceId: streams.id, timeoutMs: answerMs }));
   };
   const headrooms = streams.findReplicas().map(async (node) => {

@@ -1,4 +1,7 @@
-/** Corrects the data of a device: it is written again, and the same commit removes all its older blocks (decision 119). */
+/**
+ * Corrects the data of a device by writing all of it again. The same commit voids all of its older blocks (decision
+ * 119).
+ */
 import { timeToText } from '../../../base/date-text.js';
 import { ClusterError } from '../../../base/errors.js';
 import { finishWithPauses } from '../../../base/time/slices.js';
@@ -18,17 +21,23 @@ import { listDays } from './store-reader.js';
 import type { StoreView } from './store-view.js';
 import { TableWriter } from './table-writer.js';
 
-/** What happens to the data of a device. */
+/** A correction of a device's data: the deletion of a range, or a move from another device. */
 export interface Rewrite {
-  /** The name that it gets. */
+  /** The device under whose name the data is written. */
   readonly target: string;
-  /** Another device, whose data is added. */
+  /** Another device, whose data is moved to `target`. */
   readonly source?: string | undefined;
-  /** The readings that are left out. */
+  /** The readings to omit. */
   readonly without?: Omit<DeviceRange, 'device'> | undefined;
-  /** The partition of the target, if that is another one. This one lets it copy the source, and then removes the source. */
+  /**
+   * Partition of the target, if it is another one. This partition has that one copy the source, and then removes the
+   * source.
+   */
   readonly to?: number;
-  /** The partition of the source, if that is another one, and the rank of the commit at which it waits. */
+  /**
+   * Partition of the source, if it is another one, and the rank of the commit at which that partition waits for the
+   * copy.
+   */
   readonly from?: { readonly index: number; readonly rank: number };
 }
 
@@ -39,15 +48,16 @@ interface Input {
 
 const spaces = ['readings', 'hours', 'entries'] as const;
 
-/** The devices whose blocks become void. */
+/** Returns the devices whose existing blocks in this partition become void. */
 export function devicesOfRewrite({ source, target, from, to }: Rewrite): readonly string[] {
   if (source === undefined || from !== undefined) return [target];
   return to === undefined ? [source, target] : [source];
 }
 
 /**
- * A partition can take summaries without readings only for days whose readings are gone in it too. Throws `overloaded` if it cannot give
- * up these days, because it keeps readings of them, or has not summarized them yet.
+ * Checks a move from a partition that has deleted the raw readings before `goneBeforeDay`. This partition can only
+ * accept summaries without readings for days that it treats as deleted too. Throws `overloaded` if it cannot, because
+ * it still retains readings of those days, or has not summarized them yet.
  */
 export function checkGoneDays({ view, nowMs, keepMs }: JobParts, { goneBeforeDay }: Manifest): void {
   const isStillKept = firstKeptDay(nowMs, keepMs) < goneBeforeDay;
@@ -61,12 +71,18 @@ export function checkGoneDays({ view, nowMs, keepMs }: JobParts, { goneBeforeDay
   );
 }
 
-/** Writes the tables for a commit with the next rank. No flush and no job may run meanwhile. */
+/**
+ * Writes the tables of a rewrite, for a commit with the next rank. No flush or job may run meanwhile.
+ *
+ * It goes through the days of the source and the target, merges their readings and entries, and writes them under the
+ * target's name. Readings stay on their shelf, and entries become young. The hourly summaries of a day are recomputed
+ * if they change and its raw readings still exist. Otherwise the stored summaries are merged and filtered.
+ */
 export class DeviceRewriter {
   readonly #rewrite: Rewrite;
   readonly #parts: JobParts;
   readonly #writers = new Map<string, TableWriter>();
-  /** The devices that are read, each with the tables of its partition. */
+  /** The devices to read, each with a view of its partition. */
   readonly #inputs: readonly Input[];
 
   constructor(rewrite: Rewrite, parts: JobParts, sourceView: StoreView = parts.view) {
@@ -79,7 +95,10 @@ export class DeviceRewriter {
     ];
   }
 
-  /** Rejects with `invalid-options` if the range cuts an hour of which only the summary is left, or if two such summaries overlap. */
+  /**
+   * Rejects with `invalid-options` if the range covers part of an hour of which only the summary is left, or if two
+   * such summaries overlap.
+   */
   async write(): Promise<readonly Table[]> {
     const { pause } = this.#parts;
     const days = new Set<number>();
@@ -101,7 +120,7 @@ export class DeviceRewriter {
     const { view, pause } = this.#parts;
     const { target, without } = this.#rewrite;
     const { rank } = view.manifest;
-    // As they are after the commit.
+    // The values that `goneBeforeDay` and `goneRank` will have after the commit.
     const goneBeforeDay = Math.max(...this.#inputs.map((input) => input.view.manifest.goneBeforeDay));
     const goneRank = goneBeforeDay > view.manifest.goneBeforeDay ? rank : (view.manifest.goneRank ?? 0);
     const key = { day, device: target };
@@ -109,7 +128,7 @@ export class DeviceRewriter {
     const isCut = without !== undefined && without.fromMs < (day + 1) * dayMs && without.toMs > day * dayMs;
     const stored = await this.#findHours(day);
     const builder = !isGone && (isCut || stored.length > 1) ? new HourBuilder(undefined, pause) : undefined;
-    // Among the days that are gone, only runs above `goneRank` have valid readings.
+    // On days whose readings were deleted, only runs above `goneRank` have valid readings.
     const settledRank = isGone ? goneRank + 1 : rewrittenRank;
     for await (const columns of this.#readReadings(day, 'days')) {
       await this.#open('readings', 'days', settledRank).addRows(key, readingsShape, columns);
@@ -179,7 +198,10 @@ export class DeviceRewriter {
     return blocks;
   }
 
-  /** For summaries that cannot be calculated again, or need not be. `undefined` if none is left. */
+  /**
+   * Merges and filters stored summaries that cannot or need not be recomputed. Resolves with `undefined` if none are
+   * left.
+   */
   async #joinHours(blocks: readonly Uint8Array[], isCut: boolean): Promise<Uint8Array | undefined> {
     if (blocks.length <= 1 && !isCut) return blocks[0];
     if (blocks.length > 1) checkApart(blocks);
@@ -217,7 +239,7 @@ function cutColumn(column: Column, { fromMs, toMs, properties }: Without): reado
   return timesMs.length === 0 ? [] : [{ ...column, timesMs, values: column.values.filter((_, at) => stays[at]) }];
 }
 
-/** Throws `invalid-options` if the range has only a part of the summary. */
+/** Whether a summary lies within the range. Throws `invalid-options` if it only partly does. */
 function isInRange(property: string, { firstMs, lastMs }: Summary, { fromMs, toMs, properties }: Without): boolean {
   if (!isSelected(property, properties) || lastMs < fromMs || firstMs >= toMs) return false;
   if (firstMs >= fromMs && lastMs < toMs) return true;
@@ -225,7 +247,10 @@ function isInRange(property: string, { firstMs, lastMs }: Summary, { fromMs, toM
   throw new ClusterError('invalid-options', `${left}, so nothing was deleted: give a range with that whole hour`);
 }
 
-/** Throws `invalid-options` if two summaries overlap in time. They may have the same readings, which would then count twice. */
+/**
+ * Throws `invalid-options` if two summaries overlap in time. They might include the same readings, which would then
+ * count twice.
+ */
 function checkApart(blocks: readonly Uint8Array[]): void {
   const known = new Map<string, readonly Summary[]>();
   for (const block of blocks) {

@@ -2,26 +2,30 @@ import { type BlockKey, compareKeys, type Table } from './machine/manifest.js';
 import { type Block, findFirst, findKey, type PageRef } from './machine/pages.js';
 import type { PageStore } from './page-store.js';
 
-/** What a reader wants of a run. Pages that have none of it are not read. */
+/** The part of a run that a reader needs. Pages outside it are not read. */
 export interface RunRange {
   readonly last: BlockKey;
   readonly fromMs: number;
   readonly toMs: number;
-  /** Says which pages the reader will surely need. Those that follow each other are read together. */
+  /** Whether the reader will certainly need a page. Consecutive such pages are read together. */
   readonly needs?: (ref: PageRef) => boolean;
 }
 
-/** All of a run. */
+/** The range that covers a whole run. */
 export const wholeRun: RunRange = { last: { day: Infinity, device: '' }, fromMs: -Infinity, toMs: Infinity };
 
-/** Walks forward through the blocks of a run. It holds one index and one page. */
+/**
+ * A forward-only cursor over the blocks of a run (a sorted list of tables). It holds one index and one page at a time.
+ */
 export class RunCursor {
   readonly #pages: PageStore;
   readonly #tables: readonly Table[];
   readonly #range: RunRange;
   #tableAt = 0;
+  /** The index of the current table, once loaded. */
   #refs: readonly PageRef[] | undefined;
   #refAt = 0;
+  /** The blocks of the current page, once loaded. */
   #blocks: readonly Block[] | undefined;
   #blockAt = 0;
 
@@ -31,22 +35,25 @@ export class RunCursor {
     this.#range = range;
   }
 
-  /** The table of the block that was found last. */
+  /** The table of the current block. */
   get table(): Table | undefined {
     return this.#tables[this.#tableAt];
   }
 
-  /** The next block with this key. It reads no page that cannot have one. Keys must not fall from call to call. */
+  /**
+   * Moves to the next block with this key, without reading pages that cannot have one. Keys must not decrease from call
+   * to call.
+   */
   find(key: BlockKey): Promise<Block | undefined> {
     return this.#move(key, true);
   }
 
-  /** The next block that is not before this key. */
+  /** Moves to the next block whose key is not before `key`. */
   peek(key: BlockKey): Promise<Block | undefined> {
     return this.#move(key, false);
   }
 
-  /** Leaves the block that was found last. */
+  /** Steps past the current block. */
   pass(): void {
     this.#blockAt += 1;
   }
@@ -71,7 +78,7 @@ export class RunCursor {
     }
   }
 
-  /** The last key of the range may have several pages. */
+  /** Returns the last page of the range. The range's last key may span several pages. */
   #findLast(refs: readonly PageRef[]): PageRef | undefined {
     const { last } = this.#range;
     return refs[findFirst(refs, ({ day, firstDevice }) => compareKeys({ day, device: firstDevice }, last) > 0) - 1];

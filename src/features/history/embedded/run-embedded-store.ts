@@ -20,19 +20,22 @@ import { findStoreSizes, fitToInbox, toPartitionSizes } from './store-sizes.js';
 import { watchInbox } from './watch-inbox.js';
 import { watchOlderNodes } from './legacy-leaders.js';
 
-/** An embedded history on this node. */
+/** An embedded history, or one partition of it, that is running on this node. */
 export interface RunningEmbeddedStore {
   readonly store: EmbeddedStore;
   readonly streams: HistoryStreams;
   trouble(): string | undefined;
-  /** What is stored stays. After `removed`, the inbox records nothing more. */
+  /** Stops the store, and keeps its data. With the reason `removed`, the inbox also stops recording. */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): Promise<void>;
 }
 
-/** What a store gets if it is a partition. */
+/** Additional dependencies of a store that is a partition. */
 interface PartitionParts extends HistoryPartition, Pick<LeaderParts, 'metrics' | 'partitionAt'> {}
 
-/** Defines the inbox, and lets this node lead the history while it is the leader of the inbox. */
+/**
+ * Defines the inbox, and runs the history's leader on this node whenever `chooseLeader` picks it. That is normally the
+ * leader of the inbox.
+ */
 export function runEmbeddedStore(
   host: FeatureHost,
   settings: EmbeddedSettings,
@@ -112,7 +115,10 @@ async function start(
   };
 }
 
-/** The leader of the inbox may have an earlier release, or lack the option. Then all nodes choose the same other one. */
+/**
+ * Returns the node that should lead the history: the leader of the inbox, unless that node has an earlier release or
+ * does not have the option. All nodes then pick the first node by name that serves the history.
+ */
 function chooseLeader(host: FeatureHost, name: string, inboxLeader: string | undefined): string {
   const nodes = host.clusterParts.rpc.instances(leaderContract).flatMap(({ node, id }) => (id === name ? [node] : []));
   return nodes.find((node) => node === inboxLeader) ?? nodes.toSorted()[0] ?? host.name;

@@ -24,20 +24,22 @@ import type { Column } from '../blocks/columns.js';
 import { encodeCompleteHours, isComplete } from '../blocks/hour-block.js';
 import { encodeReference } from '../blocks/reading-block.js';
 
-/** What a job needs. */
 export interface JobParts extends WriterParts, Keeping {
-  /** Without data in memory: a job applies only removals that are committed. */
+  /** A view without the in-memory buffers, because a job only applies committed removals. */
   readonly view: StoreView;
   readonly nowMs: number;
   readonly pause: () => Promise<void>;
   readonly onTooLate: (readings: number) => void;
-  /** False while a node could not read the results of `shortenHours` and `encodeCompleteHours`. */
+  /** False while some node might be unable to read the output of `shortenHours` and `encodeCompleteHours`. */
   readonly shortensHours: boolean;
   /** See `Ledger.endFiles`. */
   readonly endFiles: () => Promise<ByShelf>;
 }
 
-/** Writes the tables that replace those of a job, and returns the change. It holds one page of each run. */
+/**
+ * Runs a job: writes the tables that replace its input tables, and returns the change to commit. Holds one page of each
+ * run in memory.
+ */
 export async function runJob({ kind, tables }: Job, parts: JobParts): Promise<ManifestChange> {
   if (kind === 'begin-erasure') return { erasure: { before: await parts.endFiles(), rank: parts.view.manifest.rank } };
   if (kind === 'end-erasure') return { erasure: 'over' };
@@ -109,7 +111,10 @@ async function mergeTables(
   return writer.finish();
 }
 
-/** The readings of late reports are a further run of their day, but its summaries are calculated again from all readings. */
+/**
+ * Settles young readings, and writes their hourly summaries. Late readings become an additional run of their day, but
+ * the day's summaries are recomputed from all of its readings.
+ */
 async function settleReadings(tables: readonly Table[], label: TableLabel, parts: JobParts): Promise<ManifestChange> {
   const { view, pause, nowMs } = parts;
   const firstDay = firstKeptDay(nowMs, parts.keepSummariesMs);
@@ -135,7 +140,7 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     const stored = (await view.findHours(isGone || older.length > 0 ? summarized : [], key))?.bytes;
     const builder = new HourBuilder(isGone ? stored : undefined, pause);
     const target = { key, writer: isKept ? readings : undefined, builder, parts };
-    // Readings that only the old summaries hold must be written again.
+    // If the older readings exist only in a complete block of summaries, they must be written again.
     const bytes =
       older.length === 0 || isComplete(stored)
         ? await writeDay(target, [...older, ...young])
@@ -151,22 +156,22 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
   return { added: [...(await readings.finish()), ...(await hours.finish())], goneBeforeDay, gaps };
 }
 
-/** Where the readings of one device and day go. */
+/** The destination of the readings of one device and day. */
 interface DayTarget {
   readonly key: BlockKey;
-  /** `undefined` if they are too old to be kept. */
+  /** Writer of the raw readings, or `undefined` if they are too old to be retained. */
   readonly writer: TableWriter | undefined;
   readonly builder: HourBuilder;
   readonly parts: JobParts;
 }
 
-/** Writes the readings, or only a reference if their summaries hold them all. Returns the summaries. */
+/** Writes the readings, or only a reference if their summaries contain them all. Returns the summaries. */
 async function writeDay(
   { key, writer, builder, parts }: DayTarget,
   layers: readonly Layer<Column>[],
 ): Promise<Uint8Array | undefined> {
   const pieces = mergeReadings(layers, parts);
-  // The summaries of a day that is gone have other readings too.
+  // No reference on a day whose readings were deleted, because its summaries include other readings too.
   let mayRefer = parts.shortensHours && key.day >= parts.view.manifest.goneBeforeDay;
   for (let piece = await pieces.next(); piece.done !== true; mayRefer = false) {
     const columns = piece.value;
@@ -182,7 +187,7 @@ async function writeDay(
   return builder.finish(parts.shortensHours);
 }
 
-/** Writes the late readings, and returns the summaries of all. */
+/** Writes only the late readings, and returns the summaries of all readings. */
 async function writeLate(
   { key, writer, builder, parts }: DayTarget,
   late: readonly Layer<Column>[],
@@ -204,7 +209,10 @@ function openCursors(tables: readonly Table[], { view }: JobParts): readonly Run
   return tablesToRuns(tables).map((run) => new RunCursor(view.pages, run, wholeRun));
 }
 
-/** Yields each key with the cursors that have it, and afterwards passes what the caller has left of it. */
+/**
+ * Yields each key in order, with the cursors that have it. Blocks of the key that the caller does not consume are
+ * skipped.
+ */
 async function* walkKeys(
   cursors: readonly RunCursor[],
   firstDay: number,
@@ -223,7 +231,7 @@ async function* walkKeys(
     if (key === undefined) return;
     yield { key, holders };
     await pause();
-    // The first name after this one.
+    // The smallest key after this one.
     from = { day: key.day, device: `${key.device}\0` };
   }
 }

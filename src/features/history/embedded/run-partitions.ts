@@ -15,7 +15,10 @@ export interface RunningPartitions extends RunningStore {
   readonly store: Required<HistoryStore>;
 }
 
-/** Runs an embedded store for each partition. Throws `invalid-options` if the history is stored with another number. */
+/**
+ * Runs an embedded store for each partition. Throws `invalid-options` if the history is stored with a different number
+ * of partitions.
+ */
 export async function runPartitions(
   host: FeatureHost,
   settings: EmbeddedSettings,
@@ -29,7 +32,7 @@ export async function runPartitions(
   const createMetrics = shareMetrics(createStoreMetrics(host.environment.metrics, name));
   const all: RunningEmbeddedStore[] = [];
   const stop: RunningStore['stop'] = async (reason) => {
-    // The inboxes have one definition.
+    // The inboxes share one definition, so only the first partition may change it.
     await Promise.all(all.map((one, index) => one.stop(index === 0 ? reason : 'replaced')));
   };
   const partitionAt = (index: number): RunningEmbeddedStore => {
@@ -39,7 +42,7 @@ export async function runPartitions(
   };
   try {
     for (let index = 0; index < count; index += 1) {
-      // Each inbox collects all that an edge has.
+      // Every inbox collects all records of an edge, so each partition must filter for its own devices.
       const hasDevice = (device: string): boolean => indexOf(device) === index;
       const own: EmbeddedSettings = { ...settings, take: (event, times) => take(event, times, hasDevice) };
       all.push(await runEmbeddedStore(host, own, { index, count, metrics: createMetrics(), partitionAt }));

@@ -1,31 +1,33 @@
-/** What merging must know of readings and of entries, so that one merge serves both. */
+/** The operations on rows that merging needs, so that the same code merges both readings and entries. */
 import { type Column, mergeColumns, sliceColumns } from '../blocks/columns.js';
 import { decodeEntries, encodeEntries } from '../blocks/entry-block.js';
 import { decodeReadings, encodeReadings } from '../blocks/reading-block.js';
 import type { HistoryEntry } from '../api.js';
 
-/** Rows are sorted by time. Without data, their list is empty. */
+/** Operations on lists of one type of row. The data in a list is sorted by time, and a list without data is empty. */
 export interface Shape<Row> {
-  /** Rows of one time that are stored. They cannot be cut, so they are merged in one step. */
+  /**
+   * Maximum number of stored rows with the same timestamp. They cannot be split, so they are merged without yielding.
+   */
   readonly tiedMax: number;
   readonly encode: (rows: readonly Row[]) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => readonly Row[];
-  /** The oldest layer comes first. What is there twice comes out once. */
+  /** Merges layers, given oldest first, and removes duplicates. */
   readonly merge: (layers: readonly (readonly Row[])[]) => readonly Row[];
-  /** `toMs` is not included. */
+  /** Returns the data in [`fromMs`, `toMs`). */
   readonly slice: (rows: readonly Row[], fromMs: number, toMs: number) => readonly Row[];
-  /** About the bytes before compression. */
+  /** Estimates the size in bytes before compression. */
   readonly weigh: (rows: readonly Row[]) => number;
   readonly times: (rows: readonly Row[]) => { readonly firstMs: number; readonly lastMs: number };
 }
 
-/** A block has about this weight at most, so that it is decoded within a few milliseconds. */
+/** Approximate maximum weight of a block, so that decoding it takes only a few milliseconds. */
 export const blockWeightMax: number = 128 * 1024;
 
-/** A column with one reading takes much longer to encode than its bytes say. */
+/** Minimum weight per column. A column with one reading takes much longer to encode than its size suggests. */
 const columnWeightMin = 32;
 
-/** The readings of one device. */
+/** Operations on the readings of one device, where each row is a column of one property. */
 export const readingsShape: Shape<Column> = {
   tiedMax: 10_000,
   encode: (columns) => encodeReadings(columns),
@@ -50,7 +52,7 @@ export const readingsShape: Shape<Column> = {
   },
 };
 
-/** Entries by time, then by device, then as they were stored. */
+/** Operations on entries, which are ordered by time, then by device, and then as they were stored. */
 export const entriesShape: Shape<HistoryEntry> = {
   tiedMax: Infinity,
   encode: (entries) => encodeEntries(entries),
@@ -61,12 +63,12 @@ export const entriesShape: Shape<HistoryEntry> = {
   times: (entries) => ({ firstMs: entries[0]?.timeMs ?? Infinity, lastMs: entries.at(-1)?.timeMs ?? -Infinity }),
 };
 
-/** See `Shape.weigh`. */
+/** Estimates the size of an entry in bytes before compression. */
 export function weighEntry({ device, name, value }: HistoryEntry): number {
   return 32 + device.length + name.length + valueToText(value).length;
 }
 
-/** Cuts rows by time into parts that make a block each. The rows of one time stay together. */
+/** Splits rows by time into parts of one block each. Rows with the same timestamp stay together. */
 export function* cutRows<Row>(shape: Shape<Row>, rows: readonly Row[]): Generator<readonly Row[], void> {
   if (rows.length === 0) return;
   const { firstMs, lastMs } = shape.times(rows);
@@ -79,14 +81,17 @@ export function* cutRows<Row>(shape: Shape<Row>, rows: readonly Row[]): Generato
   yield* cutRows(shape, shape.slice(rows, middleMs, lastMs + 1));
 }
 
-/** See `entriesShape`. */
+/** Orders entries by time, and then by device. */
 export function compareEntries(left: HistoryEntry, right: HistoryEntry): number {
   if (left.timeMs !== right.timeMs) return left.timeMs - right.timeMs;
   if (left.device === right.device) return 0;
   return left.device < right.device ? -1 : 1;
 }
 
-/** An entry can arrive twice, as when an edge sends it at once and again from its stream. */
+/**
+ * Removes duplicate entries. An entry can arrive twice, for example when an edge sends it directly and again from its
+ * stream.
+ */
 function dropRepetitions(sorted: readonly HistoryEntry[]): readonly HistoryEntry[] {
   const seen = new Set<string>();
 

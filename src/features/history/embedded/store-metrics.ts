@@ -1,7 +1,7 @@
 import type { Counter, Gauge, Metrics } from '../../../io/metrics/api.js';
 import { historyMetrics } from '../history-metrics.js';
 
-/** What the leader of a history counts. The gauges are 0 on other nodes. */
+/** The metrics of a history's leader. The gauges are 0 on other nodes. */
 export interface StoreMetrics {
   readonly readings: Counter;
   readonly tooLate: Counter;
@@ -13,7 +13,6 @@ export interface StoreMetrics {
   readonly behind: Gauge;
 }
 
-/** The metrics of one embedded history. */
 export function createStoreMetrics(metrics: Metrics, history: string): StoreMetrics {
   const labels = { history };
   return {
@@ -28,7 +27,7 @@ export function createStoreMetrics(metrics: Metrics, history: string): StoreMetr
   };
 }
 
-/** Each call of the result gives the metrics for one partition. A gauge shows the sum of all. */
+/** Returns a factory of per-partition metrics. Each gauge of `whole` shows the sum over the partitions. */
 export function shareMetrics(whole: StoreMetrics): () => StoreMetrics {
   const [stored, fresh, behind] = [share(whole.storedBytes), share(whole.freshBytes), share(whole.behind)];
   return () => ({ ...whole, storedBytes: stored(), freshBytes: fresh(), behind: behind() });
