@@ -16,21 +16,35 @@ import { SummaryGroup } from './summary-group.js';
 import type { RunCursor, RunRange } from './run-cursor.js';
 import type { StoreView } from './store-view.js';
 
-/** What a question needs. */
 export interface ReaderParts extends Keeping {
-  /** Each step of a question takes the newest view, so that a slow reader keeps no replaced table alive. */
+  /**
+   * Returns the latest view. Each step of a query takes a new one, so that a slow reader does not depend on replaced
+   * tables.
+   */
   readonly view: () => StoreView;
   readonly nowMs: number;
-  /** Throws when the question is cancelled. */
+  /** Yields to the event loop. Throws if the query was cancelled. */
   readonly pause: () => Promise<void>;
 }
 
-/** Devices are summarized in groups, because neighbours share their pages. */
+/** Number of devices that are summarized together. Grouping saves reads, because neighbouring devices share pages. */
 const groupDevicesMax = 1024;
-/** For more devices, one walk through the timeline is cheaper than a merge of their blocks. */
+/**
+ * Maximum number of devices whose entries are read from their own blocks. For more, one scan of the timeline is cheaper
+ * than a merge.
+ */
 const mergedDevicesMax = 16;
 
-/** Answers one question. */
+/**
+ * Runs one query on the leader of an embedded history. `HistoryLeader.ask` creates a reader per query.
+ *
+ * The reader works day by day. For each device it merges the settled tables, the young tables and the in-memory
+ * buffers, where newer data wins. It yields results in batches, and pauses often so that it does not block the node.
+ *
+ * `summarize` uses the stored hourly summaries instead of raw readings if the day's readings were deleted, or if the
+ * summaries give the exact result and there are no late readings. It estimates its cost from the indexes first, and
+ * refuses a query that would read too much.
+ */
 export class StoreReader {
   readonly #parts: ReaderParts;
 
@@ -58,7 +72,7 @@ export class StoreReader {
         const view = this.#parts.view();
         const { goneBeforeDay, goneRank = 0 } = view.manifest;
         const key = { day, device };
-        // A day that is gone is kept again when `keep` is raised.
+        // Raising `keep` brings deleted days back into range. Only tables above `goneRank` are valid for them.
         const cursors = openCursors(view, 'readings', { last: key, fromMs, toMs }).filter(
           ({ table }) => day >= goneBeforeDay || (table?.rank ?? 0) > goneRank,
         );
@@ -122,7 +136,7 @@ export class StoreReader {
     const selected = { ...times, devices: group.devices };
     const range = { ...times, last, needs: (ref: PageRef) => ref.day === day && isSelected(ref, selected) };
     const young = view.cursors('readings', 'young', day, range);
-    // Where the hours suffice, only a device with late readings needs its others.
+    // If the hourly summaries suffice, do not read ahead: only a device with late readings needs its settled ones.
     const settled = view.cursors('readings', 'days', day, suffices ? { ...times, last } : range);
     const summarized = view.cursors('hours', 'hours', day, range);
     for (const summarizer of group.summarizers) {
@@ -160,13 +174,16 @@ export class StoreReader {
 
   async *#takeSummaries(group: SummaryGroup): AsyncGenerator<readonly DeviceSummaries[], void> {
     for (const batch of toSummaryBatches(group.take())) {
-      // The caller works on the batch in the same turn.
+      // Pause first, because the caller processes the batch in the same turn of the event loop.
       await this.#parts.pause();
       yield batch;
     }
   }
 
-  /** Yields blocks in the order of time: one, unless the summaries are too large for it. */
+  /**
+   * Adds late readings to a block of hourly summaries. Yields one block, or several in time order if the summaries are
+   * too large for one.
+   */
   async *#addLate(base: Uint8Array | undefined, late: readonly Layer<Column>[]): AsyncGenerator<Uint8Array, void> {
     const { pause } = this.#parts;
     if (late.length === 0) {
@@ -185,14 +202,17 @@ export class StoreReader {
     if (last !== undefined) yield last;
   }
 
-  /** The days that may have data. Throws `too-large` as soon as the indexes show that the pages are too many. */
+  /**
+   * Returns the days that may have data. Throws `too-large` as soon as the indexes show that there are too many pages
+   * to read.
+   */
   async #planSummaries(query: StoreQuery): Promise<readonly number[]> {
     const view = this.#parts.view();
     const firstDay = firstKeptDay(this.#parts.nowMs, this.#parts.keepSummariesMs);
     const days = findFreshDays(view, query, firstDay);
     const cost = { readingBytes: 0, hourBytes: 0 };
     const { costFactor = 1 } = query;
-    // The readings of slow sensors lie in their summaries.
+    // The raw readings of slow sensors are stored in their summaries, so those pages may have to be read too.
     let referredBytes = 0;
     const usesHours = (day: number): boolean =>
       day < view.manifest.goneBeforeDay || hoursSuffice(query, day * dayMs, (day + 1) * dayMs);
@@ -214,7 +234,7 @@ export class StoreReader {
   }
 }
 
-/** The days from `firstDay` on that may have blocks of these devices, rising. */
+/** Returns the days from `firstDay` on that may have blocks of these devices, in increasing order. */
 export async function listDays(
   view: StoreView,
   space: Space,

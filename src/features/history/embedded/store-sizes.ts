@@ -1,21 +1,21 @@
 import { shareOfHeap } from '../../../base/heap-table.js';
 
-/** The sizes of an embedded store. Tests make them small, so that little data takes every path. */
+/** The size limits of an embedded store. Tests lower them, so that little data exercises every code path. */
 export interface StoreSizes {
-  /** The heap of what is not flushed. A leader has up to twice as much, while it flushes. */
+  /** Heap limit of one buffer of unflushed data. During a flush, a leader has two such buffers. */
   readonly freshBytes: number;
   readonly cacheBytes: number;
-  /** The heap of the list of devices, above which `write` refuses new ones. */
+  /** Heap limit of the device list. Above it, `write` rejects new devices. */
   readonly namesBytes: number;
   readonly pageBytes: number;
   readonly tablePages: number;
-  /** See `PlanState.slackBytes`. */
+  /** Dead bytes that a shelf may have without being worth a move; see `PlanState.slackBytes`. */
   readonly slackBytes: number;
 }
 
 const mebibyte = 1024 * 1024;
 
-/** The sizes for a process with this much heap. */
+/** Returns the sizes for a process with this heap limit. */
 export function findStoreSizes(heapLimitBytes: number = 1024 * mebibyte): StoreSizes {
   const freshBytes = shareOfHeap('historyUnflushed', heapLimitBytes);
   const cacheBytes = Math.min(32 * mebibyte, freshBytes);
@@ -23,7 +23,7 @@ export function findStoreSizes(heapLimitBytes: number = 1024 * mebibyte): StoreS
   return { freshBytes, cacheBytes, namesBytes, pageBytes: 32 * 1024, tablePages: 2048, slackBytes: 16 * mebibyte };
 }
 
-/** One node may lead all partitions, so they divide the memory. */
+/** Divides the memory among the partitions, because one node may lead all of them. */
 export function toPartitionSizes(sizes: StoreSizes, count: number): StoreSizes {
   const { freshBytes, cacheBytes, namesBytes, slackBytes } = sizes;
   return {
@@ -35,10 +35,14 @@ export function toPartitionSizes(sizes: StoreSizes, count: number): StoreSizes {
   };
 }
 
-/** A leader flushes when it has read this many times `freshBytes` of the inbox, however little of it was worth keeping. */
+/**
+ * A leader flushes after reading this multiple of `freshBytes` from the inbox, however little of that it had to store.
+ */
 export const inboxPerFreshByte = 4;
 
-/** Only a flush makes space in the inbox, so it must come long before the inbox is full: at a quarter. */
+/**
+ * Lowers `freshBytes` so that a flush starts when the inbox is a quarter full, because only a flush frees space in it.
+ */
 export function fitToInbox(sizes: StoreSizes, inboxBytesMax: number): StoreSizes {
   return { ...sizes, freshBytes: Math.min(sizes.freshBytes, inboxBytesMax / 4 / inboxPerFreshByte) };
 }

@@ -10,6 +10,7 @@ import type { Block } from './machine/pages.js';
 import type { PageStore } from './page-store.js';
 import { RunCursor, type RunRange, wholeRun } from './run-cursor.js';
 
+/** Lookup structures derived from a manifest, which all views of it share. */
 interface Arranged {
   readonly runs: Map<string, readonly (readonly Table[])[]>;
   readonly removals: ReadonlyMap<string, number>;
@@ -17,10 +18,10 @@ interface Arranged {
 
 const arranged = new WeakMap<Manifest, Arranged>();
 
-/** The tables of one commit, and the data that came after it. */
+/** A read view of a history: the tables of one commit, plus the in-memory buffers with newer data. */
 export class StoreView {
   readonly manifest: Manifest;
-  /** The oldest comes first. */
+  /** The in-memory buffers, oldest first. */
   readonly fresh: readonly FreshData[];
   readonly pages: PageStore;
   readonly #arranged: Arranged;
@@ -39,7 +40,7 @@ export class StoreView {
       : (this.#arranged.removals.get(device) ?? 0);
   };
 
-  /** The parts in memory whose data of this device still counts. */
+  /** Returns the buffers whose data for this device was not voided by a later removal. */
   freshOf(device: string): readonly FreshData[] {
     return this.fresh.slice(
       Math.max(
@@ -49,7 +50,10 @@ export class StoreView {
     );
   }
 
-  /** Says whether these days may have readings that are in no hourly summary yet, although the other readings of their day are gone. */
+  /**
+   * Whether any of these days had its readings deleted, and may have late readings that are not yet in its hourly
+   * summaries.
+   */
   hasUnsettledAmongGone(firstDay: number, lastDay: number): boolean {
     const endDay = Math.min(lastDay + 1, this.manifest.goneBeforeDay);
     const isAmong = ({ space, shelf, first, last }: Table): boolean =>
@@ -58,7 +62,7 @@ export class StoreView {
     return this.fresh.some((data) => data.hasReadings(firstDay, endDay)) || this.manifest.tables.some(isAmong);
   }
 
-  /** A cursor for each run that may have a day from `firstDay` to the end of the range. The oldest comes first. */
+  /** Opens a cursor for each run that may have a day between `firstDay` and the end of the range, oldest run first. */
   cursors(space: Space, shelf: Shelf, firstDay: number, range: RunRange): readonly RunCursor[] {
     const key = `${space} ${shelf}`;
     const runs =
@@ -70,7 +74,10 @@ export class StoreView {
       .map((run) => new RunCursor(this.pages, run, range));
   }
 
-  /** `summarized` are the cursors of hours of a caller that goes through many keys, and so can read ahead. */
+  /**
+   * Returns the layers of readings for a key. A caller that visits many keys passes its cursors over the hourly
+   * summaries as `summarized`, so that references are resolved with read-ahead.
+   */
   readingLayers(
     cursors: readonly RunCursor[],
     key: BlockKey,
@@ -84,7 +91,10 @@ export class StoreView {
     });
   }
 
-  /** Summaries that are complete no more were stored together with a later run, which has all readings. */
+  /**
+   * Resolves a reference block from the hourly summaries. If those are no longer complete, they were replaced together
+   * with a later run that has all readings, and the result is empty.
+   */
   async #readFromHours(
     key: BlockKey,
     properties: readonly string[] | undefined,
@@ -97,14 +107,14 @@ export class StoreView {
   entryLayers(cursors: readonly RunCursor[], key: BlockKey, space: Space): Promise<Layer<HistoryEntry>[]> {
     const { removalOf } = this;
     if (space !== 'timeline') return findLayers(cursors, key, { removalOf, decode: (bytes) => decodeEntries(bytes) });
-    // The key of the timeline is no device.
+    // Timeline blocks are not keyed by device, so removals apply to each entry.
     return findLayers(cursors, key, {
       removalOf: () => 0,
       decode: (bytes, table) => dropRemoved(decodeEntries(bytes), table, removalOf),
     });
   }
 
-  /** A block of hours replaces all older ones of its key. */
+  /** Returns the newest block of hourly summaries for a key. It replaces all older ones. */
   async findHours(cursors: readonly RunCursor[], key: BlockKey): Promise<Block | undefined> {
     for (const cursor of cursors.toReversed()) {
       const block = await findBlock(cursor, key, this.removalOf);

@@ -3,10 +3,16 @@ import { DeviceSummarizer } from '../blocks/device-summarizer.js';
 import type { DeviceSummaries, StoreQuery } from '../history-store.js';
 import { checkMeters, historyLimits } from '../machine/query-cost.js';
 
-/** About a megabyte. Each collection of young objects copies them, while the node stands still. */
+/**
+ * Number of buffered summaries at which they are passed on, about a megabyte. Every minor garbage collection copies
+ * them while the node is paused.
+ */
 const heldMax = 4096;
 
-/** Devices that are summarized together, day by day. Their summaries leave in parts, so that memory does not grow with the range. */
+/**
+ * A group of devices that are summarized together, day by day. Their summaries are passed on in parts, so that memory
+ * use does not grow with the range.
+ */
 export class SummaryGroup {
   readonly devices: readonly string[];
   readonly summarizers: readonly DeviceSummarizer[];
@@ -17,13 +23,16 @@ export class SummaryGroup {
     this.summarizers = devices.map((device) => new DeviceSummarizer(device, query));
   }
 
-  /** Counts summaries that a device has got. Returns true when it is time for `take`. */
+  /** Adds to the count of buffered summaries. Returns true when it is time to call `take`. */
   count(summaries: number): boolean {
     this.#held += summaries;
     return this.#held >= heldMax;
   }
 
-  /** Returns a `count` of what a device has got since the last call, because one device can have more properties than the heap holds. */
+  /**
+   * Returns a function that calls `count` with a device's new summaries since its last call. Counting within a device
+   * is necessary, because one device can have more properties than fit in the heap.
+   */
   follow(summarizer: DeviceSummarizer): () => boolean {
     let counted = summarizer.summaries;
     return () => {
@@ -33,7 +42,10 @@ export class SummaryGroup {
     };
   }
 
-  /** The summaries since the last call. Throws `too-large` if the group holds more than an answer may have values, or too many meters. */
+  /**
+   * Removes and returns the buffered summaries. Throws `too-large` if there are more than a result may have values, or
+   * if the group has too many meters.
+   */
   take(): readonly DeviceSummaries[] {
     const { valuesMax } = historyLimits;
     if (this.#held > valuesMax) {

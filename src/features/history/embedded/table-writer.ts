@@ -5,19 +5,19 @@ import { endsTable } from './machine/plan-job.js';
 import type { Shape } from './shapes.js';
 import type { StoreSizes } from './store-sizes.js';
 
-/** What flushes and jobs write with. */
+/** Dependencies through which flushes and jobs write pages. */
 export interface WriterParts {
   readonly sizes: StoreSizes;
   readonly today: number;
-  /** Comes before pages of this size are appended. Rejects if they must not be. */
+  /** Called before pages of this total size are appended. Rejects if there is no space for them. */
   readonly takeHeadroom?: (bytes: number) => Promise<void>;
   readonly append: (shelf: Shelf, bytes: Uint8Array) => Promise<number>;
-  /** The bytes that the shelf has got so far. */
+  /** Returns the total bytes appended to the shelf so far. */
   readonly offsetOf: (shelf: Shelf) => number;
   readonly onLost: (gap: HistoryGap, why: string) => void;
 }
 
-/** The bytes that a work would write. It runs with parts that store nothing. */
+/** Does a dry run of `write`, with an `append` that stores nothing, and returns the bytes that it would write. */
 export async function measureWrites(
   write: (parts: Pick<WriterParts, 'append' | 'onLost'>) => Promise<unknown>,
 ): Promise<number> {
@@ -26,23 +26,29 @@ export async function measureWrites(
     totalBytes += bytes.length;
     return Promise.resolve((records += 1));
   };
-  // The work itself reports what it cannot store.
+  // Losses are ignored here, because the real run reports them.
   await write({ append, onLost: () => undefined });
   return totalBytes;
 }
 
-/** Bytes that are stored together. One wait for the disk and the replicas serves all of them. */
+/** Bytes of pages that are appended together, so that they share one wait for the disk and the replicas. */
 const groupBytes = 512 * 1024;
 
-/** Writes sorted blocks as the tables of a run. They count only when a commit names them. */
+/**
+ * Packs sorted blocks into pages, and the pages into the tables of one run. The tables take effect only when a commit
+ * lists them.
+ */
 export class TableWriter {
   readonly #parts: WriterParts;
   readonly #label: TableLabel;
   readonly #tables: Table[] = [];
+  /** The blocks of the page that is being filled. */
   #blocks: Block[] = [];
   #pageBytes = 0;
+  /** Finished pages that are not yet appended. */
   #waiting: { readonly ref: Omit<PageRef, 'sequence'>; readonly bytes: Uint8Array }[] = [];
   #waitingBytes = 0;
+  /** Index entries for the appended pages of the current table. */
   #refs: PageRef[] = [];
   #tableBytes = 0;
   #offset = 0;

@@ -4,10 +4,10 @@ import type { Concerns } from '../../../host/concerns.js';
 import type { HistoryStreams } from './history-streams.js';
 
 const periodMs = 5000;
-/** A leader that keeps up has at most two quarters of the inbox in its memory. */
+/** Fill level of the inbox that raises the warning. A leader that keeps up has at most half of the inbox unflushed. */
 const warnShare = 0.75;
 
-/** Raises a warning at the leader of an inbox before it is full. The result ends the watch. */
+/** Raises a warning on the inbox's leader before the inbox is full. Returns a function that stops watching. */
 export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, concerns: Concerns): CancelTimer {
   let clear: (() => void) | undefined;
   const stop = onGrid(clock, periodMs, () => {

@@ -2,10 +2,12 @@ import { ClusterError } from '../../../base/errors.js';
 import type { FileOptions } from './file-options.js';
 import { findTimeColumns, isTimeTitle, type TableHead, toKey } from './time-columns.js';
 
-/** The columns that hold the value of a row with a property. */
+/** Roles of the columns that hold the value, in a file with a `property` column. */
 export const valueRoles = ['value', 'number', 'text', 'boolean', 'long', 'unsignedlong'] as const;
 
-/** What a column means. `reading`: its title is the path of a property. `unused`: it has no title. */
+/**
+ * The meaning of a column. `reading` means that its title is the path of a property, and `unused` that it has no title.
+ */
 export type Role =
   | 'device'
   | 'product'
@@ -18,7 +20,6 @@ export type Role =
   | 'reading'
   | 'unused';
 
-/** One column of a file. */
 export interface FileColumn {
   readonly title: string;
   readonly role: Role;
@@ -30,29 +31,30 @@ const keyRoles: ReadonlyMap<string, Role> = new Map([
   ['product', 'product'],
 ]);
 
-/** The columns beside `last_changed` in a history from Home Assistant. */
+/** Maps the titles in a history export of Home Assistant, which is recognized by `last_changed` and `entity_id`. */
 const entityTitles: ReadonlyMap<string, string> = new Map([
   ['entity_id', 'property'],
   ['state', 'value'],
 ]);
 
-/** These columns describe the query that made an export of InfluxDB. */
+/** Columns of an InfluxDB export that only describe its query. */
 const influxTitles: ReadonlySet<string> = new Set(['result', 'table', '_start', '_stop', '_measurement']);
 
-/** Says whether this is the header of a query result of InfluxDB, also a pivoted one. */
+/** Whether these titles are the header of an InfluxDB query result, pivoted or not. */
 export function isInfluxHeader(titles: readonly string[]): boolean {
   const has = (title: string): boolean => titles.includes(title);
   return has('_time') && ((has('_field') && has('_value')) || (has('result') && has('table')));
 }
 
-/** Says whether a column with this title would be no property. */
+/** Whether a column with this title would be taken for something other than a property. */
 export function isKeyTitle(title: string): boolean {
   return toKey(title) === 'property' || isTimeTitle(title) || findRole(title, false) !== 'reading';
 }
 
 /**
- * A file with a column `property` has one reading in each row. In other files each further column is a property, as is each one whose
- * title has an apostrophe. `toTitle` removes that. Throws `invalid-value`.
+ * Assigns a role to each column. A file with a `property` column has one reading per row. In other files, every
+ * remaining column is a property, as is any column whose title starts with an apostrophe, which `toTitle` removes.
+ * Throws `invalid-value`.
  */
 export function findColumns(
   given: TableHead,
@@ -92,12 +94,12 @@ export function findColumns(
   return columns;
 }
 
-/** The error for a file or a row that cannot be read. */
+/** Creates the error for a file or a row that cannot be read. */
 export function invalid(message: string): ClusterError {
   return new ClusterError('invalid-value', message);
 }
 
-/** A repeated title of a property gets a number, as in `Usage (2)`. */
+/** Numbers repeated property titles, as in `Usage (2)`, and then applies `rename`. */
 function renameTitles(titles: readonly string[], rename: Readonly<Record<string, string>>): readonly string[] {
   const counts = new Map<string, number>();
   const unique = titles.map((title) => {

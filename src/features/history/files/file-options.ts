@@ -1,7 +1,7 @@
 import type { DateOrder } from '../../../config/table-dates.js';
 import type { RepeatedHour } from './repeated-hours.js';
 
-/** What a person says about a file. */
+/** The user's options for reading a file. */
 export interface FileOptions {
   readonly device?: string | undefined;
   readonly product?: string | undefined;
@@ -10,19 +10,19 @@ export interface FileOptions {
   readonly sheet?: string | undefined;
   readonly decimalComma?: boolean | undefined;
   readonly decimalPoint?: boolean | undefined;
-  /** One title, or those of the date and of the time of day. */
+  /** Title of the time column, or the titles of a date column and a time-of-day column. */
   readonly timeColumn?: readonly string[] | undefined;
-  /** The new titles of columns, by their old ones. */
+  /** New column titles, keyed by the old ones. */
   readonly rename?: Readonly<Record<string, string>> | undefined;
-  /** The unit of each property whose cells have one. */
+  /** The target unit of each property whose cells include a unit. */
   readonly unit?: Readonly<Record<string, string>> | undefined;
   readonly dateFormat?: DateOrder | 'days1900' | 'days1904' | undefined;
   readonly repeatedHour?: RepeatedHour | undefined;
-  /** Hears how far the file is surveyed. */
+  /** Called with the current line during the survey, the pass that detects the formats. */
   readonly onSurvey?: (line: number) => void;
 }
 
-/** A flag such as `--rename 'CO2 (ppm)=co2'`, quoted so that it can be pasted into a shell. */
+/** Formats a flag such as `--rename 'CO2 (ppm)=co2'`, quoted so that it can be pasted into a shell. */
 export function pairToFlag(flag: 'rename' | 'unit', name: string, value: string): string {
   const pair = `${name}=${value}`.replaceAll("'", String.raw`'\''`);
   return `--${flag} '${pair}'`;

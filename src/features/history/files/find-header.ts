@@ -7,20 +7,23 @@ import { findClockCell, isTimeCount, isTimeTitle, soundsLikeTime, type TableHead
 /** The header of a CSV file. */
 export interface Header extends TableHead {
   readonly delimiter: string;
-  /** The characters and the lines up to its end. */
+  /** Number of characters from the start of the file to the end of the header. `lines` is the same in lines. */
   readonly length: number;
   readonly lines: number;
 }
 
 type Rows = TableHead['sample'];
 
-/** The header and the rows that show what its columns hold are among this many lines. */
+/** Number of lines that are searched for the header, and for sample rows below it. */
 export const headLines = 100;
 const usualDelimiters = [',', ';', '\t', '|'];
-/** A line, which goes on where a short cell in quotes has a line break. */
+/** Matches one line. A line break inside a short quoted cell does not end the line. */
 const linePattern = /(?:(?<=^|[,;\t|\r\n])"(?:[^"]|""){0,200}"(?=[,;\t|\r\n])|[^\r\n"]+|")*(?:\r\n|\r|\n|$)/g;
 
-/** Finds the header in the beginning of a file. Its delimiter is the one that gives most columns. */
+/**
+ * Finds the header in the beginning of a file. Among equally early candidates, the delimiter that yields the most
+ * columns wins.
+ */
 export function findHeader(head: string, { delimiter: given, timeColumn = [] }: FileOptions): Header | undefined {
   const lines = (head.match(linePattern) ?? []).slice(0, headLines);
   const delimiters = given === undefined ? usualDelimiters : [given.replace(/^(?:\\t|tab)$/, '\t')];
@@ -46,7 +49,7 @@ export function findHeader(head: string, { delimiter: given, timeColumn = [] }: 
   return undefined;
 }
 
-/** How the parser reads a file with this delimiter. */
+/** Returns the CSV parser options for a delimiter. */
 export function toSettings(delimiter: string): Options {
   return {
     delimiter,
@@ -57,7 +60,7 @@ export function toSettings(delimiter: string): Options {
   };
 }
 
-/** Counts those of all three kinds. */
+/** Counts line breaks: CRLF, CR and LF. */
 export function countLineEnds(text: string): number {
   return text.match(/\r\n|\r|\n/g)?.length ?? 0;
 }
@@ -68,7 +71,10 @@ function split(line: string, delimiter: string): readonly string[] {
   return cells.map((cell) => (cell.startsWith("'") ? cell : cell.trim()));
 }
 
-/** R writes the numbers of its rows without a cell in the header, so each title stands one column too far to the left. */
+/**
+ * Adds an empty title for R's row numbers. R writes no header cell for them, which shifts every title one column to the
+ * left.
+ */
 function withIndexTitle(rows: Rows): Rows {
   const [titles = [], [index = '', ...cells] = []] = rows;
   const hasTime = titles.some((title, at) => soundsLikeTime(title) && isDateCell(cells[at] ?? ''));
@@ -79,12 +85,15 @@ function byTitle(isTime: (title: string) => boolean): (rows: Rows) => number {
   return (rows) => rows.findIndex((cells) => cells.some(isTime) && canBeHeader(cells));
 }
 
-/** A line such as `Time,12:00` is a detail of the export. */
+/** A line with a date or a time, such as `Time,12:00`, is not a header but metadata of the export. */
 function canBeHeader(cells: readonly string[]): boolean {
   return cells.length > 1 && !cells.some((cell) => isDateCell(cell) || findClockCell(cell) !== undefined);
 }
 
-/** The details of an export can have dates too, so the table begins with the first row that looks like most rows with a date. */
+/**
+ * Finds the header above the first data row. Metadata lines can have dates too, so the data begins with the first row
+ * that looks like most rows with a date.
+ */
 function findAboveDates(rows: Rows): number {
   const places = rows.map((cells) => cells.findIndex(isDateCell));
   const dated = rows.filter((_, index) => places[index] !== -1);
@@ -99,7 +108,7 @@ function findAboveDates(rows: Rows): number {
   let block: number[] = [];
   for (const [index, cells] of rows.entries()) {
     if (place >= 0 && places[index] === place && block.length > 0) return chooseHeader(rows, block, place);
-    // pandas gives its index no title.
+    // pandas leaves the title of its index column empty.
     const titled = countFilled(cells) + Number(cells[0] === '');
     const hasValues = cells.some((cell) => /^-?[\d.,]+$/.test(cell)) && !soundsLikeTime(cells[place] ?? '');
     if (!canBeHeader(cells) || hasValues || titled < Math.max(2, width)) continue;
@@ -108,7 +117,7 @@ function findAboveDates(rows: Rows): number {
   return -1;
 }
 
-/** Names of groups may stand above the titles, and units below them. */
+/** Chooses the header among adjacent candidate lines. Group names may be above the titles, and units below them. */
 function chooseHeader(rows: Rows, block: readonly number[], place: number): number {
   const timed = block.find((index) => soundsLikeTime(rows[index]?.[place] ?? ''));
   const most = Math.max(...block.map((index) => countFilled(rows[index])));
@@ -116,7 +125,10 @@ function chooseHeader(rows: Rows, block: readonly number[], place: number): numb
   return timed ?? (other === undefined ? fullest : -1);
 }
 
-/** A number since 1970 looks like the reading of a meter, so its title must say that it is a time. */
+/**
+ * Finds the header above a column of numeric timestamps. Those look like meter readings, so the title must indicate a
+ * time.
+ */
 function findAboveCounts(rows: Rows): number {
   return rows.findIndex(
     (cells, index) =>

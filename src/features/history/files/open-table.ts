@@ -6,22 +6,25 @@ import type { FileOptions } from './file-options.js';
 import { type FileRow, type ReadingsFile, RowReader, type TableLayout, type TableRow } from './row-reader.js';
 import { isTimeTitle } from './time-columns.js';
 
-/** A file is surveyed, perhaps more than once, and then read for the last time. */
+/** A pass over a file. One or more `survey` passes detect the formats, and the `last` pass imports the rows. */
 export type Pass = 'survey' | 'last';
 
-/** A row, or why it cannot be read. */
+/** A row, or the reason why it cannot be parsed. */
 export type TableItem = TableRow | { readonly line: number; readonly fault: string };
 
-/** The cells of a file in any format. */
+/** The cells of a file, independent of its format. */
 export interface Table extends TableLayout {
-  /** Gives the rows in batches, from the first one on. */
+  /** Yields the rows in batches, from the start. */
   read(pass: Pass): AsyncIterable<readonly TableItem[]>;
 }
 
-/** This many rows are compared with each other. */
+/** Maximum number of rows that are checked for duplicates. */
 const comparedMax = 200_000;
 
-/** Reads a table once to see what its cells mean. Rejects with `invalid-value` or `invalid-options`. */
+/**
+ * Surveys a table to detect its formats, and returns the file ready for reading. Rejects with `invalid-value` or
+ * `invalid-options`.
+ */
 export async function openTable(table: Table, options: FileOptions): Promise<ReadingsFile> {
   const reader = new RowReader(table, options);
   const visit = async (take: (row: TableRow) => void): Promise<void> => {
@@ -60,12 +63,15 @@ async function* readRows(
   }
 }
 
-/** Compares the times of the rows of each series. */
+/**
+ * Compares the times of the rows of each series, to find duplicates and to resolve the repeated hour of daylight saving
+ * time.
+ */
 class RowOrder {
   readonly hours = new RepeatedHours();
   readonly skipped: SkippedColumns;
   readonly #reader: RowReader;
-  /** The hash of the last row of each series and time. */
+  /** Hash of the last row for each series and time. */
   readonly #hashes = new Map<string, number>();
   #first: TableRow | undefined;
   #repeats = 0;
@@ -93,7 +99,9 @@ class RowOrder {
     this.#hashes.set(key, hash);
   }
 
-  /** Throws `invalid-value` if so many rows share their time that the column which tells them apart was missed. */
+  /**
+   * Throws `invalid-value` if so many rows share a time that a column which distinguishes them must have been missed.
+   */
   checkRepeats(): void {
     if (this.#repeats === 0 || 2 * this.#repeats < this.#hashes.size) return;
     throw invalid(
@@ -112,11 +120,14 @@ class RowOrder {
   }
 }
 
-/** Finds readings that only a skipped column beside `property` tells apart, such as a channel. */
+/** In a file with a `property` column, finds readings that differ only by a skipped column, such as a channel. */
 class SkippedColumns {
   readonly #columns: readonly FileColumn[];
   readonly #titles: readonly string[];
-  /** The hashes of the first row of each series and time. Rows beyond `comparedMax` are only looked up. */
+  /**
+   * For the first row of each series and time, the hashes of its skipped cells and of its other cells. Rows beyond
+   * `comparedMax` are only looked up, not added.
+   */
   readonly #hashes = new Map<string, readonly [skipped: number, read: number]>();
   #clashLine: number | undefined;
 
@@ -136,7 +147,7 @@ class SkippedColumns {
     } else if (known[0] !== hash(true) && known[1] !== hash(false)) this.#clashLine ??= line;
   }
 
-  /** Throws `invalid-value` if one of them would overwrite another. */
+  /** Throws `invalid-value` if such a reading would overwrite another. */
   check(): void {
     if (this.#clashLine === undefined) return;
     throw invalid(

@@ -6,36 +6,46 @@ import { invalid } from './file-columns.js';
 import { type FileOptions, pairToFlag } from './file-options.js';
 import { unprotectText } from './spreadsheet-text.js';
 
-/** What spreadsheets, databases and data frames write where a value is missing. */
+/** Markers that spreadsheets, databases and data frames write for a missing value. */
 const missing = /^(?:|-|n\/?a|#n\/a|nan|null|\\N)$/i;
-/** In other letter cases it is a usual state, as of a fault. */
+/**
+ * Python's marker for a missing value. It is case-sensitive, because other spellings are a common state, for example of
+ * an error.
+ */
 const missingInPython = 'None';
-/** Among numbers, these are gaps too. */
+/** Markers that only mean a missing value in a numeric column. */
 const noState = /^(?:unavailable|unknown|undefined|-{2,})$/i;
-/** Such as `1,23,4` or `1 2`. */
+/** Strings that look like numbers but cannot be parsed as one, such as `1,23,4` or `1 2`. */
 const otherNumber = /^[(\p{Sc}\s+−–-]*\p{Nd}[\p{Nd}\s.,'’．，]*(?:e[+-]?\d+)?[)%\p{Sc}\s-]*$/iu;
-/** A calculation that has failed, such as `inf` or `#DIV/0!`. */
+/** Results of a failed calculation, such as `inf` or `#DIV/0!`. */
 const failure = /^(?:[+-]?inf(?:inity)?|#[A-Z/\d]+[!?]|#{3,})$/i;
-/** Such as `007` or `10.0.0.1`: a number would lose a part of them. */
+/** Identifiers such as `007` or `10.0.0.1`, which would lose information as numbers. */
 const code = /^(?:0\d+|\d{1,3}(?:\.\d{1,3}){3})$/;
 
-/** The cells of further properties are read one by one. */
+/** Maximum number of properties with a `Tally`. The cells of further properties are each interpreted on their own. */
 const propertiesMax = 100_000;
+/** Maximum number of properties that the notes of one kind mention. */
 const namedMax = 20;
 
-/** What the cells of one property hold. */
+/** Statistics on the cells of one property. */
 interface Tally {
   numbers: number;
   texts: number;
-  /** It has a number such as `980`. Without one, `1.250` may come from a program that always writes three decimals. */
+  /**
+   * Whether there is a small integer such as `980`. Without one, `1.250` may come from a program that always writes
+   * three decimals.
+   */
   hasWhole: boolean;
-  /** The first number such as `1.250` or `1,250`. */
+  /** The first number whose separator is ambiguous, such as `1.250` or `1,250`. */
   grouped?: string;
-  /** That of the first text, if it is such as `950 W`. */
+  /** The unit of the first non-numeric cell, if that cell is like `950 W`. */
   unit?: string | undefined;
 }
 
-/** Reads the values that a file has as strings. Give it each cell with `learn` first. `type` is empty unless the row names one. */
+/**
+ * Parses the values that a file stores as strings. First pass every cell to `learn`. `type` is empty unless the row
+ * specifies one.
+ */
 export class ValueReader {
   readonly #numbers: TableNumbers;
   readonly #hints: NumberHints;
@@ -67,7 +77,7 @@ export class ValueReader {
     if (/^[+-]?[1-9]\d{0,2}[.,]\d{3}$/.test(text)) tally.grouped ??= text;
   }
 
-  /** `undefined` if the cell has no value. Throws `invalid-value`. */
+  /** Parses a cell. Returns `undefined` if it has no value. Throws `invalid-value`. */
   read(path: string, cell: string, type: string): HistoryValue | undefined {
     if (type === 'text') return cell === '' ? undefined : unprotectText(cell);
     if (type === '' && cell.startsWith("'")) return unprotectText(cell);
@@ -78,7 +88,7 @@ export class ValueReader {
     return this.#findInUnit(path, text) ?? Number(this.#findNumber(path, text) ?? this.#refuse(text));
   }
 
-  /** Says how the values are read, where a person could expect something else. */
+  /** Yields notes on how values are interpreted, wherever the user might expect something else. */
   *describe(): Generator<string> {
     if (this.#numbers.hasComma) yield 'numbers: with a decimal comma';
     const tallies = [...this.#tallies];
@@ -119,7 +129,7 @@ export class ValueReader {
     if (plain !== undefined) return /^-?\d{16,}$/.test(plain) ? BigInt(plain) : Number(plain);
     if (!isCode && isBadNumber(text)) this.#refuse(text);
     const { numbers = 0, texts = 0 } = this.#tallies.get(path) ?? {};
-    // A few texts among numbers are rather mistakes than a change of the type.
+    // A few strings among numbers are more likely mistakes than a change of type.
     if (numbers < Math.max(1, texts)) return text;
     if (noState.test(text)) return undefined;
     throw invalid(`${describeGiven(text)} is no number, as the other values are; a string begins with '`);
@@ -141,12 +151,14 @@ export class ValueReader {
   }
 }
 
-/** Says whether a cell with this text has no value. */
+/** Whether a cell with this content has no value. */
 export function isMissing(text: string): boolean {
   return missing.test(text) || text === missingInPython;
 }
 
-/** A cell that holds a name or a time. It is empty for a cell without a plain value. */
+/**
+ * Converts a cell that holds a name or a time to a string. Returns an empty string unless it is a string or a number.
+ */
 export function cellToText(cell: unknown): string {
   if (typeof cell === 'number' || typeof cell === 'bigint') return String(cell);
   return typeof cell === 'string' ? cell : '';
@@ -173,24 +185,27 @@ function isBadNumber(text: string): boolean {
   return text.length <= 40 && (otherNumber.test(text) || failure.test(text)) && !isDateCell(text);
 }
 
-/** `$4` and `45 %` are 4 and 45. */
+/** Strips a currency or percent sign, as in `$4` and `45 %`. */
 function withoutSymbol(text: string): string {
   return text.replace(/^(-?)\p{Sc}\s?|\s?[%\p{Sc}]$/u, '$1');
 }
 
 const numberWithUnit =
   /^([+−-]?\d(?:[\d.,'’\s]{0,40}\d)?(?:[eE][+-]?\d+)?)\s?((?![eE]\d)[\p{L}°%℃℉][\p{L}\p{N}°/]{0,9})$/u;
-/** Only these units have prefixes: `min` is no thousandth of an inch, and `km²` is not 1,000 `m²`. */
+/**
+ * The units that can have an SI prefix. Others cannot: `min` is not a thousandth of an inch, and `km²` is not 1,000
+ * `m²`.
+ */
 const prefixedUnit = /^([µμmhkMG]?)(Wh?|VA|var|V|Ah?|J|Hz|Pa|bar|Ω|[gmslL])$/;
 const powers: Readonly<Record<string, number>> = { µ: -6, μ: -6, m: -3, h: 2, k: 3, M: 6, G: 9 };
 
-/** Splits a cell such as `1.2 kW`. Any other cell stays whole. */
+/** Splits a cell such as `1.2 kW` into number and unit. Any other cell is returned whole. */
 function splitUnit(cell: string): readonly [number: string, unit: string | undefined] {
   const [, number = cell, unit] = numberWithUnit.exec(cell) ?? [];
   return [number, unit];
 }
 
-/** `undefined` if the units differ in more than their prefixes. */
+/** Converts between units. Returns `undefined` if they differ in more than their prefixes. */
 function convertUnit(value: number, from: string, to: string): number | undefined {
   if (from === to) return value;
   const [given, wanted] = [splitPrefix(from), splitPrefix(to)];

@@ -6,10 +6,10 @@ import { countSteps, type Sliced } from '../../../../base/time/slices.js';
 const namesPerBlock = 1000;
 const nameBytesMax = 65_536;
 
-/** An estimate: the text, its entry in the map, and its place while the list is sorted. */
+/** Estimates the heap use of a name: the string, its map entry, and its slot while the list is sorted. */
 const weighName = (name: string): number => 120 + 2 * name.length;
 
-/** Names with the heap that they take. */
+/** A set of names that tracks its estimated heap use. */
 class NameSet {
   readonly names = new Set<string>();
   heapBytes = 0;
@@ -24,25 +24,33 @@ class NameSet {
   }
 }
 
-/** The devices that have a history, each with the last day of its data. */
+/** The devices that have a history, each with the last day for which it has data. */
 export class DeviceList {
   readonly #lastDays = new Map<string, number>();
-  /** Grows with each change. */
+  /** Incremented on every change. */
   #revision = 0;
+  /** Cached result of `list` for `#firstDay`. */
   #sorted: readonly string[] | undefined;
+  /** Counts invalidations of `#sorted`, so that `list` does not cache a result that went stale while it was sorting. */
   #nameChanges = 0;
   #firstDay = -Infinity;
-  /** Set while the list is rebuilt: the devices that were removed meanwhile. */
+  /** Devices that were removed while the list is being rebuilt. `undefined` at other times. */
   #removed: Set<string> | undefined;
   #heapBytes = 0;
-  /** New devices whose writes are on their way through the inbox: those since the last `ageExpected`, and those before it. */
+  /**
+   * Reservations for new devices whose writes are still in the inbox: those made since the last `ageExpected`, and
+   * older ones.
+   */
   #expected: readonly [NameSet, NameSet] = [new NameSet(), new NameSet()];
 
   get revision(): number {
     return this.#revision;
   }
 
-  /** Returns a `note` for the blocks that are stored now. Until `endRestoring`, it leaves out the devices that are removed meanwhile. */
+  /**
+   * Starts rebuilding the list from stored blocks. Returns a variant of `note` that ignores devices which are removed
+   * before `endRestoring`.
+   */
   beginRestoring(): DeviceList['note'] {
     const removed = new Set<string>();
     this.#removed = removed;
@@ -53,7 +61,7 @@ export class DeviceList {
     this.#removed = undefined;
   }
 
-  /** Keeps capacity for all devices that are new, or returns false and keeps none. */
+  /** Reserves capacity for all of `devices` that are new. If they do not fit, returns false and reserves nothing. */
   expect(devices: readonly string[], heapBytesMax: number): boolean {
     const [newer, older] = this.#expected;
     const unknown = new Set(devices.filter((name) => !this.#lastDays.has(name) && !newer.names.has(name)));
@@ -67,11 +75,12 @@ export class DeviceList {
     return true;
   }
 
-  /** Frees the capacity of the devices that were expected before the last call, because their writes have stored nothing. */
+  /** Releases the reservations made before the previous call, whose writes have evidently stored nothing. */
   ageExpected(): void {
     this.#expected = [new NameSet(), this.#expected[0]];
   }
 
+  /** Records that a device has data on this day. */
   note(device: string, day: number): void {
     const known = this.#lastDays.get(device);
     if (device === '' || day <= (known ?? -Infinity)) return;
@@ -85,7 +94,7 @@ export class DeviceList {
     this.#forget(device);
   }
 
-  /** The devices with data from this day on, by code units. */
+  /** Returns the devices with data on or after `firstDay`, sorted by UTF-16 code units. */
   *list(firstDay: number): Sliced<readonly string[]> {
     if (firstDay !== this.#firstDay) this.#namesChanged();
     if (this.#sorted !== undefined) return this.#sorted;
@@ -98,7 +107,10 @@ export class DeviceList {
     return names;
   }
 
-  /** The blocks of a table of the space `names`. Devices whose data ends before `firstDay` are forgotten. */
+  /**
+   * Encodes the list as the blocks of a `names` table. Devices whose data ends before `firstDay` are dropped from the
+   * list.
+   */
   *encode(firstDay: number): Generator<Uint8Array, void> {
     const writer = new ByteWriter();
     let count = 0;
@@ -117,7 +129,7 @@ export class DeviceList {
     if (writer.length > 0) yield writer.view();
   }
 
-  /** Adds a block of `encode`. Throws `damaged`. */
+  /** Adds the devices of a block that `encode` wrote. Throws `damaged`. */
   load(block: Uint8Array): void {
     const reader = new ByteReader(block);
     while (reader.ok && reader.remaining > 0) this.#set(reader.text(nameBytesMax), reader.varint());
@@ -144,7 +156,7 @@ export class DeviceList {
   }
 }
 
-/** Sorts by code units. */
+/** Sorts names by UTF-16 code units, in time slices. */
 export function* sortNames(names: Iterable<string>): Sliced<readonly string[]> {
   const items = Array.from(names, (name) => ({ name }));
   const sorted = yield* sortInSlices(items, (left, right) => (left.name < right.name ? -1 : 1), countSteps(5000));

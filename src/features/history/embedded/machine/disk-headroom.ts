@@ -1,11 +1,14 @@
 import type { DiskHeadroom } from '../../../../io/storage/disk-watch.js';
 
-/** The disk of a node that holds a stream of a history. */
+/** The free disk space of a node that has one of a history's streams. */
 export interface NodeHeadroom extends DiskHeadroom {
   readonly node: string;
 }
 
-/** The level of the disk that a work must not reach. At `short` other streams drop records, and at `full` recording stops. */
+/**
+ * The disk fill level that compaction must stay below. At `short`, other streams drop records, and at `full`, recording
+ * stops.
+ */
 export type Reserve = 'short' | 'full';
 
 /** The disk with the least space above its reserve. */
@@ -16,7 +19,10 @@ export interface Tightest {
 
 const mebibyte = 1024 * 1024;
 
-/** A disk that is full already does not count. It refuses each write itself, and only that moves its streams to nodes with space. */
+/**
+ * Ignores disks that are already full. Such a disk rejects each write itself, and only that rejection moves its streams
+ * to nodes with space.
+ */
 export function findTightest(headrooms: readonly NodeHeadroom[], reserve: Reserve): Tightest {
   let tightest = { node: '', spareBytes: Infinity };
   for (const { node, untilShortBytes, untilFullBytes } of headrooms) {
@@ -26,7 +32,7 @@ export function findTightest(headrooms: readonly NodeHeadroom[], reserve: Reserv
   return tightest;
 }
 
-/** Says how much an operator must free. */
+/** Describes how much space an operator must free. */
 export function describeShortage({ node, spareBytes }: Tightest, bytes: number): string {
   const lackingMebibytes = Math.ceil((bytes - spareBytes) / mebibyte);
   return `the work waits for ${lackingMebibytes} MiB more on the disk of node ${node}, because it leaves space for recording`;

@@ -12,10 +12,13 @@ const texts: Readonly<Record<HistoryGap['reason'], string>> = {
   'too-late': 'late reports were left out, because only the summaries of their hours were left',
 };
 
-/** Until the reports are settled, it is not known whether a gap comes of them. */
+/** Note for late reports on deleted days. Whether they cause a gap is not known until they are settled. */
 export const unsettledNote = 'some late reports may be left out, because only the summaries of their hours are left';
 
-/** What an answer for this range says about days that are kept now, but were deleted before. */
+/**
+ * Returns a note if the range has days that are within the retention now, but whose readings were deleted under a
+ * shorter one.
+ */
 export function goneDaysToNotes(
   { firstKeptDay, goneBeforeDay }: { readonly firstKeptDay: number; readonly goneBeforeDay: number },
   { fromMs, toMs }: { fromMs: number; toMs: number },
@@ -25,7 +28,7 @@ export function goneDaysToNotes(
   return [`${deleted}: only those that came since are there singly, and aggregates count each hour as a whole`];
 }
 
-/** What an answer for this range says about gaps. The console reads their times from these texts. */
+/** Returns the notes for the gaps that overlap the range. The console parses the times from these strings. */
 export function gapsToNotes(gaps: readonly HistoryGap[], range: { fromMs: number; toMs: number }): readonly string[] {
   const found = gaps.filter(({ fromMs, toMs }) => fromMs < range.toMs && toMs > range.fromMs);
   const notes = found.slice(-notesMax).map(({ fromMs, toMs, reason }) => {

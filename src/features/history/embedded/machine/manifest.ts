@@ -1,32 +1,50 @@
+/**
+ * The manifest of an embedded history, which is stored like an LSM tree, and pure functions on it.
+ *
+ * - A *block* is encoded data of one day and device. A *page* is a stream record with several blocks.
+ * - A *table* is an immutable, sorted list of pages with an index. A *run* is a list of tables with disjoint key
+ *   ranges.
+ * - A *shelf* is a stream that stores pages. A *space* is the kind of data in a table.
+ * - A *flush* writes buffered inbox records as runs on the shelf `young`. Flushes are numbered by their *rank*.
+ * - *Settling* moves the runs of past days to the shelf `days`, and writes their hourly summaries to `hours`.
+ * - A day is *gone* once its raw readings may have been deleted.
+ * - An *erasure* copies all tables, so that no file retains data of removed devices.
+ * - A *commit* stores a new manifest, which lists all tables.
+ */
 import { ClusterError, readField } from '../../../../base/errors.js';
 import type { LastTimes } from '../../intake/own-times.js';
 
-/** Blocks are sorted by days of UTC, which count from 1970. */
+/** Length of a day. Blocks are keyed by UTC days since 1970. */
 export const dayMs = 86_400_000;
 
-/** The day that has this time. */
+/** Returns the UTC day that contains this time. */
 export function dayOf(timeMs: number): number {
   return Math.floor(timeMs / dayMs);
 }
 
-/** What the blocks of a table are. Entries are stored twice: `entries` by device, and `timeline` by time alone. `names` lists the devices. */
+/**
+ * The kind of data in a table. Entries are stored twice: in `entries` by device, and in `timeline` by time alone.
+ * `names` is the device list.
+ */
 export type Space = 'readings' | 'hours' | 'entries' | 'timeline' | 'names';
 
-/** The streams with pages. Data of similar age and lifetime shares one, because a stream deletes only its oldest records. */
+/**
+ * The streams that store pages. Data of similar age and lifetime shares a stream, because a stream can only delete its
+ * oldest records.
+ */
 export const shelves = ['young', 'days', 'hours'] as const;
 
-/** See `shelves`. */
 export type Shelf = (typeof shelves)[number];
 
-/** A sequence or a size for each shelf. */
+/** A sequence number or a size for each shelf. */
 export type ByShelf = Record<Shelf, number>;
 
-/** Asks for the number of each shelf. */
+/** Builds a `ByShelf` by calling `valueOf` for each shelf. */
 export function byShelf(valueOf: (shelf: Shelf) => number): ByShelf {
   return { young: valueOf('young'), days: valueOf('days'), hours: valueOf('hours') };
 }
 
-/** Blocks are sorted by this, and then by time. */
+/** The sort key of blocks. Blocks with the same key are sorted by time. */
 export interface BlockKey {
   readonly day: number;
   readonly device: string;
@@ -39,81 +57,100 @@ export function compareKeys(left: BlockKey, right: BlockKey): number {
   return left.device < right.device ? -1 : 1;
 }
 
-/** What says how a table relates to the others. */
+/** The attributes that place a table among the others. */
 export interface TableLabel {
   readonly space: Space;
   readonly shelf: Shelf;
-  /** The number of the newest flush in it. Of two tables with the same key, the higher rank has the later data. */
+  /**
+   * Number of the newest flush whose data it contains. Of two tables with the same key, the one with the higher rank
+   * has the newer data.
+   */
   readonly rank: number;
-  /** How often its blocks were merged on this shelf. */
+  /** How many times its blocks were merged on this shelf. */
   readonly level: number;
-  /** It has nothing of the devices that were removed up to this rank. */
+  /** Rank up to which removals were applied. The table has no data that those removals voided. */
   readonly purged: number;
   /** When its oldest data was flushed. */
   readonly sinceMs: number;
 }
 
-/** Sorted pages with one index. It never changes. The tables of one space, shelf and rank are a run: they have no key in common. */
+/**
+ * An immutable list of sorted pages with one index. Tables with the same space, shelf and rank form a run, in which key
+ * ranges do not overlap.
+ */
 export interface Table extends TableLabel {
   readonly first: BlockKey;
   readonly last: BlockKey;
-  /** The sequences of its first page and of its index, which is its last record. */
+  /** Sequence number of the table's first page. */
   readonly start: number;
+  /** Sequence number of the table's index, which is its last record. */
   readonly index: number;
   readonly bytes: number;
-  /** The bytes that the shelf had got before it. */
+  /** Total bytes that had been appended to the shelf before this table. */
   readonly offset: number;
 }
 
-/** A time of which the history may lack something. */
+/** A time range for which data may be missing. */
 export interface HistoryGap {
   readonly fromMs: number;
   readonly toMs: number;
-  /** `unacknowledged` is a time without recording in which acknowledgements waited for it. */
+  /** `unacknowledged` means that the history did not record, but acknowledgements waited for it meanwhile. */
   readonly reason: 'not-recorded' | 'unacknowledged' | 'lost' | 'names-lost' | 'too-late';
 }
 
-/** The value of a commit: all that a leader needs to go on. */
+/** The value of a commit: all state that a leader needs to resume. */
 export interface Manifest {
   readonly format: 1;
-  /** The ids of the streams. One that was removed and defined again has another. */
+  /** The ids of the streams. A stream that was removed and recreated has a new id. */
   readonly ids: Readonly<Partial<Record<Shelf | 'inbox', string | undefined>>>;
-  /** The records of the inbox before this one are in the tables. */
+  /** Sequence number of the first inbox record that is not yet in the tables. */
   readonly inboxNext: number;
-  /** The latest time of one of these records. */
+  /** The latest recording time among the records before `inboxNext`. */
   readonly recordedMs: number;
-  /** Of the records without a time whose burst may go on behind `inboxNext`. */
+  /** Saved state of `OwnTimes`, for bursts of untimed records that may continue after `inboxNext`. */
   readonly lastTimes?: LastTimes;
-  /** The number of the last flush. */
+  /** Number of the last flush. */
   readonly rank: number;
   readonly tables: readonly Table[];
-  /** Devices that were removed, each with the rank of that flush, while a table may have blocks of them. */
+  /**
+   * Removed devices, each with the rank of the flush that removed it. Listed for as long as any table may have their
+   * blocks.
+   */
   readonly removals: readonly (readonly [device: string, rank: number])[];
-  /** Readings before this day may be deleted, so only the hourly summaries say what there was. */
+  /** Raw readings before this day may have been deleted, so only the hourly summaries are authoritative. */
   readonly goneBeforeDay: number;
-  /** The rank when that day last rose. Only later tables have valid readings before it: what replaced the others may be deleted. */
+  /**
+   * The rank at which `goneBeforeDay` last advanced. Before that day, only tables of a higher rank have valid readings,
+   * because what overwrote the readings of the others may have been deleted.
+   */
   readonly goneRank?: number;
   readonly gaps: readonly HistoryGap[];
-  /** Set while removals wait for an erasure: the time of the first one's flush, and the rank of the last one's. */
+  /** Set while removals wait for an erasure: the flush time of the first removal, and the rank of the last one. */
   readonly unerased?: { readonly sinceMs: number; readonly rank: number };
-  /** Set during an erasure. The records before these may have data of removed devices, so all tables among them move. */
+  /**
+   * Set during an erasure. Records before these sequence numbers may contain data of removed devices, so all tables
+   * that start there must be moved.
+   */
   readonly erasesBefore?: Readonly<ByShelf>;
 }
 
-/** How far the inbox is read. */
+/** How far the inbox has been read. */
 export type InboxPlace = Pick<Manifest, 'inboxNext' | 'recordedMs' | 'lastTimes'>;
 
-/** What a flush or a job changes. */
+/** The change that a flush or a job makes to the manifest. */
 export interface ManifestChange {
   readonly removed?: readonly Table[];
   readonly added?: readonly Table[];
-  /** The copies of a table take its place in the list, which orders the tables that begin with the same key. */
+  /**
+   * Tables and their copies. The copies take the position of the original in the list, because that orders tables that
+   * begin with the same key.
+   */
   readonly moved?: ReadonlyMap<Table, readonly Table[]>;
-  /** `added` has the whole list of devices. */
+  /** True if `added` has the whole device list, which replaces the stored one. */
   readonly replacesNames?: boolean;
-  /** That list was rebuilt from the tables, so the gap of the lost one ends. */
+  /** True if the device list in `added` was rebuilt from the tables, which clears the `names-lost` gap. */
   readonly restoresNames?: boolean;
-  /** An erasure begins with these ends of the shelves, for the removals up to this rank. Or it is over. */
+  /** Starts an erasure of the shelves' records up to `before`, for the removals up to `rank`. `'over'` ends it. */
   readonly erasure?: { readonly before: Readonly<ByShelf>; readonly rank: number } | 'over';
   readonly goneBeforeDay?: number;
   readonly gaps?: readonly HistoryGap[];
@@ -124,10 +161,10 @@ export interface ManifestChange {
   };
 }
 
-/** Before every day that a time can have. */
+/** A sentinel that is lower than any real day. */
 export const noDay: number = Number.MIN_SAFE_INTEGER;
 
-/** A history that has nothing. */
+/** The manifest of a new history. */
 export const emptyManifest: Manifest = {
   format: 1,
   ids: {},
@@ -140,10 +177,10 @@ export const emptyManifest: Manifest = {
   gaps: [],
 };
 
-/** Beyond it, the two gaps that are nearest to each other become one. */
+/** Approximate limit on the number of gaps. Beyond it, the gaps that are closest to each other are merged. */
 const gapsMax = 64;
 
-/** The manifest after a change. */
+/** Returns the manifest after a change. */
 export function applyChange(manifest: Manifest, change: ManifestChange): Manifest {
   const { added = [], moved, replacesNames = false, gaps = [], goneBeforeDay = noDay, flush } = change;
   const removed = new Set(change.removed);
@@ -174,7 +211,10 @@ function applyErasure(manifest: Manifest, { erasure, flush }: ManifestChange): M
   return { ...manifest, unerased: { sinceMs: unerased?.sinceMs ?? flush.atMs, rank: flush.rank } };
 }
 
-/** Sorts gaps, joins those of one reason that touch, and keeps their number small. No time leaves a gap by that. */
+/**
+ * Sorts gaps, and merges those with the same reason that touch. If there are too many, it also merges the closest ones.
+ * The result covers every time that the input covered.
+ */
 export function joinGaps(gaps: readonly HistoryGap[]): readonly HistoryGap[] {
   const sorted = gaps.toSorted((left, right) =>
     left.reason === right.reason ? left.fromMs - right.fromMs : left.reason < right.reason ? -1 : 1,
@@ -193,40 +233,48 @@ export function joinGaps(gaps: readonly HistoryGap[]): readonly HistoryGap[] {
   return joined;
 }
 
-/** A history that has recorded at this time records again. So a gap in its recording that ends days later was dated by a clock that has returned since. */
+/**
+ * Whether a recording gap extends more than a day past `recordedMs`, a time at which the history was recording again.
+ * Such a gap was dated by a clock that has since been corrected.
+ */
 export function endsTooLate({ fromMs, toMs, reason }: HistoryGap, recordedMs: number): boolean {
   const isOfRecording = reason === 'not-recorded' || reason === 'unacknowledged';
   return isOfRecording && fromMs <= recordedMs && toMs > recordedMs + dayMs;
 }
 
-/** Ends the gaps that `endsTooLate` finds at this time. */
+/** Truncates the gaps for which `endsTooLate` holds at `recordedMs`. */
 export function endGaps(gaps: readonly HistoryGap[], recordedMs: number): readonly HistoryGap[] {
   return gaps.map((gap) => (endsTooLate(gap, recordedMs) ? { ...gap, toMs: recordedMs + 1 } : gap));
 }
 
-/** The gap of whole days. */
+/** Returns a gap that covers whole days, including `lastDay`. */
 export function gapOfDays(firstDay: number, lastDay: number, reason: HistoryGap['reason']): HistoryGap {
   return { fromMs: firstDay * dayMs, toMs: (lastDay + 1) * dayMs, reason };
 }
 
-/** The gap of a lost list of devices. Until it is rebuilt, a question that names no devices misses those that have not reported since. */
+/**
+ * Returns the gap that stands for a lost device list. Until the list is rebuilt, a query that names no devices misses
+ * those that have not reported since.
+ */
 export function gapOfNames({ recordedMs }: Manifest): HistoryGap {
   return { fromMs: 0, toMs: recordedMs + 1, reason: 'names-lost' };
 }
 
-/** See `gapOfNames`. */
 export function isGapOfNames({ reason }: HistoryGap): boolean {
   return reason === 'names-lost';
 }
 
-/** How a leader finds a stream. */
+/** The id of a stream, and the range of sequence numbers that it has. */
 export interface StreamEnds {
   readonly id: string | undefined;
   readonly first: number;
   readonly next: number;
 }
 
-/** Takes out what the streams do not have, because somebody has removed one, or its disk has lost its end. */
+/**
+ * Reconciles a manifest with the streams. Tables that they no longer have, because a stream was removed or a disk lost
+ * its last records, are replaced by gaps.
+ */
 export function fitToStreams(manifest: Manifest, ends: Readonly<Record<Shelf | 'inbox', StreamEnds>>): Manifest {
   const isSame = (name: Shelf | 'inbox'): boolean => manifest.ids[name] === ends[name].id;
   const removed = manifest.tables.filter(({ shelf, start, index }) => {
@@ -246,7 +294,7 @@ export function fitToStreams(manifest: Manifest, ends: Readonly<Record<Shelf | '
   };
 }
 
-/** Checks the value of a commit. Throws `incompatible` for that of a later release. */
+/** Validates the value of a commit. Throws `incompatible` if a later release wrote it. */
 export function readManifest(value: unknown): Manifest {
   if (!isManifest(value)) {
     throw new ClusterError('incompatible', 'the history was written by a later release: update this node');
@@ -255,12 +303,12 @@ export function readManifest(value: unknown): Manifest {
   return manifest;
 }
 
-/** Only leaders write commits, and the log has checksums. */
+/** A shallow check is enough, because only leaders write commits and the log has checksums. */
 function isManifest(value: unknown): value is Manifest & { readonly filler?: Uint8Array } {
   return readField(value, 'format') === 1 && Array.isArray(readField(value, 'tables'));
 }
 
-/** The runs of these tables, which have one space. The oldest comes first, and the tables of each are sorted. */
+/** Groups tables of one space into runs. The oldest run comes first, and the tables of each are sorted by key. */
 export function tablesToRuns(tables: readonly Table[]): readonly (readonly Table[])[] {
   const sorted = tables.toSorted((left, right) => compareRuns(left, right) || compareKeys(left.first, right.first));
   const runs: Table[][] = [];

@@ -1,16 +1,16 @@
-/** The bytes of pages and of their indexes; see docs/reference/formats.md. */
+/** The binary format of pages and their indexes; see docs/reference/formats.md. */
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 import { ClusterError } from '../../../../base/errors.js';
 import { type BlockKey, compareKeys, dayMs } from './manifest.js';
 
-/** Encoded data of one key. The blocks of a key in one run follow each other in time. */
+/** Encoded data of one key. Within a run, the blocks of a key are in time order. */
 export interface Block extends BlockKey {
   readonly firstMs: number;
   readonly lastMs: number;
   readonly bytes: Uint8Array;
 }
 
-/** What an index says of a page. A page has one day. `device` is its last one. */
+/** The index entry of a page. All blocks of a page have the same day, and `device` is that of its last block. */
 export interface PageRef extends BlockKey {
   readonly firstDevice: string;
   readonly firstMs: number;
@@ -19,13 +19,13 @@ export interface PageRef extends BlockKey {
   readonly bytes: number;
 }
 
-/** A block must fit into a record, together with a page that is nearly full. */
+/** Maximum size of a block. It must fit into a stream record together with a nearly full page. */
 export const blockBytesMax: number = 15 * 1024 * 1024;
 const nameBytesMax = 65_536;
 const pageFormat = 1;
 const indexFormat = 2;
 
-/** Writes sorted blocks of one day. */
+/** Encodes sorted blocks of one day as a page. */
 export function blocksToPage(blocks: readonly Block[]): Uint8Array {
   const writer = new ByteWriter(blocks.reduce((sum, { bytes, device }) => sum + bytes.length + device.length + 16, 1));
   writer.u8(pageFormat);
@@ -39,7 +39,7 @@ export function blocksToPage(blocks: readonly Block[]): Uint8Array {
   return writer.view();
 }
 
-/** Reads a page. The blocks are parts of `bytes`. Throws `damaged`. */
+/** Decodes a page. The blocks are views into `bytes`. Throws `damaged`. */
 export function pageToBlocks(bytes: Uint8Array, day: number): readonly Block[] {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== pageFormat) reader.fail();
@@ -90,12 +90,12 @@ export function indexToRefs(bytes: Uint8Array): readonly PageRef[] {
   return refs;
 }
 
-/** The place of the first item that is not before the key; the length if there is none. */
+/** Returns the index of the first item that is not before `key`, or the length if there is none. */
 export function findKey(items: readonly BlockKey[], key: BlockKey): number {
   return findFirst(items, (item) => compareKeys(item, key) >= 0);
 }
 
-/** The place of the first item for which `isReached` holds. It must hold for all later ones too. */
+/** Binary search for the index of the first item for which `isReached` holds. It must hold for all later items too. */
 export function findFirst<Item>(items: readonly Item[], isReached: (item: Item) => boolean): number {
   let [low, high] = [0, items.length];
   while (low < high) {
@@ -112,7 +112,10 @@ function writeTimes(writer: ByteWriter, { day, firstMs, lastMs }: Omit<Block, 'b
   writer.varint(lastMs - firstMs);
 }
 
-/** Sorted names begin alike. Only ASCII is shared, so that no pair of surrogates is cut. */
+/**
+ * Writes a name with prefix compression against the previous one. Only ASCII is shared, so that no surrogate pair is
+ * split.
+ */
 function writeName(writer: ByteWriter, name: string, before: string): void {
   let shared = 0;
   while (name.charCodeAt(shared) < 0x80 && name.charCodeAt(shared) === before.charCodeAt(shared)) shared += 1;

@@ -1,83 +1,111 @@
-/** Decides what a leader merges, settles, moves and deletes next. */
+/**
+ * The compaction policy of an embedded history: a pure function that chooses the leader's next job. `manifest.ts`
+ * defines the terms.
+ *
+ * `planJob` considers, in this order:
+ * 1. jobs that free space, if others are waiting for it;
+ * 2. settling young readings whose day has left the retention;
+ * 3. settling past days;
+ * 4. merging young runs, expiry, and merging settled runs;
+ * 5. erasure, and moving tables to reclaim dead space.
+ *
+ * Up to `runningMax` jobs run concurrently, never on the same table. At most one of them settles or works on settled
+ * tables.
+ */
 import { dayOf, type Manifest, noDay, type Shelf, shelves, type Table, tablesToRuns } from './manifest.js';
 
-/** How long a history keeps what it has. Both may be `Infinity`. */
+/** How long a history retains raw readings and hourly summaries. Both may be `Infinity`. */
 export interface Keeping {
   readonly keepMs: number;
   readonly keepSummariesMs: number;
 }
 
 /**
- * - `merge`: runs of the same days become one, on the same shelf.
- * - `move`: each table is copied to the end of its shelf, without what was removed.
- * - `settle`: young runs of days that are over go to the shelf `days`, and readings get their hourly summaries.
- * - `expire`: tables that are too old leave.
- * - `begin-erasure`, `end-erasure`: between these two all tables move, so that no file keeps anything of removed devices.
+ * A unit of compaction, with its input tables.
+ * - `merge`: combines runs of the same days into one, on the same shelf.
+ * - `move`: copies each table to the end of its shelf, without removed data.
+ * - `settle`: moves young runs of past days to the shelf `days`, and writes the hourly summaries of readings.
+ * - `expire`: drops tables that are older than the retention.
+ * - `begin-erasure`, `end-erasure`: between these two, all tables are moved, so that no file retains data of removed
+ *   devices.
  */
 export interface Job {
   readonly kind: 'merge' | 'move' | 'settle' | 'expire' | 'begin-erasure' | 'end-erasure';
   readonly tables: readonly Table[];
 }
 
-/** What the decision depends on. */
+/** The input of `planJob`. */
 export interface PlanState extends Keeping {
   readonly manifest: Manifest;
   readonly running: readonly Job[];
-  /** The cautious time, by which data expires. */
+  /** The time by which data expires, from `cautiousMs`. */
   readonly nowMs: number;
-  /** Says which days are over. While a clock is known to be behind, the cautious time would take today for the future. */
+  /**
+   * The time that decides which days are over. `nowMs` cannot: while a clock is known to be behind, it would put today
+   * in the future.
+   */
   readonly presentMs: number;
-  /** Settles all days that are over, however young their tables are, and erases without a wait. */
+  /** Settles all past days, however recent their tables are, and erases without delay. */
   readonly isUrgent: boolean;
-  /** A flush has written pages that no commit names yet. */
+  /** True while a flush may have written pages that no commit lists yet. */
   readonly isFlushing?: boolean;
-  /** Set while jobs lack space: the bytes that one may still write. */
+  /** The bytes that a job may still write. Only set while jobs are waiting for disk space. */
   readonly spareBytes?: number | undefined;
-  /** The dead bytes of a shelf that are not worth a move. */
+  /** Dead bytes that a shelf may have without being worth a move. */
   readonly slackBytes: number;
 }
 
-/** Runs of one level that are merged. A reading is written once for each level. */
+/** Number of runs of one level that triggers a merge. A reading is written once per level. */
 export const fanIn = 8;
 /**
- * The rank of the settled tables of a device that was written again. Its older blocks are void, so these need no place in the order. A
- * higher rank could pass to a merged run, and put that behind young runs of its day.
+ * Rank of the settled tables that a rewrite of a device produces. The device's older blocks are void, so these need no
+ * position in the order. A higher rank could be inherited by a merged run, which would then count as newer than young
+ * runs of its day.
  */
 export const rewrittenRank = 0;
 const runningMax = 3;
-/** Reports of a day still come for a while after its end. */
+/** How long after its end a day is still open, since its reports keep arriving for a while. */
 const graceMs = 600_000;
-/** An import is settled when it pauses. A few late reports wait for others. */
+/**
+ * When past days are settled: once their young tables have `worthBytes` and no new one came for `quietMs`, as when an
+ * import pauses. A few late reports instead wait for others, up to `waitMaxMs`.
+ */
 const quietMs = 60_000;
 const worthBytes = 256 * 1024;
 const waitMaxMs = 12 * 3_600_000;
-/** Every commit has all removals. */
+/**
+ * Number of listed removals above which tables are moved to apply them, because every commit contains the whole list.
+ */
 const removalsMax = 1000;
-/** An erasure writes the whole history, so one serves all removals of a day. */
+/** Delay before an erasure. It rewrites the whole history, so all removals of a day share one. */
 const erasureWaitMs = 24 * 3_600_000;
-/** Small tables move together, because each commit lists all tables. But they are on the disk twice meanwhile. */
+/**
+ * Maximum size of the tables that one erasure job moves. Small tables move together because each commit lists all
+ * tables, but they take twice their space meanwhile.
+ */
 const movedBytesMax = 4 * 1024 * 1024;
 const movedTablesMax = 64;
 
-/** The first day that must be kept. */
+/** Returns the first day that must be retained. */
 export function firstKeptDay(nowMs: number, keepMs: number): number {
   return Math.max(noDay, dayOf(nowMs - keepMs));
 }
 
-/** The next job that can run beside the others; `undefined` if there is nothing to do. */
+/** Returns the next job that can run alongside those that are running, or `undefined` if there is none. */
 export function planJob(state: PlanState): Job | undefined {
   const { manifest, running } = state;
   if (running.length >= runningMax) return undefined;
   const busy = new Set(running.flatMap(({ tables }) => tables));
   const young = manifest.tables.filter(({ shelf, space }) => shelf === 'young' && space !== 'names');
   const groups = groupBySpace(young).flatMap(groupByDays);
-  // A settle reads the settled tables, so only one job at a time has to do with them.
+  // Settling reads the settled tables, so only one job at a time may involve them.
   const isFree = running.every(({ kind, tables }) => kind !== 'settle' && tables[0]?.shelf === 'young');
   if (!isFree) return findMerge(groups, busy);
   const freeing = findFreeing(state, groups, busy);
   if (freeing !== undefined) return freeing;
   const isIdle = (group: readonly Table[]): boolean => !group.some((table) => busy.has(table));
-  // Late readings need the older ones of their day. Both an expiry and the settling of a later day that is too old end those.
+  // Settle the oldest readings first. Late readings need the older ones of their day, which are invalidated both by
+  // expiry and by settling a later day that is outside the retention.
   const oldest = groups.find((group) => hasExpiringReadings(group, state));
   if (oldest !== undefined) return isIdle(oldest) ? { kind: 'settle', tables: oldest } : findMerge(groups, busy);
   const due = groups.find((group) => isDue(group, state) && isIdle(group));
@@ -86,7 +114,7 @@ export function planJob(state: PlanState): Job | undefined {
   return usual ?? findRewrittenMerge(manifest) ?? findErasure(state, busy) ?? findMove(state, busy);
 }
 
-/** A job that waits for space must not hold up those that make some. */
+/** Finds a job that frees space while others are waiting for it. A waiting job must not block those. */
 function findFreeing(
   state: PlanState,
   groups: readonly (readonly Table[])[],
@@ -95,7 +123,7 @@ function findFreeing(
   if (state.spareBytes === undefined) return undefined;
   const expired = findExpired(state);
   if (expired !== undefined) return expired;
-  // Readings have their own order, and need space for their summaries.
+  // Readings are excluded: they must be settled in their own order, and need space for their summaries.
   const entries = groups.find(
     (group) => group[0]?.space !== 'readings' && isOutdated(group, state) && !group.some((table) => busy.has(table)),
   );
@@ -104,19 +132,19 @@ function findFreeing(
   return move && sumBytes(move.tables) <= state.spareBytes ? move : undefined;
 }
 
-/** True if no day of the tables is kept any more. To settle them writes at most summaries. */
+/** Whether all days of the tables are outside the retention. Settling them writes at most summaries. */
 export function isOutdated(tables: readonly Table[], { nowMs, keepMs }: Pick<PlanState, 'nowMs' | 'keepMs'>): boolean {
   return tables.every(({ last }) => last.day < firstKeptDay(nowMs, keepMs));
 }
 
-/** About the space that a job needs. `fileBytes` is the size of a file of the streams. */
+/** Estimates the disk space that a job needs. `fileBytes` is the size of one file of a stream. */
 export function findNeededBytes({ kind, tables }: Job, manifest: Manifest, fileBytes: number): number {
   if (kind === 'expire') return 0;
   if (kind === 'end-erasure') return fileBytes;
-  // Readings get their summaries.
+  // Allow for the hourly summaries.
   if (kind === 'settle' && tables[0]?.space === 'readings') return 1.5 * sumBytes(tables);
   if (kind !== 'begin-erasure') return sumBytes(tables);
-  // The inbox and each shelf get a filler. A moved table leaves only with the last of its files.
+  // The inbox and each shelf get a filler. A moved table frees its space only when its last file is deleted.
   const movedBytes = manifest.tables.reduce((most, { bytes }) => Math.max(most, bytes), movedBytesMax);
   return (shelves.length + 2) * fileBytes + movedBytes;
 }
@@ -126,7 +154,7 @@ function groupBySpace(tables: readonly Table[]): readonly (readonly Table[])[] {
   return Array.from(spaces, (wanted) => tables.filter(({ space }) => space === wanted));
 }
 
-/** Tables of different groups have no day in common. */
+/** Groups tables so that different groups have no day in common. */
 function groupByDays(tables: readonly Table[]): readonly (readonly Table[])[] {
   const groups: Table[][] = [];
   let lastDay = -Infinity;
@@ -145,7 +173,7 @@ function hasExpiringReadings([table]: readonly Table[], { nowMs, keepMs }: PlanS
 function isDue(group: readonly Table[], { nowMs, presentMs, isUrgent }: PlanState): boolean {
   const [firstOpen, lastOpen] = [dayOf(presentMs - graceMs), dayOf(presentMs + graceMs)];
   if (group.every(({ first, last }) => first.day >= firstOpen && last.day <= lastOpen)) return false;
-  // After a step of the clock, a table may seem to come from the future.
+  // After a clock jump, a table may seem to be from the future.
   const ages = group.map(({ sinceMs }) => Math.abs(nowMs - sinceMs));
   if (isUrgent || ages.some((ageMs) => ageMs >= waitMaxMs)) return true;
   return sumBytes(group) >= worthBytes && ages.every((ageMs) => ageMs >= quietMs);
@@ -159,7 +187,10 @@ function findMerge(groups: readonly (readonly Table[])[], busy: ReadonlySet<Tabl
   return undefined;
 }
 
-/** The newest runs, if enough of them have the same level. No run between them is left out, or it would change its place in the order. */
+/**
+ * Returns the tables of the newest runs, if `fanIn` of them have the same level. Runs between them are included, since
+ * skipping one would change its position in the order.
+ */
 function findNewestRuns(group: readonly Table[], isBarrier: (table: Table) => boolean): readonly Table[] | undefined {
   const taken: Table[] = [];
   let [level, count] = [0, 0];
@@ -174,7 +205,7 @@ function findNewestRuns(group: readonly Table[], isBarrier: (table: Table) => bo
   return count >= fanIn ? taken : undefined;
 }
 
-/** Late reports add a small run to their day each time. */
+/** Finds a merge of the settled runs of one day. Each batch of late reports adds a small run to its day. */
 function findSettledMerge({ tables }: Manifest): Job | undefined {
   for (const ofSpace of groupBySpace(tables.filter(({ shelf }) => shelf !== 'young'))) {
     const wide = ofSpace.filter(isWide);
@@ -189,7 +220,10 @@ function findSettledMerge({ tables }: Manifest): Job | undefined {
   return undefined;
 }
 
-/** Each correction of a device adds a run of many days, and every question must look into each. */
+/**
+ * Finds a merge of the runs from rewrites. Each correction of a device adds a run that spans many days, and every query
+ * must search all of them.
+ */
 function findRewrittenMerge({ tables }: Manifest): Job | undefined {
   for (const ofSpace of groupBySpace(tables.filter((table) => table.rank === rewrittenRank))) {
     for (const wanted of new Set(ofSpace.map(({ level }) => level))) {
@@ -211,7 +245,10 @@ function findExpired({ manifest, nowMs, keepMs, keepSummariesMs }: PlanState): J
   return tables.length === 0 ? undefined : { kind: 'expire', tables };
 }
 
-/** The oldest table of a shelf keeps all later records on the disk. It moves when most of them are dead, so moves cost less than the writes before. */
+/**
+ * Finds a table to move. The oldest table of a shelf keeps all later records on disk. It is moved once most of those
+ * are dead, so moves cost less than the writes that caused them.
+ */
 function findMove({ manifest, slackBytes }: PlanState, busy: ReadonlySet<Table>): Job | undefined {
   const candidates = shelves.flatMap((wanted) => {
     const tables = manifest.tables.filter(({ shelf }) => shelf === wanted);
@@ -231,14 +268,14 @@ function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefine
   const { unerased, erasesBefore } = manifest;
   if (erasesBefore === undefined) {
     const isTime = unerased !== undefined && (isUrgent || Math.abs(nowMs - unerased.sinceMs) >= erasureWaitMs);
-    // A job that began before the last removal still writes the data of that device.
+    // Wait for running jobs: one that began before the last removal still writes that device's data.
     return isTime && running.length === 0 ? { kind: 'begin-erasure', tables: [] } : undefined;
   }
   const left = manifest.tables.filter(({ shelf, start }) => start < erasesBefore[shelf]);
   if (left.length === 0) return running.length === 0 && !isFlushing ? { kind: 'end-erasure', tables: [] } : undefined;
   const free = left.filter((table) => !busy.has(table));
   const tables: Table[] = [];
-  // The oldest go first, so that the stream frees their space while the others move.
+  // Move the oldest tables first, so that the stream frees their space while the others are moved.
   for (const table of free
     .filter(({ shelf }) => shelf === free[0]?.shelf)
     .toSorted((one, other) => one.start - other.start)) {
@@ -249,7 +286,7 @@ function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefine
   return tables.length === 0 ? undefined : { kind: 'move', tables };
 }
 
-/** The bytes that a shelf has got, as far as its tables say. */
+/** Returns the total bytes appended to a shelf, as far as its tables show. */
 export function endOffset({ tables }: Manifest, wanted: Shelf): number {
   return tables.reduce(
     (most, { shelf, offset, bytes }) => (shelf === wanted ? Math.max(most, offset + bytes) : most),
@@ -257,7 +294,7 @@ export function endOffset({ tables }: Manifest, wanted: Shelf): number {
   );
 }
 
-/** The bytes of all pages. */
+/** Returns the total size of the tables' pages. */
 export function sumBytes(tables: readonly Table[]): number {
   return tables.reduce((sum, { bytes }) => sum + bytes, 0);
 }
@@ -269,8 +306,8 @@ function findLeast(tables: readonly Table[], valueOf: (table: Table) => number):
 }
 
 /**
- * Says whether a table ends between two days. Tables of one day can be merged and deleted by themselves. But a device with a wild clock
- * must not cause a table for each of its reports.
+ * Whether a table should end at a day boundary. Single-day tables can be merged and deleted independently, but a device
+ * with an erratic clock must not cause a table per report.
  */
 export function endsTable(
   table: { readonly day: number; readonly bytes: number },

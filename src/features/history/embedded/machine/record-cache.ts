@@ -1,4 +1,4 @@
-/** Keeps the values that were used last, up to a sum of their weights. */
+/** An LRU cache that is bounded by the total weight of its values. */
 export class RecordCache<Value> {
   readonly #entries = new Map<string, { readonly value: Value; weightBytes: number }>();
   readonly #bytesMax: number;
@@ -12,7 +12,7 @@ export class RecordCache<Value> {
     return this.#entries.has(key);
   }
 
-  /** The value becomes the youngest. */
+  /** Returns a value, and marks it as the most recently used. */
   use(key: string): Value | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined) return undefined;
@@ -31,7 +31,7 @@ export class RecordCache<Value> {
     }
   }
 
-  /** The next `keep` makes space for it. */
+  /** Adds to the weight of an entry. Nothing is evicted until the next `keep`. */
   addWeight(key: string, weightBytes: number): void {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
