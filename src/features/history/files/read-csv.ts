@@ -8,11 +8,11 @@ import type { FileOptions } from './file-options.js';
 import type { ReadingsFile } from './row-reader.js';
 import { unprotectText } from './spreadsheet-text.js';
 
-/** The bytes of a CSV file. */
+/** The bytes of a CSV file, which can be read several times. */
 export interface CsvSource {
-  /** Gives them from the first one on. */
+  /** Yields the bytes from the start. */
   read(pass: Pass): AsyncIterable<Uint8Array>;
-  /** A survey ends after this many characters. */
+  /** Number of characters after which a `survey` pass ends. */
   readonly surveyLength?: number;
   /** See `NumberHints.exact`. */
   readonly exact?: ReadonlySet<string>;
@@ -24,10 +24,13 @@ interface CsvRow {
 }
 
 const headLengthMax = 1_000_000;
-/** A quote that is not closed must not pull the whole file into memory. */
+/** Maximum length of a row, so that an unclosed quote does not pull the whole file into memory. */
 const rowLengthMax = 4_000_000;
 
-/** Reads a CSV file of any size in UTF-8, UTF-16 or Windows-1252. Rejects with `invalid-value` if it cannot be read as a whole. */
+/**
+ * Reads a CSV file of any size in UTF-8, UTF-16 or Windows-1252. Rejects with `invalid-value` if the file as a whole is
+ * unreadable.
+ */
 export async function readCsv(source: CsvSource, options: FileOptions): Promise<ReadingsFile> {
   const { exact, surveyLength = Infinity } = source;
   let [head, lines] = ['', 0];
@@ -87,7 +90,10 @@ async function* readRows(
   yield isBroken ? [...rows, { line, fault: 'a quote is not closed, so the rest of the file was not read' }] : rows;
 }
 
-/** InfluxDB writes annotations and a header again wherever the type of the values or the set of tags changes. */
+/**
+ * Creates a filter for the annotations and headers that InfluxDB repeats wherever the value type or the set of tags
+ * changes. Rows under a different header become errors.
+ */
 function createInfluxFilter(titles: readonly string[]): (row: CsvRow) => TableItem | undefined {
   let fits = true;
   return (row) => {
@@ -101,7 +107,10 @@ function createInfluxFilter(titles: readonly string[]): (row: CsvRow) => TableIt
   };
 }
 
-/** Behind an apostrophe every character counts. Spreadsheets write ="007" to keep the zeros. */
+/**
+ * Trims a cell, unless it starts with an apostrophe, which makes it literal. Spreadsheets write `="007"` to keep
+ * leading zeros, so that becomes literal too.
+ */
 function toCell(cell: string): string {
   return cell.startsWith("'") ? cell : cell.trim().replace(/^="(.*)"$/, "'$1");
 }

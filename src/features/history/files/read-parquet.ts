@@ -17,20 +17,20 @@ import { cellToText } from './read-cells.js';
 import type { FileOptions } from './file-options.js';
 import type { ReadingsFile, TableRow } from './row-reader.js';
 
-/** A Parquet file, and what unpacks its pages. Snappy is built in. */
+/** A Parquet file, and the decompressors for its pages. Snappy is built in. */
 export interface ParquetSource {
   readonly file: AsyncBuffer;
   readonly compressors: Compressors;
 }
 
-/** A group of rows is read at once. The usual tools write at most a million. */
+/** Limits of a row group, which is read into memory as a whole. Common tools write at most a million rows per group. */
 const groupLimits = { rowsMax: 5_000_000, bytesMax: 2 ** 30 } as const;
 const batchRows = 1000;
 const sampleRows = 100;
-/** The decoder of the library drops a byte order mark at the start of a text. */
+/** Replaces the library's string decoder, which drops a byte order mark at the start of a string. */
 const parsers = { stringFromBytes: (bytes: Uint8Array | undefined) => bytes && bytesToText(bytes) };
 
-/** Reads a Parquet file, one group of rows at a time. The `line` of a row is its number, from 1. Throws `invalid-value`. */
+/** Reads a Parquet file, one row group at a time. The `line` of a row is its 1-based number. Throws `invalid-value`. */
 export async function readParquet(
   source: ParquetSource,
   options: FileOptions,
@@ -39,7 +39,7 @@ export async function readParquet(
     throw invalid(`this Parquet file is damaged or not complete: ${errorText(error)}`);
   });
   checkGroups(metadata, source.compressors);
-  // pandas stores the numbers of its rows as such a column.
+  // Skip the columns in which pandas stores its row numbers.
   const elements = parquetSchema(metadata)
     .children.map(({ element }) => element)
     .filter(({ name }) => !/^__index_level_\d+__$/.test(name));
@@ -54,7 +54,7 @@ export async function readParquet(
   return { ...(await openTable({ columns, format: 'parquet', read }, options)), rowCount: Number(metadata.num_rows) };
 }
 
-/** The library gives a date without a zone as if it were in UTC. */
+/** Turns a date back into a local time string. The library returns a date without a zone as if it were in UTC. */
 function toLocalText(cell: unknown): unknown {
   const clockMs = findDateMs(cell) ?? Number.NaN;
   return Number.isNaN(clockMs) ? cell : timeToText(clockMs).slice(0, -1);

@@ -1,4 +1,4 @@
-/** One of the two hours with the same local times, when the clocks go back. */
+/** One of the two hours that have the same local times when daylight saving time ends. */
 export type RepeatedHour = 'first' | 'second';
 
 interface Row {
@@ -8,23 +8,30 @@ interface Row {
 
 interface Series {
   lastMs: number;
+  /** Number of steps forward in time between consecutive rows. `falls` counts the steps back. */
   rises: number;
   falls: number;
-  /** The rows in a repeated hour, by its day. */
+  /** The rows within a repeated hour, by day. */
   nights?: Map<number, Row[]>;
 }
 
 const dayMs = 86_400_000;
-/** The repeated times of further series are bad rows. */
+/** Maximum number of tracked series. In further series, rows in a repeated hour are invalid. */
 const seriesMax = 1_000_000;
-/** A sorted file may be joined from several exports, or have its days in the other direction. */
+/**
+ * Fraction of steps that may go against the sort order. A sorted file may be concatenated from several exports, or list
+ * its days in the opposite direction.
+ */
 const strayStepsMax = 0.1;
 
-/** Tells the two hours apart by the order of the rows of each series, which is ascending or descending. */
+/**
+ * Resolves ambiguous local times at the end of daylight saving time, from the order of the rows of each series, which
+ * may be ascending or descending.
+ */
 export class RepeatedHours {
   readonly #series = new Map<string, Series>();
 
-  /** Takes each row with a local time, in the order of the file. */
+  /** Adds a row. Call it for every row with a local time, in file order. */
   add(name: string, row: Row, isRepeated: boolean): void {
     const { clockMs } = row;
     const series: Series = this.#series.get(name) ?? { lastMs: clockMs, rises: 0, falls: 0 };
@@ -38,7 +45,10 @@ export class RepeatedHours {
     if (series.nights.get(day)?.push(row) === undefined) series.nights.set(day, [row]);
   }
 
-  /** The hour of each line that has one. Where the order does not decide, the first row of a time gets `given`, and later ones the other hour. */
+  /**
+   * Returns the hour of each line that can be resolved. Where the order does not decide, the first row with a time gets
+   * `given`, and later ones get the other hour.
+   */
   resolve(given: RepeatedHour | undefined): ReadonlyMap<number, RepeatedHour> {
     const hours = new Map<number, RepeatedHour>();
     for (const series of this.#series.values()) {
@@ -67,13 +77,16 @@ function* resolveNight(
   }
 }
 
-/** 1 or -1, and 0 for rows that are not sorted. */
+/** Returns 1 for an ascending series, -1 for a descending one, and 0 for an unsorted one. */
 function findDirection({ rises, falls, nights }: Series): number {
   const strays = Math.min(rises, falls) - (nights?.size ?? 0);
   return strays > strayStepsMax * (rises + falls) ? 0 : Math.sign(rises - falls);
 }
 
-/** The only row at which the clock goes back. Hourly readings have the same time twice; among more rows, that is a duplicate. */
+/**
+ * Returns the index of the row at which the clock goes back, if there is exactly one. The same time twice counts only
+ * if there are just two rows, as with hourly readings. Among more rows, it is a duplicate.
+ */
 function findTurn(rows: readonly Row[], direction: number): number | undefined {
   const [turn, other] = rows.flatMap(({ clockMs }, at) => {
     const stepMs = direction * (clockMs - (rows[at - 1]?.clockMs ?? Number.NaN));

@@ -12,45 +12,46 @@ import type { RepeatedHour } from './repeated-hours.js';
 import { unprotectText } from './spreadsheet-text.js';
 import { type RowTime, TimeReader } from './time-reader.js';
 
-/** What the header of a file says. */
+/** The layout of a file, as detected from its header. */
 export interface TableLayout extends NumberHints {
   readonly columns: readonly FileColumn[];
   readonly format: 'csv' | 'parquet';
 }
 
-/** The cells of CSV are strings, and those of Parquet have types. */
+/** A row of raw cells. CSV cells are strings, and Parquet cells are typed. */
 export interface TableRow {
   readonly line: number;
   readonly cells: readonly unknown[];
 }
 
-/** A row of a file, or what is wrong with it. `line` is where it begins. A row without any value has no point. */
+/** A parsed row, an error, or a skipped row. `line` is where the row begins. A row without any value has no point. */
 export type FileRow = { readonly line: number } & (
   | { readonly point: HistoryPoint | undefined }
   | { readonly fault: string }
   | { readonly skipped: 'units' | 'totals' }
 );
 
-/** A file whose header was understood. */
+/** A file whose header and formats have been detected. */
 export interface ReadingsFile {
   readonly columns: readonly FileColumn[];
-  /** In batches. They are read when they are asked for, once. */
+  /** The rows in batches. They are read lazily, and can be iterated only once. */
   readonly rows: AsyncIterable<readonly FileRow[]>;
-  /** How its cells are read. */
+  /** Notes for the user on how the cells are interpreted. */
   readonly notes: readonly string[];
 }
 
 type ValueCell = readonly [path: string, cell: unknown, type: string];
 
-/** Makes points of the rows of one file. Give it each row with `learn` first. */
+/** Converts the rows of one file to points. First pass every row to `learn`. */
 export class RowReader {
   readonly times: TimeReader;
   readonly values: ValueReader;
   readonly #columns: readonly FileColumn[];
   readonly #options: FileOptions;
   readonly #isCsv: boolean;
+  /** Column index of each role. */
   readonly #places: ReadonlyMap<Role, number>;
-  /** The first line below the header and its units. */
+  /** The first data line, below the header and any rows of units. */
   #dataLine = Infinity;
 
   /** Throws `invalid-value` or `invalid-options`. */
@@ -79,7 +80,7 @@ export class RowReader {
     }
   }
 
-  /** The time of a row, and a name for its device and property. `undefined` for a bad time. */
+  /** Returns the time of a row, and a key for its device and property. Returns `undefined` if the time is invalid. */
   locate(cells: readonly unknown[]): (RowTime & { readonly series: string }) | undefined {
     const names = (['product', 'device', 'property'] as const).map((role) => this.#readName(cells, role));
     try {
@@ -90,7 +91,7 @@ export class RowReader {
     }
   }
 
-  /** `hour` is for a time that the clocks repeat. */
+  /** Parses a row. `hour` resolves a time in the repeated hour at the end of daylight saving time. */
   read(row: TableRow, hour: RepeatedHour | undefined): FileRow {
     const { line, cells } = row;
     const skipped = this.#findSkipped(row);
@@ -128,7 +129,10 @@ export class RowReader {
     );
   }
 
-  /** Columns without a title may have row numbers, if they stand before all others. */
+  /**
+   * Whether a cell has content but no column title. Row numbers are allowed in untitled columns that come before all
+   * others.
+   */
   #isStray(cell: unknown, at: number): boolean {
     if (cell === '' || (this.#columns[at]?.role ?? 'unused') !== 'unused') return false;
     return at >= this.#columns.findIndex(({ role }) => role !== 'unused') || !/^\d+$/.test(cellToText(cell));

@@ -4,7 +4,10 @@ import type { FileColumn } from './file-columns.js';
 import { pairToFlag } from './file-options.js';
 import { toKey } from './time-columns.js';
 
-/** Warns of each column such as `CO2 (ppm)` that resembles the name or title of a declared property which the file lacks. */
+/**
+ * Returns a warning for each column, such as `CO2 (ppm)`, that resembles the name or title of a declared property that
+ * the file does not have.
+ */
 export function describeSimilarProperties(columns: readonly FileColumn[], product: ProductModel): readonly string[] {
   const { properties = {} } = product;
   const titles = new Set(columns.filter(({ role }) => role === 'reading').map(({ title }) => title));

@@ -7,12 +7,12 @@ export interface TableHead {
   readonly sample: readonly (readonly string[])[];
 }
 
-/** The indexes of the columns that say when a row was measured. */
+/** The indexes of the columns that hold the time of a row. */
 export interface TimeColumns {
   readonly time: number;
-  /** The time of day, if `time` has only the date. */
+  /** The time-of-day column, if `time` has only the date. */
   readonly clock: number | undefined;
-  /** The other ends of the intervals, which are no readings. */
+  /** Other columns with interval bounds, which must not be imported as readings. */
   readonly ends: readonly number[];
 }
 
@@ -21,38 +21,44 @@ const endWord = /\b(?:end(?:e|time|date)?|stop|to|until|bis|tot|do)\b/i;
 const timeWord =
   /\b(?:time|date|hour|hora|heure|fecha|tijd|epoch|unix|utc|(?:ts|day|tag)\b)|datum|\b(?:uhr)?zeit|时间|日期/i;
 
-/** Says whether a title always means the time of the row. */
+/** Whether a title always denotes the time of the row. */
 export function isTimeTitle(title: string): boolean {
   return /^(?:time|timems|timestamp|datetime)$/.test(toKey(title));
 }
 
-/** Says whether a title has a word such as `date`. */
+/** Whether a title contains a time-related word, such as `date`. */
 export function soundsLikeTime(title: string): boolean {
   return timeWord.test(toWords(title)) || startWord.test(toWords(title));
 }
 
-/** A title without the parts of its spelling that do not matter. */
+/** Normalizes a title for comparison: lower case, without spaces, underscores and hyphens. */
 export function toKey(title: string): string {
   return title.toLowerCase().replaceAll(/[\s_-]/g, '');
 }
 
-/** The time of day of a cell without a date. A workbook has it on its day 0, and 24:00 on the next one. */
+/**
+ * Returns the time of day in a cell without a date. A workbook stores it on its day 0, and stores 24:00 on the next
+ * day.
+ */
 export function findClockCell(cell: string): string | undefined {
   if (/^(?:1899-12-31|1904-01-02)T00:00:00\.000$/.test(cell)) return '24:00';
   return findClock(cell.replace(/^(?:1899-12-30|1904-01-01)T/, ''));
 }
 
-/** Says whether a cell is an integer from 0 to 24. */
+/** Whether a cell is an integer from 0 to 24. */
 export function isHour(cell: string): boolean {
   return /^(?:[01]?\d|2[0-4])$/.test(cell);
 }
 
-/** Says whether a cell can count seconds or days. */
+/** Whether a cell could be a numeric timestamp, in days, or in seconds or fractions of them. */
 export function isTimeCount(cell: string): boolean {
   return /^(?:\d{5}|\d{8,19})(?:[.,]\d+)?$/.test(cell);
 }
 
-/** Goes by the `named` titles, then by a title such as `time`, and then by the cells. Throws `invalid-value` unless that gives one answer. */
+/**
+ * Finds the time columns: by the `named` titles, then by a title such as `time`, and then by the cells. Throws
+ * `invalid-value` unless there is exactly one match.
+ */
 export function findTimeColumns(head: TableHead, named: readonly string[] = []): TimeColumns {
   const { titles } = head;
   const clocks = findFilledWith(head, (cell) => findClockCell(cell) !== undefined);
@@ -71,20 +77,21 @@ export function findTimeColumns(head: TableHead, named: readonly string[] = []):
   return { time, clock, ends };
 }
 
-/** What spreadsheets and databases add to a date that has no time of day. */
+/** Matches the midnight that spreadsheets and databases append to a date without a time of day. */
 export const midnight = /[T ]0?0:00(?::00(?:\.0+)?)?$/;
 
 function findCandidates(head: TableHead, dates: readonly number[], clocks: readonly number[]): readonly number[] {
   const titled = head.titles.flatMap((title, at) => (isTimeTitle(title) && !clocks.includes(at) ? [at] : []));
   const counts = findFilledWith(head, isTimeCount).filter((at) => soundsLikeTime(head.titles[at] ?? ''));
   const epochs = counts.filter((at) => head.sample.some((cells) => /^\d{9}/.test(cells[at] ?? '')));
-  // Only small numbers show that a column `time` has durations. With bad cells, it must not lose to some other date.
+  // A `time` column is only demoted if it has small numbers, which are durations. Invalid cells must not make it lose
+  // to another date column.
   const durations = findFilledWith(head, (cell) => /^\d{1,4}(?:[.,]\d+)?$/.test(cell));
   const lists = [titled.filter((at) => !durations.includes(at)), [...dates, ...epochs], counts, titled];
   return lists.find((list) => list.length > 0) ?? [];
 }
 
-/** An interval counts at its start, as the periods of a query do. */
+/** Chooses among candidate columns. An interval is dated by its start, like the periods of a query. */
 function chooseOne(titles: readonly string[], places: readonly number[]): number {
   const has = (word: RegExp, at: number): boolean => word.test(toWords(titles[at] ?? ''));
   const hasStart = places.some((at) => has(startWord, at));
@@ -103,7 +110,10 @@ function findNamed(titles: readonly string[], name: string): number {
   return at;
 }
 
-/** The columns in which most filled cells pass. A title with an apostrophe is always a property. */
+/**
+ * Returns the columns in which at least half of the non-empty cells pass. A title that starts with an apostrophe is
+ * always a property.
+ */
 function findFilledWith({ titles, sample }: TableHead, passes: (cell: string) => boolean): readonly number[] {
   return titles.flatMap((title, at) => {
     const cells = sample.map((row) => row[at] ?? '').filter((cell) => cell !== '');

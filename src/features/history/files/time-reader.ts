@@ -10,11 +10,10 @@ import type { FileOptions } from './file-options.js';
 import { findClockCell, isHour, midnight } from './time-columns.js';
 import { toAbbreviatedTime } from './zone-abbreviations.js';
 
-/** The time of a row. */
 export interface RowTime {
-  /** Two in the hour that the clocks repeat. */
+  /** The possible times of the row: two in the repeated hour at the end of daylight saving time, and otherwise one. */
   readonly timesMs: readonly number[];
-  /** Only for a local time. */
+  /** The wall-clock time, read as if it were UTC. Only set for a local time. */
   readonly clockMs?: number;
 }
 
@@ -24,19 +23,22 @@ interface Zone {
 }
 
 const dayMs = 86_400_000;
-/** The number that each date system of spreadsheets has for 1970-01-01. */
+/** The serial number of 1970-01-01 in each of the spreadsheet date systems. */
 const epochDays = { days1900: 25_569, days1904: 24_107 };
 const orderTexts = { dmy: 'day first', mdy: 'month first', ymd: 'year first' };
 const orderRemedy = 'give --date-format with the right order';
-/** Such as `202601310800`. */
+/** A date without separators, such as `202601310800`. */
 const compactDate = /^(20[0-6]\d)(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01])(?:([01]\d|2[0-4])([0-5]\d)?([0-5]\d)?)?$/;
 const epochCount = /^\d{9,19}(?:[.,]\d+)?$/;
-/** As in `Date/time UTC` or `Date Time, GMT-04:00`, but not in `Time (GMT/BST)`. */
+/** A zone in a column title, as in `Date/time UTC` or `Date Time, GMT-04:00`, but not `Time (GMT/BST)`. */
 const titleZone = /(?:^|[\s_,([])((?:UTC|GMT) ?(?:[+-][\d:]{1,5})?)(?:[)\]]|[ _](?:date|time)\w*)?$/i;
-/** The days of a century. */
+/** Size of the cache of zone offsets: the days of a century. */
 const knownDaysMax = 36_500;
 
-/** Reads the times of the rows of one file. Give it each row with `learn` first. */
+/**
+ * Parses the times of the rows of one file. First pass every row to `learn`, because formats such as the order of day
+ * and month can only be inferred from the whole column.
+ */
 export class TimeReader {
   readonly #options: FileOptions;
   readonly #place: number;
@@ -45,12 +47,12 @@ export class TimeReader {
   readonly #dates: DateColumn;
   readonly #epochDay: number | undefined;
   readonly #zone: Zone | undefined;
-  /** Whether a count cannot be a date without separators, so that no other one is. */
+  /** True if some numeric time cannot be a `compactDate`. All numeric times are then read as epoch timestamps. */
   #hasEpoch: boolean;
   #hasYearFirst = false;
-  /** The whole hours in a time of day that the user has named. */
+  /** The bare hours seen in a time-of-day column that the user has named. */
   readonly #hours = new Set<number>();
-  /** Beside `48` or `130`, the number `15` is a period or a minute. */
+  /** True if that column has other numbers too. Next to `48` or `130`, `15` is a period or a minute, not an hour. */
   #hasOtherClock = false;
 
   /** Throws `invalid-options` for an unknown zone. */
@@ -69,12 +71,12 @@ export class TimeReader {
     this.#zone = chooseZone(named, findTitleZone(columns[this.#clockPlace]) ?? findTitleZone(columns[this.#place]));
   }
 
-  /** True if rows have changed the meaning of other rows. */
+  /** True if the meaning of a row's time depends on what `learn` saw in other rows. */
   get dependsOnFile(): boolean {
     return this.#hours.size > 0 || (this.#options.dateFormat === undefined && this.#dates.example !== undefined);
   }
 
-  /** True if the hour 1 could also mean the first hour of the day. */
+  /** True if the bare hours never include 0, so that hour 1 could also mean the first hour of the day. */
   get lacksHourZero(): boolean {
     return this.#hasHours && !this.#hours.has(0);
   }
@@ -94,12 +96,15 @@ export class TimeReader {
     else this.#hasOtherClock ||= /\d/.test(clock);
   }
 
-  /** Throws `invalid-value` if the order of day and month is open. Among times that need no order, such a date is only a bad row. */
+  /**
+   * Throws `invalid-value` if the order of day and month is ambiguous. If the file also has times that need no order,
+   * such a date is only an invalid row.
+   */
   checkOrder(): void {
     if (!this.#hasYearFirst && !this.#hasEpoch) this.#dates.findIso(this.#dates.example ?? '', orderRemedy);
   }
 
-  /** The time of a row as the file has it. */
+  /** Returns the time of a row as written in the file. */
   toText(cells: readonly unknown[]): string {
     const date = cellToText(cells[this.#place]).trim();
     if (this.#clockPlace < 0 || date === '') return date;
@@ -141,7 +146,7 @@ export class TimeReader {
     );
   }
 
-  /** Says how the time of this row, which must have one, is read. */
+  /** Describes how the time of this row is interpreted. The row must have a valid time. */
   describe(cells: readonly unknown[]): string {
     const {
       timesMs: [timeMs = 0],
@@ -172,7 +177,7 @@ export class TimeReader {
   }
 }
 
-/** The flag wins, because a title such as `Time (GMT)` often stays through the summer. */
+/** `--zone` wins over the title, because a title such as `Time (GMT)` is often left unchanged in summer. */
 function chooseZone(named: Zone | undefined, titled: Zone | undefined): Zone | undefined {
   if (named === undefined || titled === undefined) return named ?? titled;
   return { ...named, name: `${named.name} from --zone, instead of ${titled.name}` };
@@ -184,7 +189,7 @@ function findTitleZone(column: FileColumn | undefined): Zone | undefined {
   return offsetMs === undefined ? undefined : { name: `${zone} as the title says`, offsetAt: () => offsetMs };
 }
 
-/** Asking the runtime for an offset takes longer than the rest of a row. */
+/** Caches zone offsets by day. Getting an offset from the runtime takes longer than parsing the rest of a row. */
 function cacheByDay(offsetAt: Offsets): Offsets {
   const known = new BoundedMap<number, readonly [startMs: number, endMs: number]>(knownDaysMax);
   return (timeMs) => {
@@ -195,7 +200,10 @@ function cacheByDay(offsetAt: Offsets): Offsets {
   };
 }
 
-/** The number of digits tells seconds from their parts, for all times from 1973 on. */
+/**
+ * Parses an epoch timestamp. The number of digits distinguishes seconds from milli-, micro- and nanoseconds, for all
+ * times since 1973.
+ */
 function epochToMs(text: string, isMs: boolean): number {
   const [whole = '', part = ''] = text.split(/[.,]/);
   if (isMs) return Number(whole);

@@ -4,16 +4,19 @@ import { isKeyTitle } from './file-columns.js';
 import { isMissing } from './read-cells.js';
 import { toCell } from './write-csv.js';
 
-/** What Excel opens, without the device and the time. */
+/** The number of columns that Excel can open, minus those for the device and the time. */
 const propertiesMax = 16_382;
 
-/** A file with one line for each point, and a column for each property. */
+/** Formats a CSV file with one line per point, and one column per property. */
 export class WideTable {
-  /** For each property: whether it has numbers. An import takes a text among those only behind an apostrophe. */
+  /**
+   * Whether each property has numbers. In such a column, an import only accepts a string that starts with an
+   * apostrophe.
+   */
   readonly #columns = new Map<string, boolean>();
   #paths: readonly string[] = [];
 
-  /** Gets all points before the header is written. Throws `too-large`. */
+  /** Collects the properties. Pass all points before calling `toHeader`. Throws `too-large`. */
   learn(points: readonly HistoryPoint[]): void {
     for (const { properties } of points) {
       for (const [path, value] of Object.entries(properties)) {
@@ -40,7 +43,7 @@ export class WideTable {
       }
       const cells = this.#paths.map((path) => {
         const value = Object.hasOwn(properties, path) ? properties[path] : undefined;
-        // With all its digits, it would come back as a long integer.
+        // Written with all its digits, it would be imported as a long integer.
         if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
         if (typeof value !== 'string') return String(value ?? '');
         return toCell(value, this.#columns.get(path) === true || isMissing(value) || /^inf/i.test(value));

@@ -2,10 +2,10 @@ import { timeToText } from '../../../base/date-text.js';
 import type { HistoryPoint, HistoryValue } from '../api.js';
 import { protectText } from './spreadsheet-text.js';
 
-/** The start of a file. Excel needs the byte order mark to read UTF-8. */
+/** The header line. Excel needs the byte order mark to read UTF-8. */
 export const csvHeader = '\uFEFFdevice,time,property,value,type\r\n';
 
-/** One line for each reading, because the properties are not known before the last one is read. */
+/** Formats one line per reading, because the set of properties is not known until the last point is read. */
 export function pointsToCsv(
   points: readonly HistoryPoint[],
   showTime: (timeMs: number) => string = timeToText,
@@ -22,11 +22,14 @@ function toCells(value: HistoryValue): string {
   if (typeof value === 'string') return `${toCell(value)},text`;
   if (typeof value === 'boolean') return `${value},boolean`;
   if (typeof value === 'bigint') return `'${value},long`;
-  // A spreadsheet keeps 15 digits.
+  // A spreadsheet keeps only 15 digits, so longer integers are escaped.
   return Number.isSafeInteger(value) && Math.abs(value) >= 1e15 ? `'${value},long` : `${value},number`;
 }
 
-/** A text as a cell that a spreadsheet shows unchanged. `isAmbiguous` if an import would read it as something else. */
+/**
+ * Formats a string as a cell that a spreadsheet shows unchanged. Set `isAmbiguous` if an import would read it as
+ * something other than a string.
+ */
 export function toCell(text: string, isAmbiguous = false): string {
   const plain = protectText(text);
   const cell = isAmbiguous && plain === text ? `'${text}` : plain;

@@ -3,7 +3,10 @@ import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
 import type { HistoryPoint, HistoryValue } from '../api.js';
 
 const utf8 = { type: 'BYTE_ARRAY', converted_type: 'UTF8' } as const;
-/** A column has one type, and a property can change its own. So each type has a column, and a row fills one of them. */
+/**
+ * The schema. A Parquet column has one type, but a property can change its type, so there is a value column per type
+ * and each row fills one of them.
+ */
 const columns = [
   { name: 'device', ...utf8, repetition_type: 'REQUIRED' },
   {
@@ -26,14 +29,14 @@ type ColumnName = (typeof columns)[number]['name'];
 const groupRowsMax = 100_000;
 const groupTextLengthMax = 32_000_000;
 
-/** The bytes of a Parquet file, in pieces. Only one group of rows is in memory. */
+/** Yields the bytes of a Parquet file in chunks. Only one row group is in memory at a time. */
 export async function* pointsToParquet(batches: AsyncIterable<readonly HistoryPoint[]>): AsyncGenerator<Uint8Array> {
   const bytes = new ByteWriter();
   const schema = [{ name: 'readings', num_children: columns.length }, ...columns];
   const writer = new ParquetWriter({ writer: bytes, schema, statisticsTruncateLength: 64 });
   const takeBytes = (): Uint8Array => {
     const piece = bytes.getBytes().slice();
-    // The writer counts the offset in the file apart from the place in its buffer.
+    // Rewinding the buffer is safe, because the writer tracks the file offset separately.
     bytes.index = 0;
     return piece;
   };

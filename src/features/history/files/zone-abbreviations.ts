@@ -1,7 +1,9 @@
 import type { Offsets } from '../../../base/time/zone-offsets.js';
 import { invalid } from './file-columns.js';
 
-/** Hours ahead of UTC. The runtime knows each abbreviation only in some locales. */
+/**
+ * The possible UTC offsets of each abbreviation, in hours. The runtime knows each abbreviation only in some locales.
+ */
 const offsetHours: ReadonlyMap<string, readonly number[]> = new Map(
   Object.entries({
     WET: [0],
@@ -44,8 +46,8 @@ const offsetHours: ReadonlyMap<string, readonly number[]> = new Map(
 );
 
 /**
- * The time of a clock with an abbreviation such as `CET`. The zone must confirm it, because `CST` has several meanings, and some
- * programs write `EST` in summer too. Throws `invalid-value`.
+ * Converts a wall-clock time with an abbreviation such as `CET` to UTC. The zone must confirm the offset, because `CST`
+ * has several meanings, and some programs write `EST` in summer too. Throws `invalid-value`.
  */
 export function toAbbreviatedTime(clockMs: number, abbreviation: string, offsetAt: Offsets | undefined): number {
   const hours = offsetHours.get(abbreviation.toUpperCase());

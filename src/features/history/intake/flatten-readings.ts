@@ -6,24 +6,27 @@ import { findStorable, findStorableJson, isLong, isStorablePath, readingLimits }
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The readings of a report by their paths. */
+/** The readings of a report, keyed by path. */
 export interface Readings {
   readonly properties: Record<string, HistoryValue>;
   count: number;
-  /** Values that cannot be stored. */
+  /** Number of values that cannot be stored. */
   dropped: number;
-  /** The reason for the first of them. */
+  /** Why the first of the dropped values cannot be stored. */
   why: string | undefined;
 }
 
-/** Nested objects become paths with dots, and lists become JSON. `null` is no reading. */
+/** Flattens a report. Nested objects become dotted paths, arrays become JSON strings, and `null` is omitted. */
 export function flattenReadings(fields: Fields): Readings {
   const readings: Readings = { properties: {}, count: 0, dropped: 0, why: undefined };
   addFields(readings, '', fields);
   return readings;
 }
 
-/** Says whether all fields are readings as they are, so that the report needs no copy. That is so for most reports. */
+/**
+ * Fast path: whether all fields are already valid readings, so that the report need not be copied. This is true of most
+ * reports.
+ */
 export function isFlat(fields: Fields): fields is Readonly<Record<string, HistoryValue>> {
   let count = 0;
   for (const key in fields) {
@@ -37,7 +40,7 @@ export function isFlat(fields: Fields): fields is Readonly<Record<string, Histor
   return count > 0;
 }
 
-/** Keys that are their own paths. */
+/** Cache of the keys that are valid paths without escaping. */
 const plainKeys = new Set<string>();
 const plainKeysMax = 10_000;
 
@@ -48,7 +51,7 @@ function learnKey(key: string): boolean {
   return true;
 }
 
-/** Like `flattenReadings`, for one value whose path is known and storable. */
+/** Like `flattenReadings`, for one value whose path is known to be storable. */
 export function flattenPath(path: string, value: object | null): Readings {
   const readings: Readings = { properties: {}, count: 0, dropped: 0, why: undefined };
   if (hasFields(value)) addFields(readings, `${path}.`, value);
@@ -65,7 +68,7 @@ function addFields(readings: Readings, prefix: string, fields: Fields): void {
       continue;
     }
     const path = prefix + keyToPath(key);
-    // The length of a path also limits the depth.
+    // The limit on path length also bounds the recursion.
     if (!isStorablePath(path)) drop(readings, badPath);
     else if (hasFields(value)) addFields(readings, `${path}.`, value);
     else addValue(readings, path, value);
@@ -81,7 +84,7 @@ function addValue(readings: Readings, path: string, given: unknown): void {
 
 function toValue(value: unknown): HistoryValue {
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return value;
-  // The readers of JSON make a text of a long integer. A meter must still count.
+  // JSON readers turn a long integer into a string. Convert it back, so that it still counts as a meter reading.
   if (typeof value === 'string') {
     return value.length <= 20 && isLongInteger(value) && isLong(BigInt(value)) ? BigInt(value) : value;
   }

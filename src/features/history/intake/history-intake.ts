@@ -21,37 +21,44 @@ import { findDevicePoints } from './written-points.js';
 export interface RecordedEvent {
   readonly topic: string;
   readonly value: unknown;
-  /** When it was recorded. It counts if the value has no time. */
+  /** When the event was recorded. Used if the value has no time of its own. */
   readonly timeMs: number;
-  /** Set by a reader that may take the same record again. */
+  /** Identifies the record. Set by a reader that may process the same record again. */
   readonly recordId?: string;
 }
 
-/** What a history stores of an event. */
+/** The rows that a history stores for an event. */
 export interface Taken {
   readonly points: readonly HistoryPoint[];
   readonly entries: readonly HistoryEntry[];
 }
 
-/** Whose events are taken, and who hears of losses. */
+/** Selects the events that an intake accepts, and receives its losses. */
 export interface IntakeOptions {
   readonly tenant: string | undefined;
-  /** False for a product that belongs to another history. It gets the name that the cluster has. @defaultValue all */
+  /**
+   * Returns false for a product that belongs to another history. It gets the product's cluster-wide name. @defaultValue
+   * all
+   */
   readonly hasProduct?: ((product: string) => boolean) | undefined;
-  /** True if the store will delete a report or an entry of this time at once. @defaultValue never */
+  /** Returns true if the store will immediately delete a report or an entry with this time. @defaultValue never */
   readonly isTooOld?: ((kind: 'report' | HistoryEntryKind, timeMs: number, recordedMs: number) => boolean) | undefined;
-  /** Gets the number of readings or entries that cannot be stored whole, and the reason for the first. */
+  /** Called with the number of readings or entries that cannot be stored in full, and the reason for the first one. */
   readonly onDrop: (topic: string, count: number, why: string) => void;
 }
 
 const none: readonly never[] = [];
 const nothing: Taken = { points: none, entries: none };
+/** Size at which the cache of parsed topics is cleared. */
 const meaningsMax = 100_000;
 const beyondText =
   'it replaces an earlier one: more than one in a millisecond have come for too long, so give each its own timeMs';
 const tooOldText = 'its timeMs is older than all that the history keeps: give milliseconds, and check the clock';
 
-/** Makes points and entries of events. An event with a time always gives the same result, so that a repetition changes nothing. */
+/**
+ * Converts events to points and entries. An event with its own time always gives the same result, so storing a
+ * duplicate changes nothing.
+ */
 export class HistoryIntake {
   readonly #options: IntakeOptions;
   readonly #meanings = new Map<string, TopicMeaning>();
@@ -61,8 +68,8 @@ export class HistoryIntake {
   }
 
   /**
-   * Takes any value that the bus can carry. `times` belongs to the reader of the records, and tells those without a time apart.
-   * `hasDevice` is false for a device of another partition.
+   * Converts an event, whose value may be anything that the bus can carry. `times` belongs to the reader of the
+   * records, and gives untimed events distinct times. `hasDevice` returns false for a device of another partition.
    */
   take(event: RecordedEvent, times?: OwnTimes, hasDevice?: (device: string) => boolean): Taken {
     const { topic, value } = event;
@@ -87,7 +94,10 @@ export class HistoryIntake {
     return product !== '' && this.#options.hasProduct?.(product) === false;
   }
 
-  /** The store still gets it, because the clock that has recorded it may be the wrong one. */
+  /**
+   * Reports data that is too old. It is still passed to the store, because the clock that recorded it may be the one
+   * that is wrong.
+   */
   #reportIfTooOld(event: RecordedEvent, kind: 'report' | HistoryEntryKind, timeMs: number): void {
     if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true) this.#options.onDrop(event.topic, 1, tooOldText);
   }
@@ -95,7 +105,7 @@ export class HistoryIntake {
   #giveOwnTime({ points, entries }: Taken, { topic, recordId }: RecordedEvent, times: OwnTimes): Taken {
     const first = points[0] ?? entries[0];
     if (first === undefined) return nothing;
-    // All entries of a kind are one series, so they keep their order.
+    // All entries of a kind form one series, so that they keep their order.
     const names = 'kind' in first ? [`!${first.kind}`] : Object.keys(first.properties).map((path) => `.${path}`);
     const series = names.map((name) => `${first.device.length} ${first.device}${name}`);
     const { timeMs, isFree } = times.take(series, first.timeMs, recordId);
@@ -157,7 +167,7 @@ export class HistoryIntake {
   }
 }
 
-/** A rule can give a time in each of these forms. NaN for all others. */
+/** Parses a time in any of the forms that a rule can produce. Returns NaN for anything else. */
 function toTimeMs(given: unknown): number {
   if (typeof given === 'number') return Math.floor(given);
   if (typeof given === 'string') return findIsoTimeMs(given) ?? Number.NaN;
@@ -174,22 +184,25 @@ function valueOf(kind: HistoryEntryKind, value: Readonly<Record<string, unknown>
   return { node, clientId, remote, reason };
 }
 
-/** The value of an entry, as stores get it. */
+/** The value of an entry, as it is passed to stores. */
 interface EntryValue {
-  /** What JSON can hold. Long integers are texts. */
+  /** A JSON value. Long integers are strings. */
   readonly value: unknown;
   readonly isCut: boolean;
 }
 
-/** The fields of commands and alarms that come from outside, and can have any size. */
+/** The fields of commands and alarms that come from outside, and can be of any size. */
 const openFields: ReadonlySet<string> = new Set(['input', 'output', 'value']);
 
-/** A value that is too large is replaced by `{ omitted: true }`. With `isNoted`, its small fields stay: they say who did what. */
+/**
+ * Replaces a value that is too large by `{ omitted: true }`. With `isNoted`, the fields other than `openFields` are
+ * kept, because they say who did what.
+ */
 function toEntryValue(given: unknown, isNoted: boolean): EntryValue {
   const text = findStorableJson(given);
   if (text !== undefined) return { value: JSON.parse(text), isCut: false };
   const fields = isNoted && hasFields(given) ? given : {};
-  // More names cannot fit.
+  // More fields than this cannot fit within the limit.
   const names = Object.keys(fields).slice(0, readingLimits.textBytesMax / 4);
   const kept = names.filter((name) => !openFields.has(name)).map((name) => [name, fields[name]]);
   const rest = findStorableJson({ ...Object.fromEntries(kept), omitted: true });

@@ -1,18 +1,21 @@
 import { busRootOf, toOwnName } from '../../../base/tenant-names.js';
 import { topicSegment } from '../../../base/topic.js';
 
-/** The devices of a history. */
+/** Selects the devices of a history. */
 export interface HistoryScope {
   readonly tenant?: string | undefined;
-  /** With or without the name of the tenant. `undefined` selects all, and also the alarms that belong to no device. */
+  /**
+   * Product names, with or without the tenant prefix. `undefined` selects all products, and also alarms without a
+   * device.
+   */
   readonly products?: readonly string[] | undefined;
-  /** What stands before the topics of edges, such as `/hall1`. Topics without a prefix are always selected. */
+  /** Topic prefixes of edges, such as `/hall1`. Topics without a prefix are always selected. */
   readonly prefixes?: readonly string[] | undefined;
 }
 
 /**
- * The patterns that a history records. None has `**` before the name of the device: that would also match topics below
- * `/mqtt` and `/$tenant`, where others may publish.
+ * Returns the topic patterns that a history records. None has `**` before the device name, because that would also
+ * match topics below `/mqtt` and `/$tenant`, where others may publish.
  */
 export function historyTopics({ tenant, products, prefixes = [] }: HistoryScope): string[] {
   const roots = ['', ...prefixes].map((prefix) => busRootOf(tenant) + prefix);

@@ -3,7 +3,10 @@ import type { FeatureHost } from '../../../host/feature.js';
 import { HistoryIntake, type IntakeOptions } from './history-intake.js';
 import { historyMetrics } from '../history-metrics.js';
 
-/** The intake of a history, which counts and logs what it cannot store. `owns` says whether the history records a product now. */
+/**
+ * Creates the intake of a history, which counts and logs what it cannot store. `owns` returns whether the history
+ * currently records a product.
+ */
 export function openIntake(
   host: FeatureHost,
   {

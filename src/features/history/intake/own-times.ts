@@ -1,27 +1,31 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { hashText } from '../../../base/hash.js';
 
-/** The last time of each series, by its hash: a commit must not keep the name of a removed device. A collision only makes a time later. */
+/**
+ * The last time assigned to each series. Series are identified by hash, because a commit must not retain the name of a
+ * removed device. A collision only makes a time later.
+ */
 export type LastTimes = readonly (readonly [hash: number, timeMs: number])[];
 
-/** The times of a burst run ahead of those of its records by this much at most, as in a gateway. */
+/** How far the times assigned in a burst may run ahead of the recording time. A gateway has the same limit. */
 const aheadMaxMs = 10_000;
 const seriesMax = 100_000;
-/** Every commit has them. */
+/** Maximum number of series that `save` returns, because every commit contains them. */
 const savedMax = 1000;
-/** More than a bridge has in flight. */
+/** Number of record ids that are remembered, which is more than a bridge has in flight. */
 const idsMax = 100_000;
 
-/** The time of an event that brings none. */
+/** The time assigned to an event that has none. */
 export interface OwnTime {
   readonly timeMs: number;
-  /** False if the burst is too long, so that the event replaces an earlier one. */
+  /** False if the burst is too long, so that the event overwrites an earlier one. */
   readonly isFree: boolean;
 }
 
 /**
- * The times of events that bring none. A reading replaces that of the same time, so the events of a burst get a millisecond each.
- * The times follow from the order of the records alone: a reader that begins with the result of `save` finds the same ones again.
+ * Assigns times to events that have none. A reading overwrites one with the same time, so each event of a burst gets
+ * its own millisecond. The times are deterministic given the sequence of records: a reader that starts from the result
+ * of `save` assigns the same ones again.
  */
 export class OwnTimes {
   readonly #last = new BoundedMap<number, number>(seriesMax);
@@ -32,7 +36,10 @@ export class OwnTimes {
     for (const [hash, timeMs] of saved) this.#last.set(hash, timeMs);
   }
 
-  /** A `series` is what a later event would replace, such as a property of a device. An event with a known `id` gets its time again. */
+  /**
+   * Assigns a time. A `series` is the unit in which a later event would overwrite this one, such as a property of a
+   * device. An event with a known `id` gets the same time as before.
+   */
   take(series: readonly string[], recordedMs: number, id?: string): OwnTime {
     const knownMs = id === undefined ? undefined : this.#ofId.get(id);
     if (knownMs !== undefined) return { timeMs: knownMs, isFree: true };
@@ -41,7 +48,8 @@ export class OwnTimes {
     let freeMs = recordedMs;
     for (const hash of hashes) {
       const lastMs = this.#last.get(hash) ?? -Infinity;
-      // Only a clock that was set back, or the late record of an edge, finds a time beyond the limit.
+      // Ignore a last time beyond the limit. That only happens after the clock was set back, or for a late record from
+      // an edge.
       if (lastMs <= endMs) freeMs = Math.max(freeMs, lastMs + 1);
     }
     const timeMs = Math.min(freeMs, endMs);
@@ -51,7 +59,7 @@ export class OwnTimes {
     return { timeMs, isFree: timeMs === freeMs };
   }
 
-  /** The series whose burst may go on. Of too many, those stay that are furthest ahead. */
+  /** Returns the series whose burst may continue. If there are too many, those that are furthest ahead are kept. */
   save(): LastTimes {
     const open = [...this.#last].filter(([, timeMs]) => timeMs >= this.#recordedMs);
     return open.length > savedMax ? open.toSorted((left, right) => right[1] - left[1]).slice(0, savedMax) : open;

@@ -3,17 +3,17 @@ import { isWellFormed, utf8Length } from '../../../base/text.js';
 import { findShortJson } from '../../../io/codec/json-writer.js';
 import type { HistoryValue } from '../api.js';
 
-/** What every store can hold. */
+/** Limits that every kind of store can meet. */
 export const readingLimits = {
-  /** Readings in one report. */
+  /** Maximum number of readings in one report. */
   readingsMax: 2000,
-  /** Characters of a path, and of the name of an entry. */
+  /** Maximum number of characters in a path, and in the name of an entry. */
   pathLengthMax: 256,
-  /** Bytes of a text, and of the value of an entry as JSON. */
+  /** Maximum size of a string, and of an entry's value as JSON. */
   textBytesMax: 16_384,
-  /** Memory of the properties of one report or point, which are read without a pause. */
+  /** Maximum heap size of the properties of one report or point, which are processed without yielding. */
   heapBytesMax: 4_194_304,
-  /** The start of the year 2200. Databases that count nanoseconds end soon after it. */
+  /** The start of the year 2200. Databases that count nanoseconds overflow soon after. */
   timeMsMax: 7_258_118_400_000,
 } as const;
 
@@ -30,17 +30,20 @@ export function isStorablePath(path: string): boolean {
   return path !== '' && path.length <= readingLimits.pathLengthMax && path !== '__proto__' && isWellFormed(path);
 }
 
-/** Whether an integer fits into 64 bits, with or without a sign. */
+/** Whether an integer fits into 64 bits, signed or unsigned. */
 export function isLong(value: bigint): boolean {
   return value >= longMin && value <= longMax;
 }
 
-/** Whether it has the type of a reading. */
+/** Whether a value has one of the types of a reading. */
 export function isValue(value: unknown): value is HistoryValue {
   return ['number', 'bigint', 'string', 'boolean'].includes(typeof value);
 }
 
-/** A value as stores get it, or `undefined` if they cannot hold it. Each number has one form: a `bigint` is above 2^53, and 0 has no sign. */
+/**
+ * Normalizes a value for storage, or returns `undefined` if it cannot be stored. Each number has one canonical form: a
+ * `bigint` is beyond 2^53, and zero has no sign.
+ */
 export function findStorable(value: HistoryValue): HistoryValue | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? value + 0 : undefined;
   if (typeof value === 'boolean') return value;
@@ -49,23 +52,23 @@ export function findStorable(value: HistoryValue): HistoryValue | undefined {
   return isLong(value) ? value : undefined;
 }
 
-/** Whether properties take more than `heapBytesMax`. It reads no more of them than that. */
+/** Whether properties take more than `heapBytesMax`. Stops measuring at that limit. */
 export function isTooHeavy(properties: unknown): boolean {
   return toLiveBytes(properties, readingLimits.heapBytesMax, true) > readingLimits.heapBytesMax;
 }
 
-/** What a refusal says about such properties. */
+/** The error message for properties that fail `isTooHeavy`. */
 export const tooHeavyText: string = `its properties take more than ${readingLimits.heapBytesMax} bytes of memory: send them in parts`;
 
-/** Whether a text has at most `textBytesMax` bytes. */
+/** Whether a string has at most `textBytesMax` bytes in UTF-8. */
 export function isShortText(text: string): boolean {
   const { textBytesMax } = readingLimits;
   return text.length * 3 <= textBytesMax || (text.length <= textBytesMax && utf8Length(text) <= textBytesMax);
 }
 
-/** The JSON of a value, if it has at most `textBytesMax` bytes. A much longer one is not written. */
+/** Returns the JSON of a value if it has at most `textBytesMax` bytes. A much larger value is not serialized at all. */
 export function findStorableJson(value: unknown): string | undefined {
-  // A byte of JSON takes less than two steps.
+  // The budget is in steps, and a byte of JSON takes fewer than two.
   const json = findShortJson(value, 2 * readingLimits.textBytesMax);
   return json !== undefined && isShortText(json) ? json : undefined;
 }

@@ -3,27 +3,27 @@ import { segmentToText, topicToSegments } from '../../../base/topic.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { HistoryEntryKind } from '../api.js';
 
-/** What the events on a topic are for a history. */
+/** The kind and the device of the events on a topic. */
 export interface TopicMeaning {
   /** `points` are readings that were written at an edge. */
   readonly kind: 'report' | 'points' | HistoryEntryKind;
-  /** As the cluster has it. Empty for an alarm that belongs to no device. */
+  /** The product's cluster-wide name, including any tenant. Empty for an alarm without a device. */
   readonly product: string;
-  /** `product/id` as the cluster has it, or empty. */
+  /** The device's cluster-wide name, `product/id`, or empty. */
   readonly device: string;
-  /** The name of an event, `online` or `offline`. Empty for other kinds. */
+  /** The name of an event, or `online` or `offline`. Empty for other kinds. */
   readonly name: string;
 }
 
-/** A topic without tenant and prefix. Product and id are segments. */
+/** A parsed topic, without tenant and edge prefix. `product` and `id` are still encoded as topic segments. */
 interface Shape extends Pick<TopicMeaning, 'kind' | 'name'> {
   readonly product: string;
   readonly id: string;
 }
 
 /**
- * Reads a topic of `historyTopics`; `undefined` for all others, and for those of another tenant. Only the topic names the
- * device, never the value, because rights are given for topics.
+ * Parses a topic of `historyTopics`. Returns `undefined` for any other topic, and for those of another tenant. The
+ * device comes only from the topic, never from the value, because permissions are granted for topics.
  */
 export function findMeaning(topic: string, tenant: string | undefined): TopicMeaning | undefined {
   const segments = topicToSegments(topic);
@@ -34,7 +34,7 @@ export function findMeaning(topic: string, tenant: string | undefined): TopicMea
     const { kind, name } = shape;
     if (shape.product === '') return { kind, name, product: '', device: '' };
     const product = toClusterName(tenant, segmentToText(shape.product));
-    // The directory makes the prefix of an edge a part of the id in the same way.
+    // The prefix of an edge becomes part of the id, as it does in the device directory.
     const device = findName({ product, id: [...segments.slice(0, start), segmentToText(shape.id)].join('/') });
     return device === undefined || findTenant(product) !== tenant ? undefined : { kind, name, product, device };
   }
@@ -54,6 +54,7 @@ function findShape([root, ...rest]: readonly string[]): Shape | undefined {
   return isEvent ? { kind: 'event', name: segmentToText(below[2] ?? ''), product, id } : undefined;
 }
 
+/** Parses the segments below `/scalebus/history`. */
 function findNoted([product = '', id, kind, more]: readonly string[]): Shape | undefined {
   if (id === undefined) return product === 'alarm' ? { kind: 'alarm', name: '', product: '', id: '' } : undefined;
   const isKnown = kind === 'command' || kind === 'alarm' || kind === 'points';

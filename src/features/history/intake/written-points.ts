@@ -1,4 +1,4 @@
-/** The forms in which points of `write` lie in an inbox. */
+/** The inbox records in which `write` stores points. */
 import { readField } from '../../../base/errors.js';
 import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
 import { topicSegment } from '../../../base/topic.js';
@@ -7,16 +7,22 @@ import type { HistoryPoint } from '../api.js';
 import { findStorable, isStorablePath, isStorableTime, isValue } from './reading-limits.js';
 
 const deviceLengthMax = 8192;
-/** Points and readings of one record, which is stored without a pause. `write` puts at most half as many into one. */
+/**
+ * Maximum number of points plus readings in one record, which is processed without yielding. `write` puts at most half
+ * as many into one.
+ */
 const recordPartsMax = 32_768;
 
-/** A record with points of one device. */
+/** An inbox record with points of one device. */
 export interface DeviceRecord {
   readonly topic: string;
   readonly value: { readonly points: readonly Omit<HistoryPoint, 'device'>[] };
 }
 
-/** The form for an edge. Only the topic names the device, because a hub applies the rights and the prefix of an edge to topics. */
+/**
+ * Converts points to the records that an edge stores. Only the topic names the device, because a hub applies an edge's
+ * permissions and prefix to topics.
+ */
 export function toDeviceRecords(points: readonly HistoryPoint[]): readonly DeviceRecord[] {
   const byDevice = new Map<string, Omit<HistoryPoint, 'device'>[]>();
   for (const { device, ...point } of points) {
@@ -25,7 +31,9 @@ export function toDeviceRecords(points: readonly HistoryPoint[]): readonly Devic
   return Array.from(byDevice, ([device, own]) => ({ topic: topicOf(device), value: { points: own } }));
 }
 
-/** The points in the value of a `DeviceRecord`; `undefined` if one cannot be stored, or if they are too many. */
+/**
+ * Returns the points in the value of a `DeviceRecord`, or `undefined` if any cannot be stored or there are too many.
+ */
 export function findDevicePoints(device: string, given: unknown): readonly HistoryPoint[] | undefined {
   if (!Array.isArray(given) || hasTooManyParts(given) || !given.every(hasFields)) return undefined;
   const points = given.map(({ timeMs, properties }) => ({ device, timeMs, properties }));
@@ -41,7 +49,10 @@ function hasTooManyParts(points: readonly unknown[]): boolean {
   return left < 0;
 }
 
-/** `write` has got checked points. But a person may append anything to the inbox, and a bad point would fail every flush. */
+/**
+ * Validates a point from the inbox. `write` only stores valid points, but a user can append anything to the stream, and
+ * an invalid point would fail every flush.
+ */
 export function isPoint(value: unknown): value is HistoryPoint {
   if (!hasFields(value)) return false;
   const { device, timeMs, properties } = value;

@@ -3,17 +3,20 @@ import type { DeviceSummaries } from '../history-store.js';
 import type { SeriesResults } from './series-results.js';
 import type { Summary } from './summary.js';
 
-/** One aggregate of one series. The order in which devices are added changes only the rounding of sums. */
+/**
+ * The accumulator for one aggregate of one series, with a cell per period. The order in which devices are added only
+ * affects the rounding of sums.
+ */
 export interface AggregateCells {
-  /** Adds summaries of a device, if they are enough for the aggregate. */
+  /** Adds summaries of a device. Implemented by the aggregates that can be computed from summaries alone. */
   add?(item: DeviceSummaries): void;
-  /** Adds what was calculated from the course of a device's readings, for the other aggregates. */
+  /** Adds results that were computed from the sequence of a device's readings. Implemented by the other aggregates. */
   addResults?(results: SeriesResults): void;
-  /** One value for each period, with `null` for a gap. */
+  /** Returns one value per period, with `null` for a gap. */
   finish(): (HistoryValue | null)[];
 }
 
-/** The share of the readings that lies below each percentile. */
+/** The fraction of the readings that lies below each percentile. */
 export const percentiles = { median: 0.5, p90: 0.9, p95: 0.95, p99: 0.99 } as const;
 
 const creators: Readonly<Record<HistoryAggregate, (periods: number) => AggregateCells>> = {
@@ -23,7 +26,7 @@ const creators: Readonly<Record<HistoryAggregate, (periods: number) => Aggregate
   last: (periods) => createEnds('last', periods),
   count: (periods) => createTotals(periods, ({ count }) => count),
   sum: (periods) => createTotals(periods, sumOf),
-  // Each reading has the same weight, also in a group whose devices report at different rates.
+  // Every reading has the same weight, even in a group whose devices report at different rates.
   mean: (periods) =>
     createRatios(
       createTotals(periods, sumOf),
@@ -65,7 +68,7 @@ function createExtremes(field: 'min' | 'max', length: number): AggregateCells {
   };
 }
 
-/** Among readings of the same time, the order of the names of their devices decides. */
+/** Creates the cells of `first` or `last`. Ties in time are broken by device name. */
 function createEnds(field: 'first' | 'last', length: number): AggregateCells {
   const cells = createGaps<HistoryValue>(length);
   const devices = createGaps<string>(length);
@@ -140,7 +143,9 @@ function createRatios(sums: NumberCells, weights: NumberCells): AggregateCells {
   };
 }
 
-/** A percentile between two readings lies on the line between them, as in SQL's `percentile_cont`. */
+/**
+ * Creates the cells of a percentile, which interpolates linearly between two readings, like SQL's `percentile_cont`.
+ */
 function createPercentiles(length: number, share: number): AggregateCells {
   const cells = createGaps<number[]>(length);
   const pick = (numbers: readonly number[]): number | null => {

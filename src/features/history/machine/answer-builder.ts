@@ -7,57 +7,63 @@ import { checkAnswerCost, checkTextLength } from './query-cost.js';
 import type { SeriesResults } from './series-results.js';
 import type { Summary } from './summary.js';
 
-/** The form of an answer. */
+/** The periods, aggregates and options of a query result. */
 export interface AnswerPlan {
   readonly startsMs: readonly number[];
   readonly aggregates: readonly HistoryAggregate[];
   /** @defaultValue 'empty' */
   readonly fill?: HistoryFill | undefined;
-  /** A lower limit than the usual one. */
+  /** A limit on the number of values that is lower than the default. */
   readonly valuesMax?: number | undefined;
 }
 
-/** The heap of one aggregate of one series, and of each period in it. */
+/** Estimated heap use of one aggregate of one series, and of each period in it. */
 const cellsBytes = 1024;
 const periodBytes = 32;
 
 type SeriesCells = ReadonlyMap<HistoryAggregate, AggregateCells>;
 
-/** Joins the summaries of devices into series. Its memory grows with the answer, and not with the devices of a group. */
+/**
+ * Combines the summaries of devices into the series of a query result. Memory use grows with the size of the result,
+ * not with the number of devices in a group.
+ */
 export class AnswerBuilder {
   readonly #plan: AnswerPlan;
-  /** By group, and then by property. */
+  /** The series by group, and then by property. */
   readonly #groups = new Map<string, Map<string, SeriesCells>>();
-  /** For the series that may begin with a gap: the last period before the range that has readings. */
+  /** For each series that may begin with a gap, the last period before the range that has readings. */
   readonly #before = new Map<SeriesCells, { readonly startMs: number; readonly cells: SeriesCells }>();
   #series = 0;
-  /** The readings that percentiles hold. */
+  /** Number of readings that are held for percentiles. */
   #numbers = 0;
 
   constructor(plan: AnswerPlan) {
     this.#plan = { ...plan, aggregates: [...new Set(plan.aggregates)] };
   }
 
-  /** About the memory of its series. */
+  /** Estimated heap use of the series. */
   get heapBytes(): number {
     const { startsMs, aggregates } = this.#plan;
     const seriesBytes = this.#series * (cellsBytes + periodBytes * startsMs.length);
     return aggregates.length * (seriesBytes + this.#before.size * cellsBytes + this.#numbers * 8);
   }
 
-  /** Adds summaries of one property of a device. Throws `too-large` if the answer would outgrow its limits. */
+  /** Adds summaries of one property of a device. Throws `too-large` if the result would exceed its limits. */
   add(group: string, item: DeviceSummaries): void {
     if (item.summaries.length === 0) return;
     for (const cells of this.#open(group, item.property).values()) cells.add?.(item);
   }
 
-  /** Adds what was calculated for one property of a device. Throws like `add`. */
+  /** Adds the computed results for one property of a device. Throws like `add`. */
   addResults(group: string, property: string, results: SeriesResults): void {
     for (const cells of this.#open(group, property).values()) cells.addResults?.(results);
     for (const { length } of results.numbers.values()) this.#numbers += length;
   }
 
-  /** Adds a summary of a period before the range, which begins at `startMs`. Only the latest period of a series counts. Throws like `add`. */
+  /**
+   * Adds a summary of a period that begins at `startMs`, before the range. Only the latest such period of a series is
+   * used. Throws like `add`.
+   */
   addBefore(
     group: string,
     { device, property }: Pick<DeviceSummaries, 'device' | 'property'>,
@@ -75,7 +81,10 @@ export class AnswerBuilder {
     for (const cells of before.cells.values()) cells.add?.({ device, property, periods: [0], summaries: [summary] });
   }
 
-  /** The series that have readings, sorted by group and then by property. Throws `too-large` if their texts are too long. */
+  /**
+   * Yields the series that have readings, sorted by group and then by property. Throws `too-large` if their strings are
+   * too long in total.
+   */
   *finish(): Generator<HistorySeries, void, undefined> {
     const { startsMs, fill = 'empty' } = this.#plan;
     let textLength = 0;

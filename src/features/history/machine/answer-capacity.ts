@@ -1,15 +1,18 @@
 import { ClusterError } from '../../../base/errors.js';
 import { shareOfHeap } from '../../../base/heap-table.js';
 
-/** An answer that is being built. */
+/** A query result that is being built. */
 interface OpenAnswer {
   readonly heapBytes: number;
 }
 
-/** Usual answers fit into this, so large ones cannot take their capacity. */
+/** Results up to this size are exempt from the limit. Typical ones fit, so large ones cannot crowd them out. */
 const freeBytes = 262_144;
 
-/** Limits the heap of the answers that a node builds at the same time. The largest one always goes on, and the others have one share of the heap together. */
+/**
+ * Limits the heap of the query results that a node builds concurrently. The largest one may always continue, and the
+ * others together get a fixed share of the heap.
+ */
 export class AnswerCapacity {
   readonly #bytesMax: number;
   readonly #large = new Set<OpenAnswer>();
@@ -18,7 +21,10 @@ export class AnswerCapacity {
     this.#bytesMax = shareOfHeap('historyAnswers', heapLimitBytes);
   }
 
-  /** An answer may have grown. Throws `overloaded`. It MUST be released in any case. */
+  /**
+   * Call whenever a result may have grown. Throws `overloaded`. The result MUST be released afterwards, even if this
+   * throws.
+   */
   check(answer: OpenAnswer): void {
     if (answer.heapBytes <= freeBytes) return;
     this.#large.add(answer);

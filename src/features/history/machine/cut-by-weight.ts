@@ -1,4 +1,4 @@
-/** Cuts a list into parts. A part ends with the item that brings it to `weightMax`. */
+/** Splits a list into parts. A part ends with the item that brings its weight to `weightMax` or above. */
 export function* cutByWeight<Item>(
   items: readonly Item[],
   weigh: (item: Item) => number,

@@ -1,14 +1,14 @@
 import type { HistoryAggregate, HistoryFill, HistoryValue } from '../api/history-data.js';
 
-/** These add up over periods. A copy of a neighbour would count the same readings twice. */
+/** Aggregates that add up across periods. Filling a gap from a neighbour would count the same readings twice. */
 const amounts: ReadonlySet<HistoryAggregate> = new Set(['count', 'sum', 'increase', 'integral', 'hoursInState']);
 
-/** The aggregates whose first gaps are filled from the last period before the range. */
+/** The aggregates whose leading gaps are filled from the last period before the range. */
 export const filledFromBefore: ReadonlySet<HistoryAggregate> = new Set(['min', 'max', 'mean', 'first', 'last']);
 
 /**
- * Replaces the gaps in `values`. With every fill but `empty`, amounts become 0. `previous` leaves the gaps before the first value.
- * `linear` fills only between two numbers, by the starts of the periods.
+ * Fills the gaps in `values` in place. With any fill except `empty`, the gaps of `amounts` become 0. `previous` leaves
+ * the gaps before the first value. `linear` only interpolates between two numbers, by the start times of the periods.
  */
 export function fillGaps(
   values: (HistoryValue | null)[],

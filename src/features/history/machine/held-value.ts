@@ -3,22 +3,24 @@ import { hourMs } from './periods.js';
 import { periodOf, type Periods, type SeriesResults } from './series-results.js';
 import { type Summary, valueToNumber } from './summary.js';
 
-/** A reading holds until the next one, but no longer than a question looks back for it. */
+/** Maximum time for which a reading holds until the next one. It equals how far back a query searches for a reading. */
 export const heldMsMax: number = 64 * 24 * hourMs;
 
-/** What the aggregates over time depend on. */
+/** The parameters of time-weighted aggregates. */
 export interface HeldPlan extends Periods {
-  /** No value holds in the future. */
+  /** The current time. No value holds beyond it. */
   readonly nowMs: number;
   readonly state: string | undefined;
 }
 
-/** Says whether all readings of a summary are the same number. */
+/** Whether all readings of a summary are the same number. */
 export function isConstant({ count, numbers, min, max }: Summary): boolean {
   return numbers === count && min === max;
 }
 
-/** Calculates the aggregates over time for one property of one device. */
+/**
+ * Computes the time-weighted aggregates of one property of one device, in which each reading holds until the next one.
+ */
 export class HeldValue {
   readonly #plan: HeldPlan;
   readonly #results: SeriesResults;
@@ -29,7 +31,7 @@ export class HeldValue {
     this.#results = results;
   }
 
-  /** Adds single readings and summaries in the order of time. Returns false if the summary gives only an estimate. */
+  /** Adds a single reading or a summary, in time order. Returns false if the summary only allows an estimate. */
   add(summary: Summary): boolean {
     const { count, firstMs, lastMs } = summary;
     this.#holdLast(firstMs);
@@ -40,7 +42,7 @@ export class HeldValue {
     return isConstant(summary) || (summary.numbers === 0 && this.#plan.state === undefined);
   }
 
-  /** Lets the last reading hold until the range ends. */
+  /** Extends the last reading to the end of the range. */
   finish(): void {
     this.#holdLast(Infinity);
   }
@@ -53,12 +55,16 @@ export class HeldValue {
     this.#hold(lastMs, toMs, number === undefined ? undefined : Number(number), this.#shareOf(last));
   }
 
+  /** Returns 1 if a value is in the queried state, and 0 otherwise. Without a `state`, any non-zero value is. */
   #shareOf(value: HistoryValue): number {
     const { state } = this.#plan;
     return Number(state === undefined ? Number(valueToNumber(value) ?? 0) !== 0 : String(value) === state);
   }
 
-  /** The mean of a switch is the share of its readings that are on. Of other states, only the ends are known. */
+  /**
+   * Estimates the fraction of a summary's time that was spent in the queried state. For an on/off value, the mean is
+   * the fraction of readings that are on. For other values, only the first and last are known.
+   */
   #estimateShare({ first, last, min, max }: Summary, mean: number | undefined): number {
     if (mean === undefined || min !== 0 || max !== 1) return (this.#shareOf(first) + this.#shareOf(last)) / 2;
     const [off, on] = typeof last === 'boolean' ? [false, true] : [0, 1];
@@ -83,7 +89,10 @@ export class HeldValue {
   }
 }
 
-/** It is the mean over time from the first to the last reading, if they came at even intervals. */
+/**
+ * Returns the mean of all readings but the last. That is the time-weighted mean from the first to the last reading, if
+ * they were evenly spaced.
+ */
 function meanBeforeLast(summary: Summary): number | undefined {
   const { numbers, sum, last, min } = summary;
   if (isConstant(summary)) return Number(min);
