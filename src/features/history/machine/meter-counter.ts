@@ -4,24 +4,40 @@ import { type Amounts, periodOf, type Periods } from './series-results.js';
 import { falls, isRising, SteadyRun, stepsKnown, sumFallen } from './steady-run.js';
 import { meterStep, replacedText, type Summary } from './summary.js';
 
-/** Within an hour, a meter is not expected to run more than this many times faster than before. */
+/** Factor by which a meter may speed up within an hour, compared with its previous steps. */
 const throttleFactorMax = 10;
-/** A meter that has started again hardly counts this many of its usual steps before its first reading. */
+/**
+ * Most typical steps that a restarted meter is expected to count before its first reading. A higher first reading is a
+ * "high restart".
+ */
 const restartStepsMax = 100;
 
-/** Counts the use of one meter for each period. A wrong reading is taken back in the period that had counted it. */
+/**
+ * Computes the `increase` aggregate of one meter: its consumption in each period. `SeriesCalculator` feeds it single
+ * readings and summaries in time order, including some from before and after the range.
+ *
+ * A fall can be noise, a restart at 0, or a wrong reading, and often only a later reading shows which. `advance` counts
+ * each reading provisionally, and `undo` reports what has turned out to be wrong. That amount is subtracted from the
+ * periods in which it was counted.
+ *
+ * Once the meter is steady (see `SteadyRun`), earlier readings no longer affect the result, so queries for adjacent
+ * ranges add up. A summary that contains a fall hides the order of its readings, so it usually gives only an estimate.
+ */
 export class MeterCounter {
   readonly #periods: Periods;
   readonly #increase: Amounts;
   readonly #run = new SteadyRun();
+  /** State of the fall detection. Undefined before the first number, and after a `replacedText` marker. */
   #meter: Meter | undefined;
-  /** The reading that the meter counts from, with all digits of a long integer. */
+  /** `#meter.from` with full precision, which a long integer loses as a `number`. */
   #exact: number | bigint = 0;
-  /** The rises since the meter is steady. */
+  /** Number of rises since the meter became steady. */
   #steadySteps = 0;
+  /** Whether the meter has been steady before the range, and after it. */
   readonly #wasSteady = { before: false, after: false };
-  /** The restarts in the range that began far above 0, and whether the last restart is one of them. */
+  /** Number of restarts in the range whose first reading was far above 0. */
   #highRestarts = 0;
+  /** Whether the latest restart is counted in `#highRestarts`, so that it can be subtracted if it is undone. */
   #isLastHigh = false;
 
   constructor(periods: Periods, increase: Amounts) {
@@ -29,17 +45,23 @@ export class MeterCounter {
     this.#increase = increase;
   }
 
-  /** True if a fall was counted as a new meter that had used very much at once. A sum of meters does that when one of them is missing. */
+  /**
+   * True if a fall was counted as a restart with an implausibly high first reading. A sum of meters falls like that
+   * when one of them is missing.
+   */
   get hasHighRestart(): boolean {
     return this.#highRestarts > 0;
   }
 
-  /** Says whether readings further out on this side of the range would change nothing. */
+  /** Whether the meter was steady on this side of the range, so that readings further out cannot change the result. */
   wasSteady(side: 'before' | 'after'): boolean {
     return this.#wasSteady[side];
   }
 
-  /** Adds single readings and summaries in the order of time. Returns false if the summary gives only an estimate. */
+  /**
+   * Adds a summary, which may be that of a single reading. Calls must be in time order. Returns false if the result is
+   * only an estimate.
+   */
   add(summary: Summary): boolean {
     if (summary.first === replacedText) this.#meter = undefined;
     const isExact = summary.numbers === 0 || this.#addNumbers(summary);
@@ -50,7 +72,8 @@ export class MeterCounter {
   #addNumbers(summary: Summary): boolean {
     const { count, numbers, firstNumber, lastNumber, firstMs, lastMs, increase } = summary;
     const hasFallen = falls(summary);
-    // A fall would have added the whole counter, so the text between these numbers has marked a replacement.
+    // A counted fall would have added the whole counter. If `increase` is lower, a string between these numbers has
+    // marked a replacement.
     if (isSwitch(summary) || (hasFallen && count > numbers && increase < lastNumber)) {
       this.#addAsStored(summary);
       return true;
@@ -64,18 +87,22 @@ export class MeterCounter {
     return !hasFallen;
   }
 
-  /** The peak of a summary counts only if the meter may have started again after it. */
+  /**
+   * Estimates the increase of a summary that contains a fall. Its maximum counts only if the meter may have restarted
+   * after it.
+   */
   #estimate(summary: Summary): void {
     const { firstNumber, lastNumber, min, max, firstMs, lastMs } = summary;
     const isHigh = staysHigh(summary, this.#meter);
     if (!isHigh && seemsToRestartOften(summary, this.#meter?.step)) return this.#addAsStored(summary);
     this.#read(firstMs, firstNumber);
     if (!isHigh) this.#read(firstMs, max);
-    // Both ends may be spikes.
+    // If neither the first nor the last number is near the minimum, both may be spikes.
     else if ([firstNumber, lastNumber].every((end) => !isNear(Number(end), Number(min)))) this.#read(firstMs, min);
     this.#read(lastMs, lastNumber);
   }
 
+  /** Adds the stored `increase` of a summary without correcting it, and resets the fall detection. */
   #addAsStored(summary: Summary): void {
     const { firstMs, firstNumber, lastNumber, increase } = summary;
     const period = periodOf(this.#periods, firstMs);
@@ -97,7 +124,7 @@ export class MeterCounter {
     this.#run.end();
   }
 
-  /** `count` readings that do not fall end with this number. */
+  /** Processes a reading. With `count`, it is the last of that many non-decreasing readings. */
   #read(timeMs: number, number: number | bigint, count = 1): void {
     const period = periodOf(this.#periods, timeMs);
     const meter = this.#meter;
@@ -126,7 +153,7 @@ export class MeterCounter {
     this.#highRestarts += Number(this.#isLastHigh);
   }
 
-  /** A steady meter counts from its last reading, and expects no return to an earlier total. */
+  /** If the meter is steady, makes it count from its last reading, and forget any total from before a restart. */
   #followRun(meter: Meter, period: number, number: number | bigint): void {
     const { last } = this.#run;
     if (!this.#run.isSteadyAt(number)) {
@@ -143,8 +170,11 @@ export class MeterCounter {
 }
 
 /**
- * The summaries whose ends do not tell a meter enough: those in which it falls or leaves 0, those with the last steps before that,
- * and those in which it rises until it is steady again. A text in a summary may be `replacedText`.
+ * Finds the summaries whose first and last numbers are not enough for `MeterCounter`:
+ * - those in which the meter falls or leaves 0,
+ * - those with the last steps before that,
+ * - those in which it rises afterwards, until it is steady again,
+ * - those with a string, which may be `replacedText`.
  */
 export function findDoubtful(all: readonly Summary[]): Set<Summary> {
   const summaries = all.filter((summary) => summary.numbers > 0 && !isSwitch(summary));
@@ -165,15 +195,21 @@ export function findDoubtful(all: readonly Summary[]): Set<Summary> {
   return doubtful;
 }
 
-/** `false` is no missing reading, so the increase of a boolean is the number of its starts. */
+/**
+ * Whether the series is boolean. Unlike the 0 of a meter, `false` is never a missing reading, so the increase is the
+ * number of changes to `true`.
+ */
 export function isSwitch({ last }: Summary): boolean {
   return typeof last === 'boolean';
 }
 
-/** Says whether the lowest reading of a summary is too high for a restart. One of the last steps may be the jump to a spike. */
+/**
+ * Whether the minimum of a summary is too high for a restart. The smaller of the last two steps is used, because one
+ * may be the jump to a spike.
+ */
 function staysHigh({ firstNumber, lastNumber, min }: Summary, meter: Meter | undefined): boolean {
   const start = Math.min(meter?.from ?? Infinity, Number(firstNumber));
-  // A meter that ends far below its start may have started again, however small its last steps were.
+  // A meter that ends far below its start may have restarted, however small its last steps were.
   if (lastNumber > 0 && lastNumber < start && !isNear(start, Number(lastNumber))) return false;
   const steps = [meter?.step ?? 0, meter?.earlierStep ?? 0].filter((step) => step > 0);
   if (min > throttleFactorMax * Math.min(...steps)) return true;
@@ -181,12 +217,15 @@ function staysHigh({ firstNumber, lastNumber, min }: Summary, meter: Meter | und
   return steps.length === 0 && min > 0 && known.filter((one) => isNear(Number(min), Number(one))).length > 1;
 }
 
-/** The ends and the peak of a summary show one restart at most. `step` is the last one of the meter. */
+/**
+ * Whether a summary probably contains several restarts, while its first, maximum and last numbers can show only one.
+ * `step` is the meter's last step.
+ */
 function seemsToRestartOften(summary: Summary, step = 0): boolean {
   const { firstMs, lastMs, firstNumber, lastNumber, min, sum, numbers } = summary;
   const max = Number(summary.max);
   if (isNear(max, Number(min))) return false;
-  // A meter that is at its peak at both ends has rather had wrong readings.
+  // If the meter is at its peak at both ends, wrong readings are more likely than restarts.
   const endsAtPeak = [firstNumber, lastNumber].every((end) => end <= 0 || isNear(max, Number(end)));
   if (lastMs - firstMs >= hourMs) return !(endsAtPeak && isNear(max, sum / numbers));
   const isTooSlow = step > 0 && throttleFactorMax * step * numbers < max;

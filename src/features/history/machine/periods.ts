@@ -4,33 +4,42 @@ import { finishNow, type Sliced } from '../../../base/time/slices.js';
 import { zoneToOffsets } from '../../../base/time/zone-offsets.js';
 import { historyLimits } from './query-cost.js';
 
-/** The length of the periods that have stored summaries. */
+/** One hour, which is the length of the periods that have stored summaries. */
 export const hourMs = 3_600_000;
 
 const dayMs = 24 * hourMs;
 
-/** A date can be a little further from 1970. The rest is space for the periods around a range. */
+/**
+ * Largest distance of a range from 1970. It is a little below the limit of `Date`, to leave room for the periods around
+ * the range.
+ */
 const timeMsMax = 8e15;
 
 type CalendarUnit = 'day' | 'week' | 'month';
 
-/** How a range is cut into periods. */
+/** How a time range is divided into periods. */
 export interface PeriodPlan {
   readonly fromMs: number;
-  /** Not included. */
+  /** Exclusive. */
   readonly toMs: number;
-  /** Fixed lengths in milliseconds count from 1970 in UTC. `undefined` makes one period. */
+  /**
+   * Length of a period. Fixed lengths are in milliseconds, and aligned to 1970 in UTC. `undefined` means a single
+   * period.
+   */
   readonly every: number | CalendarUnit | undefined;
   /** @defaultValue 'UTC' */
   readonly zone?: string | undefined;
 }
 
-/** The start of each period that overlaps the range, rising. The first may lie before the range. Throws `invalid-value` or `too-large`. */
+/**
+ * The start of each period that overlaps the range, in ascending order. The first may be before the range. Throws
+ * `invalid-value` or `too-large`.
+ */
 export function listPeriods(plan: PeriodPlan): number[] {
   return finishNow(listPeriodsInSlices(plan));
 }
 
-/** The same in slices, because the offsets of a zone take long. */
+/** Like `listPeriods`, but yields regularly, because computing the offsets of a time zone is slow. */
 export function* listPeriodsInSlices({ fromMs, toMs, every, zone = 'UTC' }: PeriodPlan): Sliced<number[]> {
   const offsetAt = openZone(zone);
   if (!(Math.abs(fromMs) <= timeMsMax && Math.abs(toMs) <= timeMsMax)) {
@@ -48,7 +57,7 @@ export function* listPeriodsInSlices({ fromMs, toMs, every, zone = 'UTC' }: Peri
   return Array.from({ length }, (_, at) => firstMs + at * every);
 }
 
-/** The number of items of a rising list that are before a time. */
+/** Counts the items of an ascending list that are before `timeMs`. */
 export function countBefore(timesMs: readonly number[], timeMs: number): number {
   let low = 0;
   let high = timesMs.length;
@@ -60,7 +69,7 @@ export function countBefore(timesMs: readonly number[], timeMs: number): number 
   return low;
 }
 
-/** The index of the period that a time belongs to; -1 before the first one. */
+/** The index of the period that contains a time, or -1 before the first period. */
 export function findPeriod(startsMs: readonly number[], timeMs: number): number {
   const before = countBefore(startsMs, timeMs);
   return startsMs[before] === timeMs ? before : before - 1;
@@ -89,7 +98,7 @@ function checkCount(count: number, countMax: number): void {
 const calendarPeriodsPerSlice = 128;
 const meanDays = { day: 1, week: 7, month: 30.436875 } as const;
 
-/** A day is the number of a local date since 1970. */
+/** Lists the starts of local days, weeks or months. A `day` is a local date, counted in days since 1970. */
 function* listCalendarPeriods(fromMs: number, toMs: number, unit: CalendarUnit, offsetAt: Offsets): Sliced<number[]> {
   checkCount(Math.ceil((toMs - fromMs) / dayMs / meanDays[unit]), historyLimits.calendarPeriodsMax);
   const startsMs: number[] = [];
@@ -97,7 +106,8 @@ function* listCalendarPeriods(fromMs: number, toMs: number, unit: CalendarUnit, 
   for (; ; day = firstDayOf(unit, day + Math.ceil(meanDays[unit]))) {
     const startMs = startOfDay(day, offsetAt);
     if (startMs >= toMs) return startsMs;
-    // A zone can skip a whole day. And after midnight its clocks can go back to the day before, whose period has ended.
+    // A zone can skip a whole day. Its clocks can also go back across midnight, to a day whose period has already
+    // ended.
     if (startMs <= fromMs || startMs === startsMs.at(-1)) startsMs.pop();
     if (startsMs.push(startMs) % calendarPeriodsPerSlice === 0) yield;
   }

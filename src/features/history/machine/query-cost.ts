@@ -1,37 +1,49 @@
 import { ClusterError } from '../../../base/errors.js';
 
-/** What one question for aggregates may cost. */
+/** Limits on the cost of one aggregate query. */
 export const historyLimits = {
-  /** A month of minutes fits. */
+  /** Periods of a fixed length. Enough for a month of minutes. */
   periodsMax: 50_000,
-  /** Days, weeks or months. Each needs the offset of the zone, which is slow to get. Ten years of days fit. */
+  /**
+   * Days, weeks or months, enough for ten years of days. Each needs the offset of the time zone, which is slow to
+   * compute.
+   */
   calendarPeriodsMax: 4000,
-  /** A series counts once for each aggregate. */
+  /** Series times aggregates. */
   seriesMax: 100_000,
   /** Periods times series times aggregates. */
   valuesMax: 1_000_000,
   /** Bytes of readings and hourly summaries that the embedded store reads. */
   scanBytesMax: 268_435_456,
-  /** Properties whose last number the embedded store remembers for `increase`, in one group of devices. */
+  /** Properties whose last number the embedded store tracks for `increase`, in one group of devices. */
   metersMax: 1_000_000,
-  /** Single readings that are read for the aggregates over time. Beyond it, summaries give an estimate, and the answer has a note. */
+  /**
+   * Single readings that are read for time-weighted aggregates and percentiles. Beyond the limit, summaries give an
+   * estimate, and the result has a note.
+   */
   singleReadingsMax: 5_000_000,
-  /** The same for meters that fall. It is lower, because `increase` is also asked of properties that are no meters. */
+  /**
+   * Single readings that are read for meters that fall. The limit is lower, because `increase` is also requested for
+   * properties that are not meters.
+   */
   meterReadingsMax: 1_000_000,
-  /** Readings times percentiles. They are sorted in one step. */
+  /** Readings times percentiles. The readings are sorted synchronously. */
   percentileReadingsMax: 500_000,
-  /** Characters of the texts in an answer. With three bytes for each, the answer still fits into a message. */
+  /** Total characters of the strings in a result. At three bytes each, the result still fits into a message. */
   textLengthMax: 10_000_000,
 } as const;
 
-/** The size of an answer. */
+/** The size of a query result. */
 export interface AnswerCost {
   readonly periods: number;
   readonly series: number;
   readonly aggregates: number;
 }
 
-/** Throws `too-large`, with what to change. `ownMax` is a lower limit of values that the caller has. */
+/**
+ * Throws `too-large` if a result has too many series or values. With `ownMax`, the caller can lower the limit on
+ * values.
+ */
 export function checkAnswerCost({ periods, series, aggregates }: AnswerCost, ownMax = Infinity): void {
   const { seriesMax } = historyLimits;
   const valuesMax = Math.min(historyLimits.valuesMax, ownMax);
@@ -52,7 +64,7 @@ export function checkAnswerCost({ periods, series, aggregates }: AnswerCost, own
   );
 }
 
-/** Throws `too-large`, with what to change. */
+/** Throws `too-large` if the strings of a result are too long in total. */
 export function checkTextLength(length: number): void {
   const { textLengthMax } = historyLimits;
   if (length <= textLengthMax) return;
@@ -63,7 +75,7 @@ export function checkTextLength(length: number): void {
   );
 }
 
-/** Throws `too-large`, with what to change. */
+/** Throws `too-large` if `increase` has to track too many meters at the same time. */
 export function checkMeters(meters: number, devices: number): void {
   const { metersMax } = historyLimits;
   if (meters <= metersMax) return;
@@ -72,7 +84,7 @@ export function checkMeters(meters: number, devices: number): void {
   throw new ClusterError('too-large', `\`increase\` needs ${size}: ${remedy}`);
 }
 
-/** Throws `too-large`, with what to change. */
+/** Throws `too-large` if percentiles need too many readings. */
 export function checkPercentileReadings(readings: number): void {
   const { percentileReadingsMax } = historyLimits;
   if (readings <= percentileReadingsMax) return;
@@ -83,13 +95,13 @@ export function checkPercentileReadings(readings: number): void {
   );
 }
 
-/** The bytes that a question would read. */
+/** The bytes that a query would read. */
 export interface ScanCost {
   readonly readingBytes: number;
   readonly hourBytes: number;
 }
 
-/** Throws `too-large`, with what to change. */
+/** Throws `too-large` if a query would read too many bytes. */
 export function checkScanCost({ readingBytes, hourBytes }: ScanCost): void {
   const { scanBytesMax } = historyLimits;
   if (readingBytes + hourBytes <= scanBytesMax) return;

@@ -5,18 +5,18 @@ import { findDoubtful, MeterCounter } from './meter-counter.js';
 import { periodOf, SeriesResults } from './series-results.js';
 import { startSummary, type Summary } from './summary.js';
 
-/** The kinds of aggregates that the summary of a period does not give. */
+/** What the requested aggregates need beyond the summary of each period. */
 export interface SeriesNeeds {
+  /** The corrected increase of a meter. */
   readonly meter: boolean;
-  /** The last reading of each period, and of the time before. */
+  /** The last reading of each period, and the last one before the range. */
   readonly held: boolean;
-  /** Also each change within the periods. */
+  /** Every change of the value within the periods. */
   readonly changes: boolean;
-  /** How many percentiles need the readings. */
+  /** The number of requested percentiles, which need all readings. */
   readonly percentiles: number;
 }
 
-/** What these aggregates need. */
 export function toNeeds(aggregates: readonly HistoryAggregate[]): SeriesNeeds {
   const changes = aggregates.some((name) => name === 'timeMean' || name === 'integral' || name === 'hoursInState');
   return {
@@ -27,7 +27,9 @@ export function toNeeds(aggregates: readonly HistoryAggregate[]): SeriesNeeds {
   };
 }
 
-/** Calculates those aggregates for one property of one device. */
+/**
+ * Calculates the aggregates that cannot be derived from the summary of a period alone, for one property of one device.
+ */
 export class SeriesCalculator {
   readonly #plan: HeldPlan;
   readonly #needs: SeriesNeeds;
@@ -43,7 +45,7 @@ export class SeriesCalculator {
     this.#held = needs.held ? new HeldValue(plan, this.#results) : undefined;
   }
 
-  /** False if a summary in the range had to stand for its readings. */
+  /** False if a summary in the range was used where its single readings were needed. */
   get isExact(): boolean {
     return this.#isExact;
   }
@@ -58,7 +60,10 @@ export class SeriesCalculator {
     return this.#meter?.wasSteady(side) ?? true;
   }
 
-  /** Of these summaries, which are in the order of time, those that say too little. Shorter ones or their readings should be added instead. */
+  /**
+   * Finds the summaries that are too coarse, and should be replaced by shorter summaries or single readings. The input
+   * must be in time order.
+   */
   findCoarse(summaries: readonly Summary[]): ReadonlySet<Summary> {
     const { meter, changes, percentiles: sorts } = this.#needs;
     const coarse = meter ? findDoubtful(summaries) : new Set<Summary>();
@@ -71,7 +76,7 @@ export class SeriesCalculator {
     return coarse;
   }
 
-  /** Adds single readings and summaries in the order of time. */
+  /** Adds a summary, which may be that of a single reading. Calls must be in time order. */
   add(summary: Summary): void {
     if (summary.count === 2) {
       this.add(startSummary(summary.firstMs, summary.first));
@@ -92,6 +97,10 @@ export class SeriesCalculator {
     return lastMs >= this.#plan.fromMs && firstMs < this.#plan.toMs;
   }
 
+  /**
+   * Collects the readings of a summary for percentiles. Returns false if they differ, because their values are then
+   * unknown.
+   */
   #list({ firstMs, numbers, min, max }: Summary): boolean {
     if (numbers === 0 || firstMs < this.#plan.fromMs || firstMs >= this.#plan.toMs) return true;
     const period = periodOf(this.#plan, firstMs);

@@ -3,18 +3,20 @@ import { findPeriod } from './periods.js';
 /** A range, and the starts of its periods. */
 export interface Periods {
   readonly fromMs: number;
-  /** Not included. */
+  /** Exclusive. */
   readonly toMs: number;
   readonly startsMs: readonly number[];
 }
 
-/** The index of the period of a time. It is -1 before the range, and the number of periods after it. */
+/**
+ * The index of the period that contains a time. Returns -1 before the range, and the number of periods after the range.
+ */
 export function periodOf({ fromMs, toMs, startsMs }: Periods, timeMs: number): number {
   if (timeMs < fromMs) return -1;
   return timeMs < toMs ? findPeriod(startsMs, timeMs) : startsMs.length;
 }
 
-/** A number for some periods, which are added in their order. */
+/** A sparse list of amounts by period. Amounts must be added in the order of their periods. */
 export class Amounts {
   readonly periods: number[] = [];
   readonly amounts: number[] = [];
@@ -29,7 +31,7 @@ export class Amounts {
     this.amounts.push(amount);
   }
 
-  /** Takes back what was added last, from as many periods as it lies in. */
+  /** Subtracts an amount that was added last, going back through as many periods as necessary. */
   takeBack(amount: number): void {
     for (let at = this.amounts.length - 1, rest = amount; at >= 0 && rest > 0; at -= 1) {
       const had = this.amounts[at] ?? 0;
@@ -40,14 +42,14 @@ export class Amounts {
   }
 }
 
-/** What follows from the course of one property of one device, and not from each period alone. */
+/** The aggregates of one series that depend on the sequence of its readings, and not on each period alone. */
 export class SeriesResults {
   readonly increase = new Amounts();
   readonly integral = new Amounts();
-  /** The time in which it had a number. */
+  /** The hours during which the series had a numeric value. */
   readonly hours = new Amounts();
   readonly hoursInState = new Amounts();
   readonly sumOfLast = new Amounts();
-  /** For percentiles, by period. `NaN` stands for readings that are not known. */
+  /** The readings of each period, for percentiles. `NaN` stands for unknown readings. */
   readonly numbers = new Map<number, number[]>();
 }

@@ -1,13 +1,18 @@
 import type { Summary } from './summary.js';
 
-/** A meter judges a reading by its last two steps. */
+/** Number of previous steps that a meter uses to classify a reading. */
 export const stepsKnown = 2;
-/** Wrong readings that rise are recognized if they are fewer than these. */
+/**
+ * Length of the run that makes a meter steady. A rising sequence of wrong readings is recognized only if it is shorter.
+ */
 export const steadyReadings = 16;
 
 /**
- * The last readings of a meter, as far as they are above 0 and do not fall. A meter that is steady forgets what came before, so no
- * judgement reaches across such a run, and all questions that read from one run to the next judge alike (decision 105).
+ * Tracks the current run of a meter's readings that are positive and non-decreasing. The meter is *steady* when the run
+ * has `steadyReadings` readings and has risen.
+ *
+ * A steady meter forgets its earlier state, so no correction reaches across such a run. All queries that read from one
+ * run to the next therefore classify the readings between them in the same way (decision 105).
  */
 export class SteadyRun {
   #count = 0;
@@ -18,19 +23,19 @@ export class SteadyRun {
     return this.#last;
   }
 
-  /** Says whether the meter is steady, and stays so with this reading. */
+  /** Whether the meter is steady, and remains so with this reading. */
   isSteadyAt(reading: number | bigint): boolean {
     return this.#count >= steadyReadings && this.#first < this.#last && reading >= this.#last;
   }
 
-  /** Adds readings that do not fall, and that end with this one. */
+  /** Adds `count` non-decreasing readings, the last of which is `reading`. */
   add(reading: number | bigint, count = 1): void {
     if (this.#count === 0 || reading < this.#last) [this.#count, this.#first] = [0, reading];
     if (reading > 0) this.#count += count;
     this.#last = reading;
   }
 
-  /** It counts no more than the single readings would. */
+  /** Adds a summary conservatively: the run never gets longer than it would with the single readings. */
   addSummary(summary: Summary): void {
     if (!isRising(summary)) return this.end();
     this.add(summary.firstNumber);
@@ -42,7 +47,10 @@ export class SteadyRun {
   }
 }
 
-/** Says whether the summaries show a steady meter and two further steps. Its state is then the same, whatever came before them. */
+/**
+ * Whether the summaries contain a steady run and two further steps. The meter's state is then independent of all
+ * earlier readings.
+ */
 export function showsSteadyMeter(summaries: readonly Summary[]): boolean {
   const run = new SteadyRun();
   let steps = 0;
@@ -57,20 +65,20 @@ export function showsSteadyMeter(summaries: readonly Summary[]): boolean {
   return false;
 }
 
-/** Says whether all numbers of a summary are above 0, and none is below the one before. */
+/** Whether the numbers of a summary are positive and non-decreasing. */
 export function isRising(summary: Summary): boolean {
   return summary.min > 0 && !falls(summary);
 }
 
-/** Says whether a number of a summary is below the one before. */
+/** Whether any number of a summary is lower than its predecessor. */
 export function falls(summary: Summary): boolean {
   const { min, max, firstNumber, lastNumber } = summary;
   if (min < firstNumber || max > lastNumber) return true;
-  // The margin is for the rounding of the sum.
+  // The margin allows for rounding errors in the sum.
   return min < max && Math.abs(sumFallen(summary)) > 1e-9 * Math.max(Math.abs(Number(min)), Math.abs(Number(max)));
 }
 
-/** See `Summary.increase`. */
+/** The sum of the numbers from which the meter fell within a summary. See `Summary.increase`. */
 export function sumFallen({ increase, firstNumber, lastNumber }: Summary): number {
   return increase - (Number(lastNumber) - Number(firstNumber));
 }

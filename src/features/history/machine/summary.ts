@@ -1,38 +1,53 @@
 import type { HistoryValue } from '../api/history-data.js';
 
-/** All that the aggregates need of the readings of one property of one device in a period. Summaries of neighbours can be joined. */
+/**
+ * Statistics of the readings of one property of one device in a period, from which aggregates are computed. Adjacent
+ * summaries can be joined.
+ */
 export interface Summary {
-  /** Readings of every type; at least 1. */
+  /** Number of readings of any type; at least 1. */
   count: number;
   first: HistoryValue;
   firstMs: number;
   last: HistoryValue;
   lastMs: number;
-  /** Readings that count as numbers: numbers, long integers, and booleans as 0 and 1. The fields below mean nothing while it is 0. */
+  /**
+   * Number of numeric readings: numbers, long integers, and booleans as 0 and 1. While it is 0, the fields below are
+   * meaningless.
+   */
   numbers: number;
   min: number | bigint;
   max: number | bigint;
   sum: number;
   firstNumber: number | bigint;
   lastNumber: number | bigint;
-  /** The sum of `meterStep` from `firstNumber` to `lastNumber`. It exceeds their difference by each number that the next one fell from. */
+  /**
+   * The sum of `meterStep` from `firstNumber` to `lastNumber`. It exceeds their difference by the sum of the numbers
+   * that preceded a fall.
+   */
   increase: number;
 }
 
-/** This text among the readings of a meter says that the next number comes from another meter, so the step to it is no use. */
+/**
+ * Marker among the readings of a meter. The next number comes from a different meter, so the step to it does not count
+ * as consumption.
+ */
 export const replacedText = 'meter replaced';
 
-/** The number that a reading counts as. `undefined` for a text. */
+/** The numeric value of a reading, or `undefined` for a string. */
 export function valueToNumber(value: HistoryValue): number | bigint | undefined {
   if (typeof value === 'boolean') return value ? 1 : 0;
   return typeof value === 'string' ? undefined : value;
 }
 
-/** The step between two readings, if every fall is a new start at 0. Stored summaries and databases count so; `MeterCounter` corrects them. */
+/**
+ * The increase between two readings, assuming that every fall is a restart at 0. Stored summaries and databases use
+ * this rule; `MeterCounter` corrects their results.
+ */
 export function meterStep(before: number | bigint, after: number | bigint): number {
   if (after < before) return Number(after);
   if (typeof before === 'number' && typeof after === 'number') return after - before;
-  // Long integers lose their last digits as numbers, and those are the step.
+  // Converting long integers to `number` would drop the low digits, which make up the step.
   return isWhole(before) && isWhole(after) ? Number(BigInt(after) - BigInt(before)) : Number(after) - Number(before);
 }
 
@@ -81,7 +96,7 @@ export function addToSummary(summary: Summary, timeMs: number, value: HistoryVal
   summary.numbers += 1;
 }
 
-/** The summary of the readings from `start` to before `end`, which are at least one. */
+/** Summarizes the readings from index `start` to `end` (exclusive). The range must not be empty. */
 export function summarizeRange(
   readings: { readonly timesMs: readonly number[]; readonly values: readonly HistoryValue[] },
   start: number,

@@ -13,7 +13,7 @@ import type { Asking } from './choose-devices.js';
 import { feedSeries, requestReadings, type SeriesSource } from './feed-series.js';
 import { isTooUnsteady, lookAround, type LookPlan, openSeries, type Series, type SeriesTable } from './look-around.js';
 
-/** A question for aggregates. */
+/** A validated aggregate query. */
 export interface AggregatePlan extends Omit<StoreQuery, 'devices'>, HeldPlan, Pick<PeriodPlan, 'every' | 'zone'> {
   readonly fill: HistoryFill;
 }
@@ -21,17 +21,30 @@ export interface AggregatePlan extends Omit<StoreQuery, 'devices'>, HeldPlan, Pi
 type ReaderAsking = Pick<Asking, 'cancel' | 'promised' | 'pause' | 'notes'>;
 
 const dayMs = 24 * hourMs;
-/** The heap of a summary without its texts, and of a series. */
+/** Estimated heap size of a summary without its strings, and of a series. */
 const [summaryBytes, seriesBytes] = [200, 500];
-/** If their summaries take more of the heap, fewer devices are read together. */
+/**
+ * Target heap size of the summaries of one batch of devices. If a batch exceeds it, fewer devices are read together.
+ */
 const partBytes = 20_000_000;
-/** What one device may take. The summaries of the largest answer fit. */
+/**
+ * Hard limit on buffered summaries, which a single device may reach. Enough for the summaries of the largest result.
+ */
 const heldBytesMax = 256_000_000;
 const devicesAtOnce = 1024;
 
 /**
- * Reads what one question needs from its stores. It asks them only for summaries and readings, so all stores give the same answers, also
- * those on nodes of an earlier release.
+ * Reads the data of one aggregate query from its stores, and adds it to an `AnswerBuilder`. `HistoryAnswers` creates
+ * one per query. It requests only summaries and readings, so all stores give the same results, including those on nodes
+ * of an earlier release.
+ *
+ * Aggregates that follow from the summary of a period are streamed straight into the builder. For the others, and for
+ * filling gaps, it processes the devices in batches that fit into memory:
+ * 1. It collects the summaries in the range (`#collect`).
+ * 2. It searches for the readings around the range that affect the result (`#lookAround`).
+ * 3. It runs a `SeriesCalculator` for each series, and fetches finer data where a summary is too coarse (`#add`).
+ *
+ * Fetching finer data has a budget. When that is used up, the query does not fail: its result has estimates and a note.
  */
 export class AggregateReader {
   readonly #plan: AggregatePlan;
@@ -39,12 +52,16 @@ export class AggregateReader {
   readonly #builder: AnswerBuilder;
   readonly #groupOf: (device: string) => string;
   readonly #needs: SeriesNeeds;
+  /** Whether any aggregate needs a `SeriesCalculator`. */
   readonly #calculates: boolean;
   readonly #fill: LookPlan['fill'];
-  /** The single readings that the question may read. */
+  /** Number of single readings that the query may read. */
   readonly #budget: number;
+  /** The part of the budget that is used, in readings. Requests and hourly summaries are converted to readings. */
   #spent = 0;
+  /** Readings times percentiles, summed over all series so far. */
   #percentileReadings = 0;
+  /** Estimated heap size of the summaries that are buffered for the current batch. */
   #heldBytes = 0;
 
   constructor(plan: AggregatePlan, asking: ReaderAsking, builder: AnswerBuilder, groupOf: (device: string) => string) {
@@ -61,12 +78,12 @@ export class AggregateReader {
     this.#budget = historyLimits[needs.changes || needs.percentiles > 0 ? 'singleReadingsMax' : 'meterReadingsMax'];
   }
 
-  /** About the memory of the answer, and of the summaries that wait for it. */
+  /** Estimated heap size of the result and of the buffered summaries. */
   get heapBytes(): number {
     return this.#builder.heapBytes + this.#heldBytes;
   }
 
-  /** Adds these devices of a store to the answer. */
+  /** Reads these devices from a store, and adds them to the result. */
   async read(store: NamedStore, devices: readonly string[]): Promise<void> {
     const plain = this.#open(store);
     const { fromMs, toMs, properties, startsMs } = this.#plan;
@@ -85,7 +102,7 @@ export class AggregateReader {
       devicesAtOnce,
       Math.ceil(partBytes / summaryBytes / 2 / startsMs.length / (properties?.length ?? 1)),
     );
-    // A store refuses a question that is too large before its first batch, but only if it sees all of it.
+    // A store rejects an oversized query before its first batch, but only if it sees the whole query.
     if (devices.length > step) for await (const _ of plain.summarize(query)) break;
     for (let at = 0; at < devices.length;) {
       const some = devices.slice(at, at + step);
@@ -114,7 +131,8 @@ export class AggregateReader {
       readingsFromMs: nowMs - store.keepMs - dayMs,
       spend: (readings, what) => {
         const cost = readings + requestReadings;
-        // Hours get the larger limit in every question: without them, a counter that begins each day at 0 seems to stand still.
+        // Hourly summaries always get the larger limit: without them, a counter that resets each day would seem to
+        // stand still.
         const isAffordable = this.#spent + cost <= (what === 'hours' ? historyLimits.singleReadingsMax : this.#budget);
         if (isAffordable) this.#spent += cost;
         else notes.add(tooManyNote);
@@ -135,7 +153,7 @@ export class AggregateReader {
     }
   }
 
-  /** `undefined` if several devices have too many summaries. */
+  /** Reads the summaries of a batch. Returns `undefined` if they exceed `partBytes` and the batch can be split. */
   async #collect(source: SeriesSource, query: Omit<StoreQuery, 'aggregates'>): Promise<SeriesTable | undefined> {
     const table: SeriesTable = new Map(query.devices.map((device) => [device, new Map()]));
     for await (const items of source.summarize(query)) {
@@ -195,7 +213,10 @@ export class AggregateReader {
     this.#asking.notes.add(`${kept}, so ${estimated} for earlier hours`);
   }
 
-  /** A gap at the start gets what it would get in a longer range: the aggregate of the last period that has readings. */
+  /**
+   * Passes the last non-empty period before the range to the builder, so that a gap at the start is filled as it would
+   * be in a longer range.
+   */
   async #addPeriodsBefore(source: SeriesSource, table: SeriesTable): Promise<void> {
     const { every, zone, aggregates, fromMs, properties } = this.#plan;
     const needsPeriod = aggregates.some((name) => name !== 'last' && filledFromBefore.has(name));

@@ -9,7 +9,7 @@ export interface HistoryRow extends Readonly<Partial<Record<HistoryAggregate, Hi
   readonly property: string;
 }
 
-/** An answer as a table, by time. Tools that draw several series from one table need this order. */
+/** Converts a query result to rows in time order. Tools that plot several series from one table need this order. */
 export function* answerToRows({ timesMs, series }: HistoryAnswer): Generator<HistoryRow> {
   for (const [at, timeMs] of timesMs.entries()) {
     for (const { group, property, values } of series) {
@@ -25,7 +25,7 @@ export function* answerToRows({ timesMs, series }: HistoryAnswer): Generator<His
 
 const rowsPerSlice = 4096;
 
-/** The same as a list. */
+/** Collects the rows of `answerToRows` in a list, and yields regularly. */
 export function* listRowsInSlices(answer: HistoryAnswer): Sliced<HistoryRow[]> {
   const rows: HistoryRow[] = [];
   for (const row of answerToRows(answer)) if (rows.push(row) % rowsPerSlice === 0) yield;

@@ -17,7 +17,7 @@ import {
   tooHeavyText,
 } from '../intake/reading-limits.js';
 
-/** A point as stores get it. Throws `invalid-value`. */
+/** Validates a point, and normalizes it for the stores. Throws `invalid-value`. */
 export function checkPoint(given: unknown): HistoryPoint {
   const device = toName(readField(given, 'device'));
   const [timeMs, properties] = [readField(given, 'timeMs'), readField(given, 'properties')];
@@ -33,14 +33,14 @@ export function checkPoint(given: unknown): HistoryPoint {
   return { device, timeMs, properties: Object.fromEntries(readings) };
 }
 
-/** Throws `invalid-value` if the history would delete the point at once. */
+/** Throws `invalid-value` if the point is older than the retention of the history. */
 export function checkAge({ timeMs }: HistoryPoint, { name, keepMs }: NamedStore, nowMs: number): void {
   if (timeMs >= nowMs - keepMs) return;
   const kept = `history ${name} keeps readings for ${durationToText(keepMs)}`;
   throw invalid(`${timeToText(timeMs)} is too old, because ${kept}: give it a longer keep`);
 }
 
-/** About the characters of a point as JSON. */
+/** Estimates the length of a point as JSON, in characters. */
 export function weighPoint({ device, properties }: HistoryPoint): number {
   let weight = device.length + 50;
   for (const path in properties) {
@@ -50,7 +50,10 @@ export function weighPoint({ device, properties }: HistoryPoint): number {
   return weight;
 }
 
-/** The keys of a point are paths already. Objects and lists below them are read like those of a report. It stops behind the limit. */
+/**
+ * Flattens the properties of a point. Its keys are already paths; nested objects and lists are flattened as in a
+ * report. Stops once the limit on readings is exceeded.
+ */
 function toReadings(fields: readonly (readonly [string, unknown])[]): [string, HistoryValue][] {
   const readings: [string, HistoryValue][] = [];
   for (const [path, value] of fields) {

@@ -9,7 +9,7 @@ import { nameToRef, toName } from '../../devices/api/device-names.js';
 import type { HistoryStores, NamedStore, StoreCompleteness } from '../history-store.js';
 import type { AskedRange } from './questions.js';
 
-/** What a question uses while it runs. */
+/** The dependencies and the mutable state of one running query. */
 export interface Asking {
   readonly stores: HistoryStores;
   readonly listDirectory: (query: DeviceQuery & { readonly scope?: readonly string[] }) => Promise<DevicePage>;
@@ -19,35 +19,35 @@ export interface Asking {
     change: (latest: readonly LastValue[]) => Promise<readonly LastValue[]>,
   ) => Promise<void>;
   readonly cancel: CancelToken;
-  /** Lets the node do other work. Throws `cancelled` when nobody waits for the answer. */
+  /** Yields to other work on the node. Throws `cancelled` if the query was cancelled. */
   readonly pause: () => Promise<void>;
-  /** What the answer lacks. */
+  /** Notes that explain where the result is incomplete or estimated. */
   readonly notes: Set<string>;
-  /** What each store has said about its part of the answer, by its name. */
+  /** The completeness that each store has reported for this query, by the name of the store. */
   readonly promised: Map<string, StoreCompleteness>;
 }
 
-/** The fields that choose devices. */
+/** The fields of a query that select devices. */
 export type AskedDevices = Partial<Omit<AskedRange, 'from' | 'to' | 'zone'>>;
 
-/** Devices whose history is in one store, sorted. */
+/** A sorted list of devices whose history is in the same store. */
 export interface StorePart {
   readonly store: NamedStore;
   readonly devices: readonly string[];
 }
 
-/** The devices of a question. */
+/** The devices that a query has selected. */
 export interface ChosenDevices {
-  /** In the order of their devices. A store can have several parts. */
+  /** The devices in sorted order, split wherever the store changes. A store can therefore have several parts. */
   readonly parts: readonly StorePart[];
-  /** Empty unless the question needs labels. */
+  /** Labels by device. Empty unless the query needs them. */
   readonly labels: ReadonlyMap<string, Labels>;
 }
 
-/** The devices that one question may select. */
+/** Maximum number of devices that one query may select. */
 export const devicesMax = 200_000;
 
-/** The histories that can have answers. Throws `not-found` if there is none. */
+/** Selects the stores that a query has to read. Throws `not-found` if there is none. */
 export function chooseStores(stores: HistoryStores, asked: AskedDevices): readonly NamedStore[] {
   const { tenant, history, product, devices } = asked;
   const all = stores.list(tenant);
@@ -73,13 +73,16 @@ export function requireStore(stores: HistoryStores, product: string): NamedStore
   throw new ClusterError('not-found', `product ${product} has no history: name it in a document of the kind history`);
 }
 
-/** Says whether a question names no devices, and its caller may see all. */
+/** Whether a query has no device filter, and its caller may see all devices. */
 export function choosesAll({ product, devices, labels = {}, parent, scope, tenant }: AskedDevices): boolean {
   const isFiltered = (product ?? devices ?? parent) !== undefined || Object.keys(labels).length > 0;
   return !isFiltered && (scope?.includes(toClusterName(tenant, '*')) ?? true);
 }
 
-/** Finds the devices that a question selects and its caller may see. Rejects with `unauthorized` if it names another one. */
+/**
+ * Finds the devices that a query selects and its caller may see. Rejects with `unauthorized` if the query names a
+ * device outside its scope.
+ */
 export async function chooseDevices(asking: Asking, asked: AskedDevices, needsLabels = false): Promise<ChosenDevices> {
   const { scope } = asked;
   const named = asked.devices?.map(toName);
@@ -110,7 +113,7 @@ async function toParts(asking: Asking, asked: AskedDevices, devices: readonly st
   return parts;
 }
 
-/** Rejects with `unauthorized` unless the scope has all these devices. */
+/** Rejects with `unauthorized` unless all these devices are in the scope. */
 export async function requireDevices(
   asking: Asking,
   scope: readonly string[] | undefined,
@@ -127,7 +130,7 @@ export async function requireDevices(
   }
 }
 
-/** The product of a device, by the name that the cluster has for it. */
+/** The cluster-wide name of a device's product. */
 export function productOf(device: string): string {
   return nameToRef(device).product;
 }
@@ -176,7 +179,7 @@ async function listStored(
   return found;
 }
 
-/** Says that a product has readings in a history that no longer records it. */
+/** Creates the note that a product has readings in a history that no longer records it. */
 export function toMovedNote({ name }: NamedStore, product: string): string {
   return `history ${name} has earlier data of product ${product}: name that history to read it`;
 }

@@ -7,7 +7,10 @@ import type { TimeRange } from './questions.js';
 
 const notesMax = 20;
 
-/** Waits until the stores have what they can get, and gives the time until which all are complete. It comes before all reading. */
+/**
+ * Waits until the stores have caught up as far as they can, and returns the time up to which all are complete. Must be
+ * called before a query reads anything.
+ */
 export async function catchUp(
   { cancel, notes, promised }: Asking,
   stores: readonly NamedStore[],
@@ -25,7 +28,7 @@ export async function catchUp(
   return answers.length === 0 ? nowMs : Math.min(...answers.map(({ completeUntilMs }) => completeUntilMs));
 }
 
-/** Notes that a range begins before the oldest time that a history keeps. */
+/** Adds a note if a range begins before the retention period of a history. */
 export function noteAge(notes: Set<string>, store: NamedStore, what: 'readings' | 'summaries', ageMs: number): void {
   const keptMs = what === 'readings' ? store.keepMs : store.keepSummariesMs;
   if (ageMs <= keptMs) return;
@@ -33,7 +36,10 @@ export function noteAge(notes: Set<string>, store: NamedStore, what: 'readings' 
   notes.add(`history ${store.name} keeps ${kept} for ${durationToText(keptMs)}, and the range begins earlier`);
 }
 
-/** Notes that a period begins or ends inside an hour of which only the summary is left. The first period begins with the range. */
+/**
+ * Adds a note if a period begins or ends inside an hour whose single readings have expired. The first period begins
+ * with the range.
+ */
 export function noteCutHours(
   notes: Set<string>,
   store: NamedStore,
@@ -43,14 +49,14 @@ export function noteCutHours(
   const keptFromMs = nowMs - store.keepMs;
   const isCut = (timeMs: number): boolean =>
     timeMs % hourMs !== 0 && timeMs < keptFromMs && timeMs >= nowMs - store.keepSummariesMs;
-  // A range such as the last 90 days nearly always begins inside an hour, and that is worth no note.
+  // A range such as the last 90 days nearly always begins inside an hour, which does not deserve a note.
   const endsMs = toMs < keptFromMs ? [fromMs, toMs] : [];
   if (!endsMs.some(isCut) && !startsMs.slice(1).some(isCut)) return;
   const kept = `history ${store.name} keeps only hourly summaries of what is older than ${durationToText(store.keepMs)}`;
   notes.add(`${kept}, and an hour then counts for one period: choose periods that are whole hours in UTC`);
 }
 
-/** The fields of an answer that say what it lacks. */
+/** Builds the fields of a result that describe how complete it is. */
 export function toCompleteness(completeUntilMs: number, notes: ReadonlySet<string>): HistoryCompleteness {
   const shown = [...notes].slice(0, notesMax);
   if (notes.size > notesMax) shown.push(`and ${notes.size - notesMax} more notes`);

@@ -7,10 +7,13 @@ import type { Summary } from '../machine/summary.js';
 import type { Asking } from './choose-devices.js';
 import { nestReadings } from './nest-readings.js';
 
-/** The last reading of each path before the deleted ones. */
+/** For each path, the last reading before the deleted range. */
 type Earlier = ReadonlyMap<string, Pick<Summary, 'last' | 'lastMs'>>;
 
-/** What replaces the latest values whose readings were deleted: the reading before the range, or else no value. */
+/**
+ * Returns replacements for the latest values whose readings were deleted. Each has the last reading before the range,
+ * or else no value.
+ */
 export async function correctLatest(
   { cancel }: Asking,
   store: NamedStore,
@@ -38,10 +41,13 @@ export async function correctLatest(
   return stale.map((one) => toReplacement(one, earlier, isDeleted));
 }
 
-/** It sorts directly after the deleted value, because a node may still have a copy of that, and a newer report must win. */
+/**
+ * Builds the replacement of a deleted latest value. It sorts directly after that value, so that it wins on any node
+ * that still has the value, and loses to a newer report.
+ */
 function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: string) => boolean): LastValue {
   const [name, timeMs, value, , order] = stale;
-  // Without a connection only the time decides, so an earlier reading could not take its place.
+  // If the connection is unknown, values are ordered by time alone, so an earlier reading could not replace this one.
   const isOrdered = order !== undefined && order[0] > 0;
   const restore = (path: string, own: unknown): unknown => {
     if (hasFields(own)) {
@@ -63,12 +69,16 @@ function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: str
   return toLastValue(name, restore(keyToPath(name), value), false, place);
 }
 
-/** The time in the history. A latest value rounds the time of its device up, but never into the future. A replacement keeps the order of another reading. */
+/**
+ * The time under which the history has stored a latest value. The value's own time is the device's time, rounded up but
+ * never into the future. A replacement (fractional `arrival`) has the order of another reading, so its own time is
+ * used.
+ */
 function toReadingMs({ 1: timeMs, 4: order }: LastValue): number {
   return (Number.isInteger(order?.[1]) ? order?.[3] : undefined) ?? timeMs;
 }
 
-/** Halfway to the next report of the connection. */
+/** An order that is halfway between this one and the next report of the connection. */
 function toNextOrder([connection, arrival, ...times]: ReportOrder): ReportOrder {
   return [connection, (arrival + Math.floor(arrival) + 1) / 2, ...times];
 }

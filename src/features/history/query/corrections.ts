@@ -1,4 +1,7 @@
-/** Deletes readings and moves histories. What is allowed is decided here, above the stores. */
+/**
+ * Deletes readings, and moves the history of one device to another. These operations are validated here, and not in the
+ * stores.
+ */
 import { boolean, data, fields, list, text } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
 import { timeToText } from '../../../base/date-text.js';
@@ -13,14 +16,14 @@ import { type AskedDevices, type Asking, chooseStores, productOf, requireDevices
 import { correctLatest } from './correct-latest.js';
 import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './questions.js';
 
-/** How many readings a range has, and when. */
+/** The number of readings in a range, and the times of the first and the last. */
 interface Extent {
   readings: number;
   firstMs: number;
   lastMs: number;
   /** The properties that have numbers. */
   readonly counted: Set<string>;
-  /** The properties that end with `replacedText`, as after a move that has failed. */
+  /** The properties whose last reading is `replacedText`, for example after a failed move. */
   readonly marked: Set<string>;
 }
 
@@ -35,11 +38,11 @@ const moveFields = fields({
 });
 const always = { fromMs: 0, toMs: readingLimits.timeMsMax, properties: undefined };
 
-/** See `History.removeRange`. */
+/** Implements `History.removeRange`. */
 export async function removeRange(given: unknown, asking: Asking, nowMs: number): Promise<HistoryCorrected> {
   const asked = read(rangeFields, given ?? {}, { of: 'removeRange' });
   const device = toName(asked.device);
-  // The default range of a question must not decide what is deleted.
+  // Both ends must be explicit, so that the default range of a query never decides what is deleted.
   const ends = [asked.from, asked.to].filter((end) => end !== undefined).length;
   if (ends !== (asked.time === undefined ? 2 : 0)) throw refuse('give both from and to, or the time of one reading');
   const times = asked.time === undefined ? readRange(asked, nowMs) : toMoment(asked.time, asked.zone, nowMs);
@@ -47,16 +50,16 @@ export async function removeRange(given: unknown, asking: Asking, nowMs: number)
   const store = await chooseStore(asking, asked, [device]);
   const { readings } = await measure(asking, store, range);
   if (asked.dryRun) return { readings };
-  // Also if it counts none: the store may be behind, and a summary counts at its first reading.
+  // Delete even if no readings were counted: the store may lag, and a summary is counted only at its first reading.
   await store.open().removeRange(range, asking.cancel);
-  // The latest reading is not in a history that the product had before.
+  // Only the product's current history has the latest reading.
   if (asking.stores.find(productOf(device))?.name === store.name) {
     await asking.changeLatest?.(device, (latest) => correctLatest(asking, store, range, latest));
   }
   return { readings };
 }
 
-/** See `History.move`. */
+/** Implements `History.move`. */
 export async function move(given: unknown, asking: Asking): Promise<HistoryCorrected> {
   const asked = read(moveFields, given ?? {}, { of: 'move' });
   const [device, target] = [toName(asked.device), toName(asked.target)];

@@ -5,14 +5,17 @@ import { hourMs } from '../machine/periods.js';
 import type { SeriesCalculator } from '../machine/series-calculator.js';
 import { startSummary, type Summary } from '../machine/summary.js';
 
-/** One store, as one question sees it. */
+/** The access of one query to one store. */
 export interface SeriesSource {
-  /** The summaries have all that the question needs. */
+  /** Reads summaries with all the fields that the query needs. */
   summarize(query: Omit<StoreQuery, 'aggregates'>): AsyncIterable<readonly DeviceSummaries[]>;
   readPoints(selection: StoreSelection): AsyncIterable<readonly HistoryPoint[]>;
-  /** It has no single readings before this time. */
+  /** The store has no single readings before this time. */
   readonly readingsFromMs: number;
-  /** Pays for one more request with this many readings. False if the question cannot afford it. */
+  /**
+   * Charges the query's budget for one request of this many readings. Returns false, and charges nothing, if the budget
+   * is too small.
+   */
   spend(readings: number, what: 'readings' | 'hours'): boolean;
   pause(): Promise<void>;
 }
@@ -20,20 +23,23 @@ export interface SeriesSource {
 /** One property of one device. */
 export type SeriesName = Pick<DeviceSummaries, 'device' | 'property'>;
 
-/** A request to a store takes about as long as this many readings. */
+/** The fixed cost of a request to a store: it takes about as long as reading this many readings. */
 export const requestReadings = 500;
-/** The same for one summary. */
+/** The cost of one summary, in readings. */
 const summaryReadings = 4;
-/** The readings of a summary wait until they are complete, or this many. */
+/** The readings of a summary are buffered until all have arrived, or until there are this many. */
 const heldReadingsMax = 10_000;
 
-/** Neighbouring summaries, from `start` to before `end`. */
+/** Consecutive summaries, from index `start` to `end` (exclusive). */
 interface Run {
   readonly start: number;
   end: number;
 }
 
-/** Gives the calculator the summaries of a series. Those that say too little are replaced by their hours, and such hours by their readings. */
+/**
+ * Feeds the summaries of a series to the calculator. A summary that is too coarse is replaced by hourly summaries, and
+ * a coarse hourly summary by its readings, as far as the budget allows.
+ */
 export async function feedSeries(
   source: SeriesSource,
   name: SeriesName,
@@ -59,7 +65,10 @@ export async function feedSeries(
   for (const summary of summaries.slice(at)) calculator.add(summary);
 }
 
-/** A run goes on across summaries that cost less than a further request. */
+/**
+ * Groups the selected summaries into runs, each for one request. A run includes unselected summaries if reading them is
+ * cheaper than another request.
+ */
 function findRuns(summaries: readonly Summary[], isWanted: (summary: Summary) => boolean): readonly Run[] {
   const runs: Run[] = [];
   let between = 0;
@@ -89,7 +98,7 @@ async function splitIntoHours(
     const length = Math.floor(must(summaries[end - 1], 'the end of a run').lastMs / hourMs) + 1 - firstHour;
     if (!source.spend(length * summaryReadings, 'hours')) continue;
     const startsMs = Array.from({ length }, (_, hour) => (firstHour + hour) * hourMs);
-    // Whole hours are stored ready, but the neighbours of the run may have a part of them.
+    // Whole hours are precomputed, but the bounds must exclude readings that the adjacent summaries already cover.
     const fromMs = Math.max(firstHour * hourMs, (summaries[start - 1]?.lastMs ?? -Infinity) + 1);
     const toMs = Math.min((firstHour + length) * hourMs, summaries[end]?.firstMs ?? Infinity);
     parts.push(summaries.slice(at, start));
@@ -105,7 +114,10 @@ function countEnough(summary: Summary | undefined): number {
   return Math.min(summary?.count ?? 0, heldReadingsMax);
 }
 
-/** A summary stays if its readings are fewer than it says, because the others are gone then. */
+/**
+ * Feeds the single readings of a run to the calculator. If a summary has fewer readings than its count, the rest have
+ * been deleted, so the summary is fed instead.
+ */
 async function feedReadings(
   source: SeriesSource,
   { device, property }: SeriesName,

@@ -54,24 +54,23 @@ import {
 } from './questions.js';
 import { type EntrySource, pageWeightMax, readEntries, readPoints, weighEntry } from './read-lists.js';
 
-/** What the answers come from. */
 export interface AnswerDeps extends Pick<Asking, 'listDirectory' | 'changeLatest'> {
   readonly clock: Clock;
   readonly stores: HistoryStores;
-  /** What all histories lack now. */
+  /** Returns the notes that currently apply to all histories. */
   readonly findClusterNotes?: () => readonly string[];
 }
 
-/** A question whose devices and range are known, and whose stores have caught up. */
+/** A query whose devices and range are resolved, and whose stores have caught up. */
 interface Begun extends ChosenDevices {
   readonly asking: Asking;
   readonly range: TimeRange;
   readonly completeUntilMs: number;
 }
 
-/** The points of one call of `write`. */
+/** Maximum number of points in one call of `write`. */
 export const writtenPointsMax = 10_000;
-/** A look into another history must not hold up the answer for long. */
+/** Timeout of the check for earlier data in another history. It is short, because the result waits for it. */
 const lookMs = 1000;
 
 const writeFields = fields({
@@ -83,7 +82,16 @@ const writeFields = fields({
 });
 const removeFields = fields({ ...callerShape, device: data({ required: true }) });
 
-/** Answers the questions about all histories. It checks each input, and keeps to its `scope` and `tenant`. */
+/**
+ * Runs the queries, writes and corrections of all histories on this node. `serve-history.ts` creates it. Its inputs are
+ * untrusted: each method validates them, and enforces their `scope` and `tenant`.
+ *
+ * Every query starts with `#begin`, which resolves the range, waits for the stores to catch up, and selects the
+ * devices. The result says up to which time it is complete, and has notes on anything that is missing or estimated.
+ *
+ * All state of a query is in its `Asking`. Concurrent queries share only the heap limit (`#capacity`) and the time
+ * slices (`#yield`).
+ */
 export class HistoryAnswers {
   readonly #capacity = new AnswerCapacity(readHeapLimit());
   readonly #deps: AnswerDeps;
@@ -114,7 +122,7 @@ export class HistoryAnswers {
       kept: 'summaries',
     });
     const isByLabel = label !== undefined || (by === 'all' && Object.keys(asked.labels ?? {}).length > 0);
-    // Each tenant chooses its own labels, so its site north is not that of another one.
+    // Labels are private to each tenant, so equal labels of different tenants must form different groups.
     const namesTenants = isByLabel && new Set(chooseStores(asking.stores, asked).map(({ tenant }) => tenant)).size > 1;
     const groupOf = (device: string): string =>
       toClusterName(namesTenants ? findTenant(device) : undefined, toGroup(by, label, device, labels.get(device)));
@@ -166,7 +174,7 @@ export class HistoryAnswers {
     return { items, ...completeness };
   }
 
-  /** The first batch is empty, and has the notes. */
+  /** Streams all points of a range. The first page is empty, and has the notes. */
   async *read(given: unknown, cancel: CancelToken): AsyncGenerator<HistoryPage<HistoryPoint>> {
     const asked = read(questions.read, given ?? {}, { of: 'read' });
     const { asking, range, parts, completeUntilMs } = await this.#begin(asked, cancel, {});
@@ -200,7 +208,7 @@ export class HistoryAnswers {
     return { items, ...completeness };
   }
 
-  /** Without `skipsFaults`, one wrong point refuses all. */
+  /** Writes points. Without `skipsFaults`, one invalid point fails the whole call. */
   async write(given: unknown, cancel: CancelToken): Promise<WriteResult> {
     const { points, scope, dryRun, skipsFaults } = read(writeFields, given ?? {}, { of: 'write' });
     const asking = this.#open(cancel);
@@ -229,7 +237,9 @@ export class HistoryAnswers {
     return { points: devices.length, faults };
   }
 
-  /** It also deletes what histories have that recorded the product earlier. */
+  /**
+   * Deletes the data of a device from all histories of its tenant, including those that recorded its product earlier.
+   */
   async remove(given: unknown, cancel: CancelToken): Promise<void> {
     const asked = read(removeFields, given ?? {}, { of: 'remove' });
     const device = toName(asked.device);
@@ -248,7 +258,7 @@ export class HistoryAnswers {
     return move(given, this.#open(cancel));
   }
 
-  /** One history after the other, so that the disks need little spare space. Resolves with their names. */
+  /** Compacts the histories one at a time, so that the disks need little free space. Resolves with their names. */
   async compact(cancel: CancelToken): Promise<readonly string[]> {
     const names: string[] = [];
     for (const named of this.#deps.stores.list(undefined)) {
@@ -277,16 +287,17 @@ export class HistoryAnswers {
     const stores = chooseStores(asking.stores, asked);
     const completeUntilMs = await catchUp(asking, stores, { ...range, devices: asked.devices?.map(toName) }, nowMs);
     const chosen = isAll ? { parts: [], labels: new Map() } : await chooseDevices(asking, asked, needsLabels);
-    // From 0 asks for all that there is. A range such as 30d must not get a note for the time that the question takes.
+    // A range from 0 means all data, and needs no note. The margin of a second keeps a range such as 30d from getting a
+    // note only because the query takes time.
     for (const store of fromMs > 0 ? stores : []) noteAge(asking.notes, store, kept, nowMs - fromMs - 1000);
-    // A product that has not reported since it moved has no devices in its own history.
+    // A product that has not reported since it moved has no devices in its new history.
     const isSilent = chosen.parts.length === 0 && asked.product !== undefined;
     const sources = isSilent ? stores.map((store) => ({ store, devices: undefined })) : joinParts(chosen.parts);
     if (asked.history === undefined) await this.#noteMoved(asking, asked, sources, range);
     return { asking, range, completeUntilMs, ...chosen };
   }
 
-  /** A product that has got a history of its own leaves its earlier readings in the one for all. */
+  /** Adds a note if a product with its own history still has earlier readings in the catch-all history. */
   async #noteMoved(
     asking: Asking,
     asked: AskedRange,
@@ -316,7 +327,7 @@ export class HistoryAnswers {
 interface Beginning {
   readonly range?: TimeRange | PagePlace | undefined;
   readonly needsLabels?: boolean;
-  /** The stores need no list of devices. */
+  /** True if the query covers all devices, so that they need not be listed. */
   readonly isAll?: boolean;
   readonly kept?: 'readings' | 'summaries';
 }
@@ -325,7 +336,7 @@ function toInfo({ name, products, keepMs, keepSummariesMs, database }: NamedStor
   return { name, ...(products && { products }), keepMs, keepSummariesMs, ...(database && { database }) };
 }
 
-/** One part for each store, so that it sees the whole cost. */
+/** Merges the parts of each store into one, so that the store sees the whole cost of the query. */
 function joinParts(parts: readonly StorePart[]): readonly StorePart[] {
   const stores = new Map(parts.map(({ store }) => [store.name, store]));
   return Array.from(stores.values(), (store) => ({

@@ -1,3 +1,7 @@
+/**
+ * Searches before and after the range of a query for readings that affect its aggregates: the value that holds at the
+ * start, the values that fill a leading gap, and enough readings to show a steady meter.
+ */
 import { isSelected } from '../blocks/columns.js';
 import type { StoreSelection } from '../history-store.js';
 import { heldMsMax } from '../machine/held-value.js';
@@ -8,42 +12,57 @@ import { falls, showsSteadyMeter, steadyReadings } from '../machine/steady-run.j
 import type { Summary } from '../machine/summary.js';
 import type { SeriesName, SeriesSource } from './feed-series.js';
 
-/** The summaries of one property of one device, in and around a range. Each list is in the order of time. */
+/** The summaries of one property of one device, in and around a range. Each list is in time order. */
 export interface Series extends SeriesName {
   readonly before: Summary[];
   readonly inside: Summary[];
   readonly after: Summary[];
-  /** For each summary inside, the index of its period. */
+  /** The period index of each summary in `inside`. */
   readonly periods: number[];
 }
 
-/** By device, and then by property. */
+/** Series by device, and then by property. */
 export type SeriesTable = ReadonlyMap<string, Map<string, Series>>;
 
-/** What is looked for beside a range. */
+/** What to search for outside a range. */
 export interface LookPlan extends Omit<StoreSelection, 'devices'> {
   readonly needs: SeriesNeeds;
-  /** How a gap at the start is filled from earlier readings, if it is. */
+  /** How a gap at the start is filled from earlier readings. Undefined if it is not. */
   readonly fill: 'previous' | 'linear' | undefined;
-  /** The store has nothing outside these times. */
+  /** The retention period of the store, which has no data outside it. */
   readonly kept: { readonly fromMs: number; readonly toMs: number };
 }
 
 const dayMs = 24 * hourMs;
-/** The search widens in these steps, so that it costs little where readings are frequent. The last one finds a yearly reading. */
+/**
+ * Distances from the range to which the search widens step by step, so that it is cheap where readings are frequent.
+ * The last one finds a yearly reading.
+ */
 const reachesMs = [3 * hourMs, dayMs, 8 * dayMs, heldMsMax, 512 * dayMs];
-/** How far `previous` looks for series without a reading in the range. A device that lacks the property costs that whole time. */
+/**
+ * How far the fill mode `previous` searches for series that have no reading in the range. A device without the property
+ * is scanned for that whole time.
+ */
 const previousMs = 8 * dayMs;
-/** For a meter, each step has about this many summaries, so that a wrong reading does not hide the steady ones beside it. */
+/**
+ * Approximate number of summaries per search step for a meter. With several, a wrong reading does not hide the steady
+ * readings next to it.
+ */
 const meterParts = 4;
-/** The search for a steady meter ends with this many readings in summaries that fall, because each of them must be read. */
+/**
+ * The search for a steady meter stops when the summaries that contain a fall have this many readings, because each of
+ * those must be read.
+ */
 const fallingReadingsMax = 1000;
-/** The same once it has a week, because each hour costs too. A daily counter with hourly readings falls in every long summary. */
+/**
+ * Replaces `fallingReadingsMax` once the search covers a week, because hourly summaries have a cost too. A daily
+ * counter with hourly readings falls in every long summary.
+ */
 const weekFallingReadingsMax = 150;
-/** More names would not fit into the statement of a database. */
+/** Maximum number of property names in a request. More would not fit into a database statement. */
 const namesMax = 1000;
 
-/** The series of a name. It is created if the table lacks it. */
+/** Returns a series of the table, and creates it if it is missing. */
 export function openSeries(table: SeriesTable, { device, property }: SeriesName): Series {
   const series = table.get(device)?.get(property) ?? {
     device,
@@ -67,7 +86,7 @@ export async function lookAround(
   const isBack = side === 'before';
   let [nearMs, reachedMs] = [isBack ? plan.fromMs : plan.toMs, 0];
   for (const reachMs of reachesMs) {
-    // Whole hours are stored ready.
+    // Round to whole hours, whose summaries are precomputed.
     const farMs = isBack
       ? Math.max(plan.kept.fromMs, Math.floor((plan.fromMs - reachMs) / hourMs) * hourMs)
       : Math.min(plan.kept.toMs, Math.ceil((plan.toMs + reachMs) / hourMs) * hourMs);
@@ -92,7 +111,7 @@ export async function lookAround(
   }
 }
 
-/** The starts of the parts of a time. All but the first are whole hours. */
+/** Splits a search step into periods, and returns their starts. All but the first are whole hours. */
 function listParts({ needs }: LookPlan, fromMs: number, toMs: number): readonly number[] {
   if (!needs.meter) return [fromMs];
   const partMs = Math.ceil((toMs - fromMs) / meterParts / hourMs) * hourMs;
@@ -101,15 +120,17 @@ function listParts({ needs }: LookPlan, fromMs: number, toMs: number): readonly 
   return startsMs;
 }
 
-/** How far a search has come. */
+/** The direction of a search, and the distance that it has covered. */
 interface Progress {
   readonly side: 'before' | 'after';
   readonly reachedMs: number;
 }
 
+/** What the next search step has to read. */
 interface Wanted extends Pick<StoreSelection, 'devices' | 'properties'> {
+  /** The series that need more summaries. */
   readonly wanting: Set<Series>;
-  /** The devices that may have series which the table lacks. */
+  /** The devices that may have series which are not in the table yet. */
   readonly searched: ReadonlySet<string>;
 }
 
@@ -155,7 +176,7 @@ function meterWantsMore(series: Series, { side, reachedMs }: Progress): boolean 
   return reachedMs < heldMsMax || countNumbers(series[side]) < 2 * steadyReadings;
 }
 
-/** Says whether the search on this side has ended at its limit of readings, while a steady meter was still needed. */
+/** Whether the search on this side has hit its limit of readings without finding a steady meter. */
 export function isTooUnsteady(series: Series, side: Progress['side']): boolean {
   const beside = series[side];
   const hasWeek = (beside.at(-1)?.lastMs ?? 0) - (beside[0]?.firstMs ?? 0) >= 7 * dayMs;
@@ -168,7 +189,7 @@ function needsSteadyMeter(series: Series, side: Progress['side']): boolean {
   const before = series.before.findLast(({ numbers }) => numbers > 0)?.lastNumber;
   if (inside.length === 0) return false;
   if (inside.every(isSwitch)) return side === 'before' && before === undefined;
-  // A reading that repeats the one before counts nothing, whatever the meter has done earlier or does later.
+  // A reading that equals its predecessor adds nothing, whatever the meter does before or after.
   if (inside.every(({ min, max }) => min === before && max === before)) return false;
   return !showsSteadyMeter(series[side]);
 }
