@@ -2,7 +2,10 @@ import { defineFeature, type Feature } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import type { KeptAnswers } from './kept-answers.js';
 
-/** Answers the repetition of a call with an idempotency key from the registry. The first such call starts it. */
+/**
+ * Stores the responses of calls with an idempotency key in the registry, and replays them to retries. The first such
+ * call starts the feature.
+ */
 export const idempotency: Feature<KeptAnswers, unknown, unknown> = defineFeature({
   name: 'idempotency',
   uses: [registry],

@@ -1,6 +1,5 @@
 import { declareCounter } from '../../io/metrics/declared-metric.js';
 
-/** The metrics of idempotency keys. */
 export const idempotencyMetrics = {
   evicted: declareCounter(
     'scalebus_rpc_keys_evicted_total',

@@ -40,7 +40,6 @@ import {
 } from './machine/bucket.js';
 import { valueToText } from './value-to-text.js';
 
-/** What the answers of a node need. */
 export interface KeptAnswersParts extends Pick<NodeEnvironment, 'clock' | 'secrets' | 'logger' | 'metrics'> {
   readonly node: string;
   readonly registry: Registry;
@@ -49,9 +48,12 @@ export interface KeptAnswersParts extends Pick<NodeEnvironment, 'clock' | 'secre
 
 const root = '/scalebus/idempotency';
 const backoff = { backoffMs: 10, backoffMaxMs: 500 };
-/** A handler has at least this long, whatever the deadline of its caller. */
+/** Minimum time limit of a handler, regardless of its caller's deadline. */
 const runMsMin = 300_000;
-/** Those of W3C, B3, Jaeger, X-Ray and Sentry. They differ in each repetition. `baggage` is not among them, because it may name a user. */
+/**
+ * Tracing headers of W3C, B3, Jaeger, X-Ray and Sentry, which differ in each retry and are not compared. `baggage` is
+ * compared, because it may identify a user.
+ */
 const traceHeader = /^(?:traceparent|tracestate|b3|x-b3-.*|uber-trace-id|x-amzn-trace-id|sentry-trace)$/i;
 const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false });
 
@@ -65,9 +67,23 @@ const refusals = {
   full: ['overloaded', 'too many calls with idempotency keys are running; try later'],
 } as const;
 
-/** Runs a handler once for each idempotency key. */
+/**
+ * Runs a handler once per idempotency key across the cluster, and replays its outcome to retries. The RPC server passes
+ * it every call that has such a key. `Bucket` makes the decisions, and this class does the registry I/O.
+ *
+ * A key is in one of these states:
+ * - Unknown: a call writes the record and an ephemeral claim in one commit, and then runs the handler.
+ * - Claimed: the handler is running, and retries poll until the claim is gone.
+ * - Ended: the record has the outcome, which retries get until the record expires or is evicted.
+ * - Lost: the claim has ended with its node's session, and there is no outcome. Retries fail.
+ *
+ * An idempotent method runs again unless a result or a declared error is stored. A call that reuses a key with
+ * different input is rejected. A running handler is not cancelled with its caller, because a retry needs its real
+ * outcome.
+ */
 export class KeptAnswers {
   readonly #parts: KeptAnswersParts;
+  /** The abort controllers of the running handlers. */
   readonly #running = new Set<AbortController>();
   readonly #log: LimitedLog;
   #isStopped = false;
@@ -77,7 +93,7 @@ export class KeptAnswers {
     this.#log = new LimitedLog(parts.logger, parts.clock, 1);
   }
 
-  /** See `AnswerStore`. */
+  /** Replays the stored response of a call, or runs its handler and stores the response. Implements `AnswerStore`. */
   async answer(call: KeyedCall): Promise<unknown> {
     const attempt = this.#createAttempt(call);
     const { signal } = call.context;
@@ -106,7 +122,8 @@ export class KeptAnswers {
     const scope: unknown = method.keyScope?.({ meta, headers });
     const isScoped = typeof scope === 'string';
     const owner = [headers[userHeader], headers[viaHeader], isScoped ? scope : undefined];
-    // Any of them may name the user. They belong to the input, since a repetition under another name would run the handler again.
+    // Any header may identify the user. Headers are hashed with the input and not into the name of the record, because
+    // a retry with a different name would run the handler again.
     const compared = Object.entries(headers).filter(([header]) => header !== metaHeader && !traceHeader.test(header));
     const request = isScoped ? [input] : [input, meta, Object.fromEntries(compared)];
     const name = hash(textToBytes(JSON.stringify([service, context.method, ...owner, idempotencyKey])));
@@ -132,7 +149,7 @@ export class KeptAnswers {
     try {
       return await this.#commit(attempt, bucket, bucket.begin(attempt, session.id, node));
     } catch (error) {
-      // The commit may have happened, and then repetitions would wait for a handler that never runs.
+      // The commit may have succeeded, and retries would then wait for a handler that never runs.
       await this.#end(attempt, undefined);
       throw error;
     }
@@ -168,7 +185,7 @@ export class KeptAnswers {
     return value;
   }
 
-  /** The limit ends the claim of a handler that never ends. */
+  /** Runs the handler with a time limit, so that a handler that hangs does not hold its claim forever. */
   async #runLimited({ run, context, method }: KeyedCall): Promise<unknown> {
     const { clock } = this.#parts;
     const untilMs = after(clock.now(), Math.max(runMsMin, Math.min(context.remainingMs(), method.keepAnswersMs)));
@@ -197,7 +214,10 @@ export class KeptAnswers {
     throw new ClusterError(code, message, { details: { idempotency: kind } });
   }
 
-  /** Resolves when the outcome is stored, or at the first failure of the registry. It then goes on trying, while the caller gets its answer. */
+  /**
+   * Stores the outcome. Resolves on success or at the first registry error, so that the caller gets its response while
+   * the retries continue.
+   */
   #end(attempt: Attempt, outcome: Outcome | undefined): Promise<void> {
     return new Promise((resolve) => void this.#store(attempt, outcome, resolve).then(resolve));
   }
@@ -205,7 +225,7 @@ export class KeptAnswers {
   async #store(attempt: Attempt, outcome: Outcome | undefined, onFailure: () => void): Promise<void> {
     const { registry, clock, logger } = this.#parts;
     const untilMs = clock.now() + attempt.keepMs;
-    // A claim that stays would block its key, so the end of the time counts only after the session has ended.
+    // A claim that is left behind would block its key, so the deadline applies only once the session has ended.
     for (let round = 0; !this.#isStopped && (clock.now() < untilMs || registry.state !== 'lost'); round += 1) {
       let failure: unknown;
       try {
@@ -226,7 +246,10 @@ export class KeptAnswers {
   }
 }
 
-/** A local caller or a schema can give the handler an instance. Unless its class says what its data is, `#private` fields could hide a difference. */
+/**
+ * Converts an input to data that can be hashed. A local caller or a schema can pass a class instance, whose `#private`
+ * fields could hide a difference, so it must have `toJSON` or a registered class.
+ */
 function toComparable(input: unknown): unknown {
   const fault = findDataFault(input, (one) =>
     hasToJson(one) || findClassOf(one) !== undefined ? encodeInstance(one) : one,
@@ -251,12 +274,15 @@ function valueToOutcome(value: unknown): Outcome {
     const bytes = codec.encode(value);
     return bytes.length > outcomeBytesMax ? { kind: 'not-kept' } : { kind: 'value', text: bytesToBase64(bytes) };
   } catch {
-    // It is not data. A caller of this node can take it all the same, and a repetition learns that it was not kept.
+    // The value cannot be encoded. A local caller still gets it, and a retry fails with `not-kept`.
     return { kind: 'not-kept' };
   }
 }
 
-/** Tells a caller that a further repetition is useless, even after `unavailable`. Details that are no object have no place for that. */
+/**
+ * Marks an error as replayed, so that the caller does not retry again, even after `unavailable`. An error whose details
+ * are not a plain object cannot be marked.
+ */
 function markReplayed(error: ClusterError): ClusterError {
   const { code, message, node, cause, details = {} } = error;
   if (typeof details !== 'object' || details === null || !isPlainObject(details)) return error;

@@ -2,7 +2,6 @@ import type { FeatureHost } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { KeptAnswers } from './kept-answers.js';
 
-/** Starts the feature. */
 export function start(host: FeatureHost): KeptAnswers {
   const { environment, name: node, clusterParts } = host;
   return new KeptAnswers({ ...environment, node, registry: host.api(registry), contexts: clusterParts.contexts });

@@ -1,4 +1,7 @@
-/** Gives equal data the same text, whatever the order of its fields. Hashes of these texts are stored, so the form MUST NOT change. */
+/**
+ * Serializes data canonically: equal data gives the same string, whatever the order of its fields. Hashes of these
+ * strings are stored, so the format MUST NOT change.
+ */
 export function valueToText(value: unknown, hash: (bytes: Uint8Array) => string): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value === 'bigint') return `${value}n`;

@@ -15,15 +15,23 @@ export interface JobRun<Input = unknown> {
   readonly attempt: number;
   /** The fencing token. Each later attempt has a higher one. */
   readonly token: number;
-  /** Aborted when the run is cancelled, its `timeout` is over, or this node must give it up. Then the outcome of the handler is ignored. */
+  /**
+   * Aborted when the run is cancelled, its `timeout` expires, or this node must release it. The outcome of the handler
+   * is then ignored.
+   */
   readonly signal: AbortSignal;
-  /** Reads the clock, so it is right also directly after a pause of the process. */
+  /**
+   * Whether this attempt still holds the run. It reads the clock, so it is correct even directly after a pause of the
+   * process.
+   */
   readonly isHeld: boolean;
-  /** Lets the run protect a write: `registry.put(path, value, { lock: run })`. */
+  /** Makes a write conditional on this attempt still holding the run: `registry.put(path, value, { lock: run })`. */
   readonly condition: RegistryCondition;
 }
 
-/** What `define` gives its handler. It is a type of its own, so that a `JobRun` in a test needs no `progress`. */
+/**
+ * The run that `define` passes to its handler. It is a separate type, so that a `JobRun` in a test needs no `progress`.
+ */
 export interface ActiveJobRun<Input = unknown> extends JobRun<Input> {
   /**
    * Shows a value of up to 16 KiB of JSON as `progress` in the status. Resolves when this value or a later one is stored, or the attempt is over. It
@@ -34,24 +42,30 @@ export interface ActiveJobRun<Input = unknown> extends JobRun<Input> {
 
 /** An attempt that this node runs on behalf of a worker in another process. Both methods abort `signal`, and the handler must then return. */
 export interface ProxyRun extends ActiveJobRun {
-  /** Returns a run that no worker has seen. It uses no attempt. */
+  /** Returns a run that no worker has received. This does not count as an attempt. */
   handBack(): void;
-  /** The worker is gone. That counts towards `takeoversMax`, and is no failed try. */
+  /** Reports that the worker is gone. This counts towards `takeoversMax`, and not as a failed attempt. */
   lose(): void;
-  /** Resolves after the handler has returned, and says whether its outcome is stored. Never rejects. */
+  /** Resolves after the handler has returned, with whether its outcome was stored. Never rejects. */
   readonly ended: Promise<boolean>;
 }
 
-/** A definition on behalf of workers in other processes. */
+/** A job that is defined on behalf of workers in other processes. */
 export interface ProxyJob extends DefinedJob {
-  /** Applies to later claims, and may be 0. It aborts nothing, and a claim that is under way may still arrive. */
+  /**
+   * Sets the concurrency for later claims, which may be 0. It aborts nothing, and a claim that is in flight may still
+   * arrive.
+   */
   setConcurrency(concurrency: number): void;
 }
 
-/** Does the work. What it returns is kept, up to 16 KiB. Unless `output` is `plainData()`, it is kept as JSON, apart from registered classes. */
+/**
+ * Executes a run. Its result is stored, up to 16 KiB. Unless `output` is `plainData()`, it is stored as JSON, apart
+ * from registered classes.
+ */
 export type JobHandler<Input = unknown> = { handle(run: JobRun<Input>): unknown }['handle'];
 
-/** What `start` needs. */
+/** The run to pass to `start`. */
 export interface JobStart extends JobTime {
   /** 1 to 128 bytes. */
   readonly id: string;
@@ -61,33 +75,33 @@ export interface JobStart extends JobTime {
   readonly priority?: number;
 }
 
-/** What `start` needs for a job with types. */
+/** The run to pass to `start` for a typed job. */
 export type TypedJobStart<Input> = Omit<JobStart, 'input'> &
   (undefined extends Input ? { readonly input?: Input } : { readonly input: Input });
 
-/** What the cluster knows about a run. */
+/** The current status of a run. */
 export interface JobStatus<Result = unknown> {
   readonly id: string;
   /** A delayed run is `waiting`, and has `dueAtMs`. A cancelled run is `failed`, and has `isCancelled`. */
   readonly state: 'waiting' | 'running' | 'done' | 'failed';
-  /** Attempts that have begun. */
+  /** The number of attempts that have begun. */
   readonly attempt: number;
   /** The node that runs it, or that ended it. */
   readonly node?: string;
   readonly result?: Result;
-  /** Why it failed, or why a schema has refused the input of a run that waits. */
+  /** Why the run failed, or why a schema has rejected the input of a waiting run. */
   readonly error?: string;
   readonly endedAtMs?: number;
-  /** When the delay or the pause before the next try ends. */
+  /** When the delay, or the backoff before the next attempt, ends. */
   readonly dueAtMs?: number;
   readonly isCancelled?: true;
-  /** Of an open run that was given one. */
+  /** The priority of an unfinished run, if it was given one. */
   readonly priority?: number;
   /** The last value of `run.progress`, until the run ends. */
   readonly progress?: unknown;
 }
 
-/** A status with the input, which a run keeps unless it is `done`. */
+/** A status with the input, which is stored unless the run is `done`. */
 export interface JobInfo<Input = unknown, Result = unknown> extends JobStatus<Result> {
   readonly input?: Input;
 }
@@ -104,7 +118,10 @@ export interface JobSummary {
   readonly name: string;
   readonly nodes: readonly string[];
   readonly runs: Readonly<Record<JobListState, number>>;
-  /** Why the runs in its stream could not be counted. `runs` means nothing then. Only a request with `partial` gets it. */
+  /**
+   * Why the runs in the job's stream could not be counted. `runs` is then meaningless. Only set in response to a
+   * request with `partial`.
+   */
   readonly error?: string;
 }
 
@@ -122,7 +139,7 @@ export interface Jobs {
     options: JobOptions,
     run: NoInfer<(run: ActiveJobRun<Parsed>) => Returned | PromiseLike<Returned>>,
   ): Promise<DefinedJob>;
-  /** The same for a job that has only a name, where the handler says what its input is. */
+  /** Defines a job by its name alone. The handler declares the type of the input. */
   define<Input = unknown>(
     name: string,
     options: JobOptions,
@@ -136,7 +153,7 @@ export interface Jobs {
     job: string | JobContract<Input, unknown, unknown>,
     run: NoInfer<TypedJobStart<Input>>,
   ): Promise<boolean>;
-  /** The same for a job that has only a name. */
+  /** Stores a run of a job that is given by its name alone. */
   start(name: string, run: JobStart): Promise<boolean>;
   /**
    * Like `start` for each run, in this order, but with few writes. If one run is invalid, none is stored. After any other error some may be
@@ -146,9 +163,11 @@ export interface Jobs {
     job: string | JobContract<Input, unknown, unknown>,
     runs: readonly NoInfer<TypedJobStart<Input>>[],
   ): Promise<boolean[]>;
-  /** The same for a job that has only a name. */
+  /** Stores several runs of a job that is given by its name alone. */
   startMany(name: string, runs: readonly JobStart[]): Promise<boolean[]>;
-  /** `undefined` for an unknown id. Without an id: the newest run by the schedule. */
+  /**
+   * The status of a run, or `undefined` for an unknown id. Without an id, it is the status of the newest scheduled run.
+   */
   status<Result>(
     job: string | JobContract<unknown, Result, unknown, unknown>,
     id?: string,
@@ -159,7 +178,10 @@ export interface Jobs {
     id: string,
     options?: JobWaitOptions,
   ): Promise<JobStatus<Result>>;
-  /** A page of runs: first the open ones in the order of their start, then those that have ended, the newest first. */
+  /**
+   * Lists a page of runs: first the unfinished ones in the order in which they were started, then the finished ones,
+   * newest first.
+   */
   list<Input, Result>(
     job: string | JobContract<Input, Result, unknown, unknown>,
     options?: JobListOptions,
@@ -167,8 +189,9 @@ export interface Jobs {
   /** Ends a run, and aborts the `signal` of its handler. Resolves with `false` if the run is unknown or has ended. */
   cancel(job: string | JobContract, id: string): Promise<boolean>;
   /**
-   * Starts a failed or cancelled run again, with the same input and all its tries. Resolves with `false` for any other run. Rejects with
-   * `overloaded` like `start`, and with `incompatible` if a node of an earlier release has ended the run, because that kept no input.
+   * Starts a failed or cancelled run again, with the same input and a full set of attempts. Resolves with `false` for
+   * any other run. Rejects with `overloaded` like `start`, and with `incompatible` if a node of an earlier release has
+   * ended the run, because that did not store the input.
    */
   retry(job: string | JobContract, id: string, time?: JobTime): Promise<boolean>;
 }

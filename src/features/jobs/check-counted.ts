@@ -1,7 +1,10 @@
 import { ClusterError } from '../../base/errors.js';
 import type { JobSummary } from './api.js';
 
-/** Throws if a job lacks its counts, because a program would take it for empty. Callers would retry `unavailable`, and lose the reason. */
+/**
+ * Throws if the runs of a job could not be counted, because a program would take the job for empty. The code is not
+ * `unavailable`, since callers would retry that and lose the reason.
+ */
 export function checkCounted(jobs: readonly JobSummary[]): void {
   for (const { name, error } of jobs) {
     if (error === undefined) continue;

@@ -12,11 +12,17 @@ type Schema<In, Out> = AnySchema & {
 export interface JobSchemas<Input, Result, Parsed, Returned> {
   /** Checked by `start`, and again before each attempt. The handler gets what the schema returns. @defaultValue no check */
   readonly input?: Schema<Input, Parsed>;
-  /** Checks what the handler returns. What the schema returns is kept as JSON; only `plainData()` keeps types such as `Date`. @defaultValue no check */
+  /**
+   * Checks what the handler returns. The schema's output is stored as JSON; only `plainData()` preserves types such as
+   * `Date`. @defaultValue no check
+   */
   readonly output?: Schema<Returned, Result>;
 }
 
-/** A job as all programs know it. `start` takes `Input`, the handler gets `Parsed` and returns `Returned`, and a status has `Result`. */
+/**
+ * The name and types of a job, which all programs share. `start` takes `Input`, the handler gets `Parsed` and returns
+ * `Returned`, and a status has `Result`.
+ */
 export interface JobContract<Input = unknown, Result = unknown, Parsed = Input, Returned = Result> {
   readonly name: string;
   readonly input: AnySchema | undefined;
@@ -49,7 +55,7 @@ export function defineJob<Input = unknown, Result = unknown, Parsed = Input, Ret
   return { name, input: schemas.input, output: schemas.output };
 }
 
-/** The contract for what a program gave as a job. Throws like `defineJob`. */
+/** Validates a job name or contract, and returns it as a contract. Throws like `defineJob`. */
 export function toContract(job: string | JobContract): JobContract {
   if (!isContract(job)) return defineJob(job);
   const { name, input, output } = job;

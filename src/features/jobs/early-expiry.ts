@@ -4,7 +4,7 @@ import { WindowLimit } from '../../base/time/rate-limit.js';
 
 const hourMs = 3_600_000;
 
-/** Returns a function that says, once an hour, that a job forgets ended runs before `keep` is over. */
+/** Returns a function that warns, at most once an hour, that a job deletes ended runs before `keep` has passed. */
 export function createExpiryWarning(job: string, { clock, logger }: { clock: Clock; logger: Logger }): () => void {
   const limit = new WindowLimit(1, hourMs);
   const text =

@@ -8,7 +8,7 @@ import type { JobContract } from './define-job.js';
 import type { NodeJobs } from './node-jobs.js';
 import { serveJobs } from './serve-jobs.js';
 
-/** Work that runs on one node, by a schedule or once for each id. */
+/** Work that runs on one node at a time, either on a schedule or once for each id. */
 export const jobs: Feature<NodeJobs, Jobs, { readonly drainMs: number }> = defineFeature({
   name: 'jobs',
   uses: [registry, streams],

@@ -20,46 +20,72 @@ import { jobMetrics } from './job-metrics.js';
 import { aloneMs } from './machine/probation.js';
 import { readJobValue, resultToJobValue, toJobValue } from './job-values.js';
 
-/** Time for an aborted handler to end before its run is given back. */
+/** Grace period for an aborted handler to end before its run is released. */
 export const abortMs = 2000;
-/** A result outlasts the session of its node until it has waited this long. */
+/**
+ * How long after a handler has succeeded the node keeps trying to store its result, even if the registry session is
+ * lost.
+ */
 const lateMs = 600_000;
 
-/** A newer version of the program may accept an input that this one refuses. These pauses give a deploy five minutes. */
+/**
+ * Retry policy for an input that the schema rejects. A newer version of the program may accept it, so the pauses allow
+ * five minutes for a deploy.
+ */
 const refusals = { countMax: 10, backoffMs: 1000, backoffMaxMs: 60_000 };
 
-/** A run that this node has claimed, in either store. */
+/** A run that this node has claimed, in the registry or in a stream. */
 export interface Grant {
-  /** It counts this attempt already. */
+  /** The claimed run. Its counts already include this attempt. */
   readonly head: RunHead;
   readonly token: number;
   readonly session: RegistrySession;
   readonly condition: () => RegistryCondition;
-  /** Stores the outcome, and ends the condition. It is repeated until it resolves. False if the claim is gone. */
+  /**
+   * Stores the outcome, and invalidates `condition`. The caller retries if it rejects. Resolves with false if the claim
+   * is gone.
+   */
   readonly settle: (change: RunChange) => Promise<boolean>;
 }
 
 type Outcome = RunRecord | EndedRecord;
 
-/** Calls the handler for one claim, and stores the outcome. */
+/**
+ * One attempt of a run. `JobWorker` creates it for each claim, and it runs in two phases:
+ * 1. `#decide` calls the handler, and returns the next record of the run: done, failed, or waiting for another attempt.
+ * 2. `#store` writes that record by compare-and-set on the claim's token, and retries while the registry session is
+ *    valid.
+ *
+ * The attempt *holds* the run until it is aborted, the session becomes invalid, or phase 2 begins. Whatever a handler
+ * returns or throws after that is ignored, because its work may be incomplete. The run is then put back as a handover,
+ * unless the cause was a timeout, which is a failure.
+ *
+ * The claim has already counted the attempt as a loss. If the process dies, nothing has to be written for it to count
+ * towards `takeoversMax`.
+ */
 export class JobAttempt {
   readonly token: number;
-  /** Says whether the result or error of the handler was stored. Never rejects. */
+  /** Resolves when the attempt is over, with whether the result or error of the handler was stored. Never rejects. */
   readonly ended: Promise<boolean>;
   readonly #job: JobContext;
   readonly #grant: Grant;
   readonly #abort = new AbortController();
+  /** The record of the claimed run, with the latest progress. */
   #record: RunRecord;
-  /** Set when a proxy has given the run up. */
+  /** The record to store if a proxy has abandoned the run, by `handBack` or `lose`. */
   #givenUp: RunRecord | undefined;
-  /** The last write of progress. Later values join it until it has begun. */
+  /** The latest progress write. Until it has begun, newer values share it. */
   #progress: { readonly stored: Promise<void>; hasBegun: boolean } | undefined;
+  /**
+   * False until the input is decoded and has passed the schema. An error before that does not come from the handler.
+   */
   #isInputAccepted = false;
+  /** True once the outcome is decided. The attempt can then no longer be aborted. */
   #hasReturned = false;
-  /** Set if the handler has ended while the run was held. Any other one may have left its work undone. */
+  /** How the handler ended, if it did so while the run was held. Otherwise it may have left its work undone. */
   #completion: 'fulfilled' | 'rejected' | undefined;
 
-  /** A run that is not wanted any more goes back unseen. */
+  /** If `isWanted` is false, the run is put back without calling the handler. */
   constructor(job: JobContext, grant: Grant, isWanted: boolean) {
     this.token = grant.token;
     this.#job = job;
@@ -74,13 +100,14 @@ export class JobAttempt {
     if (!this.#hasReturned) this.#abort.abort(reason);
   }
 
-  /** The store no longer has the claim. */
+  /** Aborts the handler because the store no longer has the claim. */
   revoke(): void {
     if (!this.#hasReturned) {
       this.abort(new ClusterError('cancelled', 'the run was cancelled, or this node no longer holds it'));
     }
   }
 
+  /** The record that puts the run back as if this attempt had never begun. */
   get #unseen(): RunRecord {
     return { ...this.#record, attempt: this.#record.attempt - 1 };
   }
@@ -91,7 +118,7 @@ export class JobAttempt {
 
   async #decide(): Promise<Outcome> {
     const { settings, clock } = this.#job;
-    // The record counts this attempt already.
+    // The record already counts this attempt as a loss.
     const losses = countLosses(this.#record) - 1;
     if (losses > settings.takeoversMax) return this.#fail(`the run lost its node ${losses} times; see takeoversMax`);
     const endProbation = this.#beginProbation(losses);
@@ -123,7 +150,7 @@ export class JobAttempt {
     return probation.hold(job, durationMs);
   }
 
-  /** No handler has run, so this is no try. */
+  /** Puts back a run whose input was rejected. No handler has run, so this does not count as a failure. */
   #refuse(error: unknown): Outcome {
     const { logger, clock } = this.#job;
     const { handovers } = this.#record;
@@ -144,14 +171,14 @@ export class JobAttempt {
     return { error, cancel: clock.setTimer(after(clock.now(), timeoutMs), () => this.#abort.abort(error)) };
   }
 
-  /** The one place that calls a handler. */
+  /** Decodes and validates the input, and calls the handler. */
   async #call(): Promise<unknown> {
     const { id, input: stored, packed, attempt } = this.#record;
     const { name, input: schema, contexts, clock, settings } = this.#job;
     const deadlineAt = clock.now() + (settings.timeoutMs ?? Infinity);
-    // The handler may change its input; the next attempt gets the original.
+    // The handler gets a copy, so that the next attempt has the original even if this one changes its input.
     const copy = readJobValue(stored, packed);
-    // Also without a schema this waits: the worker must know this attempt before the handler can call `stop`.
+    // Await even without a schema: the worker must have registered this attempt before the handler can call `stop`.
     const input = await (schema === undefined ? copy : checkValue(schema, copy, `the input of ${name}`));
     this.#isInputAccepted = true;
     const isHeld = (): boolean => this.#isHeld;
@@ -187,7 +214,10 @@ export class JobAttempt {
     }
   }
 
-  /** The work is done, so a result that is refused or cannot be kept must not repeat it. */
+  /**
+   * Ends the run with the handler's result. The work is done, so a result that is invalid or cannot be stored must not
+   * cause a retry.
+   */
   async #succeed(returned: unknown): Promise<Outcome> {
     const { name, output } = this.#job;
     try {
@@ -258,7 +288,8 @@ export class JobAttempt {
     const { clock, calls, store, faults, name } = this.#job;
     this.#hasReturned = true;
     const change = this.#toChange(outcome);
-    // The outage itself may have made the handler throw, and that must not use up a try.
+    // Only a success is stored late. The outage itself may have made the handler throw, and that must not use up an
+    // attempt.
     const mayBeLate = this.#completion === 'fulfilled';
     const untilMs = mayBeLate ? clock.now() + lateMs : -Infinity;
     const isStored = await this.#persist(

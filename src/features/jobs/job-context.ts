@@ -7,16 +7,16 @@ import type { Probation } from './machine/probation.js';
 import type { JobStore } from './job-store.js';
 import type { JobsDeps } from './job-deps.js';
 
-/** What the parts of one defined job share. */
+/** The state and dependencies that the worker of a job shares with its attempts. */
 export interface JobContext extends JobsDeps, JobContract {
   readonly probation: Probation;
   readonly faults: FaultLog;
   readonly paths: JobPaths;
   readonly settings: JobSettings;
   readonly store: JobStore;
-  /** The name of the node. A proxy adds ` #` and a number. */
+  /** The name of the node. A proxy appends ` #` and a number. */
   readonly workerName: string;
-  /** It begins as that of the settings. Only a proxy changes it. */
+  /** The current concurrency. It starts as `settings.concurrency`, and only a proxy changes it. */
   concurrency: number;
   readonly handler: (run: ActiveJobRun, controls: Omit<ProxyRun, keyof ActiveJobRun>) => unknown;
 }

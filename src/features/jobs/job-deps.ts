@@ -5,7 +5,6 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { QueueCalls } from './stream/queue-calls.js';
 
-/** What jobs take from their node. */
 export interface JobsDeps {
   readonly nodeName: string;
   readonly registry: Registry;

@@ -7,25 +7,34 @@ import { readJobValue, showJobValue } from './job-values.js';
 import { isEndedState, type RunHead } from './machine/job-queue.js';
 import { type EndedRecord, findEnded, findRun, recordToText, type RunRecord } from './machine/run-records.js';
 
-/** The keys of all jobs are below it. */
+/** The registry path below which all jobs have their keys. */
 export const jobsRoot = '/jobs';
-/** Each job says below this path how much of the registry its ended runs take. No escaped name equals it. */
+/**
+ * The path below which each job publishes how much of the registry its ended runs use. No escaped job name collides
+ * with it.
+ */
 export const sizesRoot = '/jobs/%sizes';
-/** Ended runs are spread over this many paths, so that the cleaner lists few at once. */
+/** Number of paths over which the ended runs of a job are spread, so that the cleaner lists only a few at a time. */
 export const shards = 64;
-/** Earlier releases take this for a node with room for all runs, so they claim none. */
+/**
+ * The name of the *blocker*, a dummy worker with room for all runs. Workers of earlier releases assign every run to it,
+ * so they claim none.
+ */
 export const blockerName = '%moved';
 
-/** The keys of one job; see docs/reference/formats.md. */
+/** The registry paths of one job; see docs/reference/formats.md. */
 export class JobPaths {
-  /** What the nodes of the job watch. */
+  /** The subtree that the workers of the job watch. */
   readonly live: string;
   readonly nodes: string;
   readonly schedule: string;
+  /** Marker that exists while the job has too many open runs to accept more. */
   readonly full: string;
+  /** Marker that exists while the job has too many delayed runs to accept more of them. */
   readonly fullOfDelayed: string;
+  /** The recent claims, for the rate limit. */
   readonly rate: string;
-  /** Exists from the moment when a stream has the runs. */
+  /** Marker that exists once the runs have moved to a stream. */
   readonly moved: string;
   readonly #root: string;
 
@@ -69,12 +78,12 @@ export class JobPaths {
   }
 }
 
-/** An id as one level of a path. */
+/** Escapes an id for use as one segment of a path. */
 export function idToKey(id: string): string {
   return nameToPath('', id).slice(1);
 }
 
-/** The reverse of `idToKey`, also for the name of a job. */
+/** Reverses `idToKey`. It also unescapes the name of a job. */
 export function keyToName(key: string): string {
   return key.replaceAll(/%[0-7][\dA-F]|%C2%[89][\dA-F]/g, decodeURIComponent);
 }
@@ -84,7 +93,10 @@ export function putRecord(path: string, record: Parameters<typeof recordToText>[
   return { type: 'put', path, value: recordToText(record) };
 }
 
-/** The record of an open run whose body is loaded. A claim and the end of a delay change only the head. */
+/**
+ * The record of an open run whose body is loaded. `attempt` and `dueAtMs` come from the head, because a claim and the
+ * end of a delay change only the head.
+ */
 export function headToRun({ key, body, attempt, atMs }: RunHead): RunRecord {
   return { ...known(key, findRun(String(body))), attempt, dueAtMs: atMs };
 }
@@ -94,13 +106,13 @@ export function headToEnded({ key, body }: RunHead): EndedRecord {
   return known(key, findEnded(String(body)));
 }
 
-/** Throws `incompatible` for a record that could not be read. */
+/** Returns a parsed record, or throws `incompatible` if it could not be parsed. */
 export function known<T>(path: string, record: T | undefined): T {
   if (record !== undefined) return record;
   throw new ClusterError('incompatible', `${path} has an unknown format: upgrade this node, or delete the key`);
 }
 
-/** A run as programs see it. */
+/** Converts a run to its public form. */
 export function headToInfo(head: RunHead): JobInfo {
   return isEndedState(head.state) ? endedToInfo(headToEnded(head)) : runToInfo(headToRun(head), head.claim?.node);
 }
@@ -123,7 +135,7 @@ function runToInfo(
   };
 }
 
-/** An ended run as programs see it. */
+/** Converts an ended run to its public form. */
 export function endedToInfo({ run, packed, ...status }: EndedRecord): JobInfo {
   if (packed !== undefined) return { ...status, result: showJobValue(status.result, packed) };
   return run?.input === undefined ? status : { ...status, input: showJobValue(run.input, run.packed) };

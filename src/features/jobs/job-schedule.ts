@@ -8,18 +8,18 @@ import type { JobQueue } from './machine/job-queue.js';
 import { maySchedule } from './machine/job-rules.js';
 import { createRun, type RunRecord, type ScheduleRecord } from './machine/run-records.js';
 
-/** What a schedule asks for now. `record` and `run` are stored together. */
+/** The changes that a schedule requires now. `record` and `run` must be stored atomically. */
 export interface ScheduleStep {
   readonly record?: ScheduleRecord;
   readonly run?: RunRecord;
-  /** When to look again, unless the runs change before. */
+  /** When to check again, unless the runs change before then. */
   readonly nextMs: number;
 }
 
-/** Clocks of nodes that differ by more than this are reported. */
+/** A schedule that is further ahead of this node's clock than this is reported. */
 const skewMsMax = 60_000;
 
-/** Warns of a schedule that a wrong clock has moved on. */
+/** Warns if a wrong clock has advanced a schedule into the future. */
 export function checkSchedule(
   { untilMs }: ScheduleRecord,
   path: string,
@@ -29,17 +29,18 @@ export function checkSchedule(
   logger.warn('a schedule is ahead of this clock: correct all clocks, then delete this key', { path });
 }
 
-/** The times of a cron expression in a time zone. It has no timer. */
+/** Computes the times of a cron expression in a time zone. It has no timer; the caller polls `step`. */
 export class JobSchedule {
+  /** The expression and the time zone. It is stored, so that a changed schedule is recognized. */
   readonly plan: string;
   readonly definedAtMs: number;
-  /** The arguments of the constructor, for the leader of a stream. */
+  /** The arguments of the constructor, from which the leader of the job's stream rebuilds the schedule. */
   readonly source: readonly [at: string, timeZone: string, definedAtMs: number];
   readonly #cron: Cron;
-  /** The last answer of the library, which is slow with time zones. */
+  /** The last result of the cron library, cached because it is slow with time zones. */
   #known = { afterMs: Infinity, nextMs: Infinity };
 
-  /** Throws `invalid-options`. */
+  /** Throws `invalid-options` for an invalid expression or time zone. */
   constructor(at: string, timeZone: string, nowMs: number) {
     this.plan = `${at} ${timeZone}`;
     this.definedAtMs = nowMs;
@@ -48,9 +49,9 @@ export class JobSchedule {
     if (this.#next(nowMs) === Infinity) throw optionError('at', 'give a time that will come', at);
   }
 
-  /** The first time that is not handled and lies after `oldestMs`. `Infinity` if there is none. */
+  /** The first scheduled time after `oldestMs` that is not handled yet, or `Infinity` if there is none. */
   dueAtMs({ plan, untilMs }: ScheduleRecord, oldestMs: number): number {
-    // A changed schedule has not missed the times before its definition.
+    // If the schedule has changed, times before its definition do not count as missed.
     return this.#next(Math.max(untilMs, oldestMs, plan === this.plan ? 0 : this.definedAtMs));
   }
 
@@ -58,7 +59,7 @@ export class JobSchedule {
     const { plan } = this;
     const nowMs = clock.wallMs();
     if (stored === undefined) return { record: { plan, untilMs: this.definedAtMs }, nextMs: nowMs };
-    // A schedule never goes back, so one run by a wrong clock would stop it until that time.
+    // A schedule never goes back, so one run by a clock that is far ahead would stall it until that time.
     if (!maySchedule(queue) || isFarAhead(clock)) return { nextMs: Infinity };
     const nextMs = this.dueAtMs(stored, nowMs - lateMsMax);
     if (nextMs > nowMs) return { nextMs };

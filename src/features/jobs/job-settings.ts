@@ -6,7 +6,7 @@ import { JobSchedule } from './job-schedule.js';
 import type { ClaimTerms } from './machine/job-rules.js';
 import { jobFields, type JobOptions } from './options.js';
 
-/** Checked options, with their defaults. */
+/** The validated options of a job, with defaults applied. */
 export interface JobSettings extends Required<
   Pick<Resolved<typeof jobFields>, 'lateMsMax' | 'concurrency' | 'takeoversMax' | 'keepMs'>
 > {
@@ -16,7 +16,7 @@ export interface JobSettings extends Required<
   readonly schedule: JobSchedule | undefined;
 }
 
-/** Throws `invalid-options`. */
+/** Validates the options of a job. Throws `invalid-options`. */
 export function resolveJobSettings(options: JobOptions, nowMs: number): JobSettings {
   const { at, timeZone, retry, retries, retryMs, ...settings } = read(jobFields, options, { of: 'a job' });
   if (retry !== undefined && (retries ?? retryMs) !== undefined) {

@@ -1,10 +1,16 @@
 /** The states by which runs are listed and counted. Each run is in one of them. */
 export const listStates = ['delayed', 'waiting', 'running', 'done', 'failed', 'cancelled'] as const;
 
-/** A `delayed` run waits for its time or for its next try. A `cancelled` run is not listed as `failed`. */
+/**
+ * The state of a run in a list. A `delayed` run waits for its start time or its next attempt. A `cancelled` run is not
+ * listed as `failed`.
+ */
 export type JobListState = (typeof listStates)[number];
 
-/** The `state` of a status has only four values, because released programs and nodes know no others. */
+/**
+ * Derives the list state from a status. The `state` of a status has only four values, because released programs and
+ * nodes know no others.
+ */
 export function toListState(run: {
   readonly state: JobListState;
   readonly dueAtMs?: number;

@@ -14,19 +14,30 @@ import { findEndedHead } from './registry/job-board.js';
 import { RegistryRuns } from './registry/registry-runs.js';
 import { StreamRuns } from './stream/stream-runs.js';
 
-/** A job without a worker gets its stream after this many starts of one node, so a misspelt name leaves none behind. */
+/**
+ * Number of starts on one node after which a job without a worker requests a stream. A misspelt name therefore does not
+ * leave a stream behind.
+ */
 const startsBeforeMove = 100;
 
-/** The runs of one job, wherever they are. They begin in the registry, and may move to a stream for good. Heads come with their bodies. */
+/**
+ * The runs of one job, wherever they are stored. They start out in the registry, and may move to a stream permanently.
+ * Until this node knows of a move, each operation tries the registry first, and falls back to the stream if the marker
+ * `moved` exists. Returned heads have their bodies loaded.
+ */
 export class JobStore {
   readonly name: string;
   readonly paths: JobPaths;
   readonly keys: RegistryRuns;
   readonly stream: StreamRuns;
   readonly cleaner: EndedCleaner;
-  /** Of the runs in the registry. It outlives the workers, since each poll over HTTP is a new one. */
+  /**
+   * Tracks the isolated attempts of runs in the registry. It outlives the workers, because each HTTP poll is a new
+   * worker.
+   */
   readonly trials: Trials = new Trials();
   readonly #deps: JobsDeps;
+  /** A shared watch of the marker `moved`. */
   readonly #mark$: Observable<RegistryEvent>;
   #isMoved = false;
   #starts = 0;
@@ -41,7 +52,7 @@ export class JobStore {
     this.#mark$ = deps.registry.watch(this.paths.moved).pipe(share());
   }
 
-  /** False until this node has heard of the move. */
+  /** False until this node has learned of the move. */
   get isMoved(): boolean {
     return this.#isMoved;
   }
@@ -50,7 +61,7 @@ export class JobStore {
     this.#isMoved = true;
   }
 
-  /** Starts runs with different keys, and returns the keys of those that are new. */
+  /** Starts runs with distinct keys, and returns the keys that were new. */
   async add(runs: readonly RunChange[]): Promise<Set<string>> {
     const added = new Set<string>();
     try {
@@ -70,7 +81,10 @@ export class JobStore {
     }
   }
 
-  /** Returns false if the run is not as expected. A move keeps all versions. */
+  /**
+   * Applies a compare-and-set, and returns false if the run is not as expected. Versions stay valid across a move.
+   * `beforeStream` runs before a change is sent to the stream.
+   */
   async change(change: RunChange, beforeStream?: () => Promise<unknown>): Promise<boolean> {
     if (!this.#isMoved && (await this.keys.change(change))) {
       const { key, record } = change;
@@ -82,18 +96,24 @@ export class JobStore {
     return this.stream.change(change);
   }
 
-  /** For an outcome that `change` has refused. It still counts unless the run has had another attempt, or was cancelled. Says whether it is stored. */
+  /**
+   * Stores an outcome that `change` has rejected because its claim had ended. It still counts unless the run has had
+   * another attempt or was cancelled. Returns whether it is stored.
+   */
   async settleLate({ order, attempt }: RunHead, change: RunChange): Promise<boolean> {
     const head = await this.read(change.key);
     if (head === undefined || head.claim !== undefined) return false;
-    // The answer to an earlier try was lost.
+    // An earlier write may have succeeded, and only its response was lost.
     if (isEndedState(head.state)) return head.body === recordToText(change.record);
-    // `retry` counts the attempts anew, but also gives the run another order.
+    // `retry` resets the attempt count, but also gives the run a new order.
     if (head.order !== order || head.attempt !== attempt) return false;
     return this.change({ ...change, expected: 'unclaimed', version: head.version });
   }
 
-  /** Makes `run.condition` fail after a claim has ended in the stream. Its worker may be paused, so this cannot be left to it. */
+  /**
+   * Invalidates `run.condition` after a claim has ended in the stream. This cannot be left to the worker, which may be
+   * paused.
+   */
   async endCondition({ key, claim }: RunHead): Promise<void> {
     if (claim === undefined || !this.#isMoved) return;
     const { worker, fence } = claim;
@@ -119,7 +139,7 @@ export class JobStore {
     return known(entry.path, findEndedHead(entry));
   }
 
-  /** Resolves with `undefined` when the job moves. */
+  /** Waits for the ended record of a run in the registry. Resolves with `undefined` if the job moves to a stream. */
   #watchEnd(key: string, signal: AbortSignal): Promise<RegistryEntry | undefined> {
     const undo: (() => void)[] = [];
     return new Promise<RegistryEntry | undefined>((resolve, reject) => {
@@ -142,7 +162,9 @@ export class JobStore {
     });
   }
 
-  /** An answer of the registry counts only if the job is still there afterwards. */
+  /**
+   * Runs a query where the runs are. A result from the registry counts only if the job has still not moved afterwards.
+   */
   async #ask<T>(ask: (runs: RegistryRuns | StreamRuns) => Promise<T>): Promise<T> {
     if (this.#isMoved) return ask(this.stream);
     const answer = await ask(this.keys);

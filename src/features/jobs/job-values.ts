@@ -8,22 +8,25 @@ import { toEncodable } from '../../io/codec/data-codec.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import { findClassOf } from '../../io/codec/register-class.js';
 
-/** The limit for an input and for a result, as JSON. */
+/** Maximum size of an input or a result, as JSON. */
 const valueBytesMax = 16_384;
-/** The limit for the exact form. Only thousands of tiny instances, each with the name of its class, reach it first. */
+/**
+ * Maximum size of the `packed` form. Only thousands of tiny instances, each with its class name, reach it before the
+ * JSON limit.
+ */
 const packedBytesMax = 65_536;
 
 const codec = createMsgpackCodec({ codeGeneration: false });
 
-/** An input or a result as a record has it. */
+/** The stored form of an input or a result. */
 export interface JobValue {
-  /** What every release reads. */
+  /** The value as JSON data, which every release can read. */
   readonly json: unknown;
-  /** MessagePack in Base64, only for a value that JSON would change. */
+  /** The exact value as MessagePack in Base64. Only present if JSON would change the value. */
   readonly packed?: string;
 }
 
-/** Keeps a value as a call would deliver it. Throws `invalid-value` and `too-large`. */
+/** Encodes a value so that it is read back as a call would deliver it. Throws `invalid-value` and `too-large`. */
 export function toJobValue(what: string, value: unknown): JobValue {
   if (value === undefined) return { json: undefined };
   const data = toEncodable(value, wrapInstance);
@@ -34,7 +37,10 @@ export function toJobValue(what: string, value: unknown): JobValue {
   return { json, packed: bytesToBase64(bytes) };
 }
 
-/** Programs rely on results being JSON, with strings for dates. So only `plainData` or a registration keeps a type. Throws if it cannot be kept. */
+/**
+ * Encodes a result. Programs rely on results being JSON, with strings for dates, so types are preserved only with
+ * `plainData` or for registered classes. Throws if the result cannot be stored.
+ */
 export function resultToJobValue(result: unknown, keepsTypes: boolean): JobValue {
   if (keepsTypes) return toJobValue('the result', result);
   const found = { hasInstances: false };
@@ -46,9 +52,9 @@ export function resultToJobValue(result: unknown, keepsTypes: boolean): JobValue
   return { json: typeof text === 'string' ? parseWithin('the result', text) : undefined };
 }
 
-/** A copy through JSON, in which the instances of registered classes stay as they are. */
+/** Clones a value through JSON, but leaves the instances of registered classes as they are. */
 function toJsonWithInstances(result: unknown): unknown {
-  // Strings pass JSON as indexes too, so that none can be taken for the index of an instance.
+  // Instances pass through JSON as indexes into this list. So do strings, so that none is mistaken for an index.
   const kept: unknown[] = [];
   const text = JSON.stringify(result, function keep(this: object, key, json: unknown) {
     const given: unknown = Reflect.get(this, key);
@@ -60,18 +66,21 @@ function toJsonWithInstances(result: unknown): unknown {
   return JSON.parse(text, restore);
 }
 
-/** Returns a new copy of a stored value. Throws `invalid-value` if a registered class refuses its data. */
+/** Returns a new copy of a stored value. Throws `invalid-value` if a registered class rejects its data. */
 export function readJobValue(json: unknown, packed: unknown): unknown {
   if (typeof packed === 'string') return codec.decode(base64ToBytes(packed));
   return json === undefined ? undefined : JSON.parse(JSON.stringify(json));
 }
 
-/** The value for a list or for `cancel`, which must also work for a run whose value cannot be decoded. */
+/**
+ * Like `readJobValue`, but falls back to the JSON form. Lists and `cancel` must also work for a run whose value cannot
+ * be decoded.
+ */
 export function showJobValue(json: unknown, packed: unknown): unknown {
   try {
     return packed === undefined ? json : readJobValue(json, packed);
   } catch {
-    // The attempt reports this error for an input, and `status` and `wait` do for a result.
+    // The error is reported elsewhere: by the attempt for an input, and by `status` and `wait` for a result.
     return json;
   }
 }

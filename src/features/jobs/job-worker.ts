@@ -19,38 +19,62 @@ import { JobBoard } from './registry/job-board.js';
 import { findCommit, findNextMs, type JobCommit } from './registry/job-commits.js';
 import { StreamClaims } from './stream/stream-claims.js';
 
-/** The longest sleep. It repeats failed calls, and notices a wall clock that has jumped. */
+/** Maximum sleep of the loop. Waking up retries failed calls, and detects a jump of the wall clock. */
 const tickMs = 1000;
+/** Interval at which one shard of ended runs is cleaned. */
 const cleanMs = 30_000;
-/** Time for the watch to show a claim. */
+/** Time allowed for the watch to deliver a claim that was just committed. */
 const claimMs = 5000;
-/** Time for the outcomes of a lost session to be stored, before this worker would claim their runs again. */
+/** Time allowed for storing the outcomes of a lost session, before this worker may claim those runs again. */
 const catchUpMs = 5000;
 
-/** Runs one job on this node. A handler starts only when the watch shows its claim, so the answer to a commit may be lost. */
+/**
+ * Runs one job on this node. `NodeJobs` creates one worker for each definition.
+ *
+ * The worker watches the job's registry keys, and mirrors them in a `JobBoard`. It has two modes:
+ * - While the runs are in the registry, its loop (`#work`) makes the commits that `findCommit` derives from the board:
+ *   its own registration, scheduled runs, expired delays and claims.
+ * - After the runs have moved to a stream, `StreamClaims` polls the stream's leader for claims. Attempts that were
+ *   claimed in the registry continue.
+ *
+ * `drain` and `stop` make the worker *leaving*: it claims nothing more, withdraws its keys, and then calls `onGone`.
+ *
+ * Invariants:
+ * - At most one `#work` runs at a time, and it commits only when the board includes its previous commit.
+ * - A registry claim starts a handler only when the watch delivers it, so a lost response to a commit is harmless.
+ */
 export class JobWorker {
   readonly #job: JobContext;
   readonly #board: JobBoard;
   readonly #onGone: () => void;
-  /** Those with a claim in the registry. Each stays until the watch shows that its claim is gone. */
+  /** The attempts with a claim in the registry, by run key. Each stays until the watch shows that its claim is gone. */
   readonly #attempts = new Map<string, JobAttempt>();
-  /** Also has the attempts that have lost their claim, and whose handlers still get time to end. */
+  /**
+   * All attempts that have not ended, with their sessions. This includes those that have lost their claim, and whose
+   * handlers are in their grace period.
+   */
   readonly #unended = new Map<JobAttempt, RegistrySession>();
   readonly #age = new WaitingAge();
+  /** The claims from the job's stream in the current session. Undefined until the runs have moved. */
   #stream: StreamClaims | undefined;
+  /** When the watch last delivered an event. */
   #changedAtMs = 0;
   #watch: Subscription | undefined;
   #session: RegistrySession | undefined;
   #cancelTimer: CancelTimer | undefined;
-  /** The revision of the board; -1 before the first snapshot. */
+  /** The registry revision that the board reflects, or -1 before the first snapshot. */
   #seen = -1;
-  /** The revision that the board must have before the next commit. */
+  /** The revision that the board must reach before the next commit. */
   #awaited = 0;
+  /** The revision of the schedule key that was last checked. */
   #checkedSchedule = 0;
+  /** The last interval of `cleanMs` in which this worker has cleaned, or 0 if it never has. */
   #cleanRound = 0;
+  /** The running `#work`. Undefined while the loop sleeps. */
   #step: Promise<void> | undefined;
+  /** Whether the current registry outage has been logged. */
   #hasWarned = false;
-  /** Set when the worker takes no more runs. `gone` resolves when it has no more keys in the registry. */
+  /** Set once the worker takes no more runs. `gone` resolves when it has no more keys in the registry. */
   #leaving: { readonly sinceMs: number; readonly gone: Promise<void> } | undefined;
   #stopping: Promise<void> | undefined;
 
@@ -73,7 +97,9 @@ export class JobWorker {
     this.#job.clock.afterTurn(() => runOutside(() => this.#wake()));
   }
 
-  /** Lags are added up, so only one worker reports the runs in the registry. */
+  /**
+   * Reports the backlog of the runs in the registry. The lags of all nodes are added up, so only one worker reports it.
+   */
   findLags(): readonly FoundLag[] {
     const { name, workerName, clock } = this.#job;
     const { queue, moved, nodes } = this.#board;
@@ -132,7 +158,7 @@ export class JobWorker {
 
   async #commit({ isAlone, ...commit }: JobCommit): Promise<CommitResult> {
     const { registry, probation, name } = this.#job;
-    // Until the attempt holds it, no other job may claim such a run.
+    // Reserve the probation until the attempt takes it over, so that no other job claims a run meanwhile.
     const release = isAlone && probation.hold(name, claimMs);
     const result = await registry.commit(commit);
     if (!result.committed) release?.();
@@ -147,7 +173,7 @@ export class JobWorker {
         this.#seen = event.revision;
         this.#changedAtMs = clock.now();
         if (this.#board.moved !== undefined) this.#job.store.noteMoved();
-        // A registry that was restored from a copy has lower revisions.
+        // A registry that was restored from a backup has lower revisions.
         if (event.type === 'snapshot') this.#awaited = 0;
         this.#followClaims();
         this.#checkSchedule();
@@ -157,6 +183,7 @@ export class JobWorker {
     });
   }
 
+  /** Revokes the attempts whose registry claims are gone, and starts attempts for new claims. */
   #followClaims(): void {
     for (const [key, attempt] of this.#attempts) {
       if (this.#board.claims.get(key)?.revision === attempt.token) continue;
@@ -175,7 +202,7 @@ export class JobWorker {
       if (!isOwn || this.#attempts.get(key)?.token === token) continue;
       const head = queue.get(key);
       if (head === undefined) {
-        // The run has moved to the stream before this node saw its claim.
+        // The run moved to the stream before this node saw its claim.
         if (moved !== undefined) this.#release(claim).catch((error: unknown) => this.#warn(error));
         continue;
       }
@@ -185,12 +212,16 @@ export class JobWorker {
     }
   }
 
-  /** After a move, the key of a claim is its condition, which must end before the outcome, and its lease, which must end afterwards. */
+  /**
+   * Stores the outcome of a run that was claimed in the registry. After a move, the claim's key serves as both fence
+   * and lease. It is therefore overwritten before the outcome, which invalidates the condition, and deleted only
+   * afterwards.
+   */
   async #settle(change: RunChange, session: RegistrySession): Promise<boolean> {
     const { store, registry, paths } = this.#job;
     const path = paths.claim(change.key);
     const isStored = await store.change(change, async () => {
-      // The leader must have copied the claim with its first revision.
+      // This read ensures that the leader has imported the claim with its original revision.
       await store.read(change.key);
       const writes = [{ type: 'put', path, value: '', session: session.id }] as const;
       await registry.commit({ conditions: [{ path, revision: change.version }], writes });
@@ -233,16 +264,17 @@ export class JobWorker {
     else checkSchedule(record, schedule.path, this.#job);
   }
 
+  /** Housekeeping while the runs are in the registry: requests a move to a stream, and deletes old runs. */
   #tendRegistry(): void {
     const { store, settings, clock, workerName } = this.#job;
     const { queue, hasEarlierWorker } = this.#board;
     this.#age.measure(queue, clock.now());
-    // A job that runs only by its schedule has two keys at most, which are not worth a stream.
+    // A job that runs only on its schedule has at most two keys, which do not justify a stream.
     const isQueue = settings.schedule === undefined || queue.open.count > (maySchedule(queue) ? 0 : 1);
     if (isQueue && !hasEarlierWorker) store.stream.askToMove();
     const round = Math.floor(clock.wallMs() / cleanMs);
     if (round === this.#cleanRound || !this.#board.isCleaner(workerName)) return;
-    // In the first round, the runs may be about to move to a stream, which has room for more of them.
+    // Skip the size limits in the first round: the runs may be about to move to a stream, which has room for more.
     store.cleaner.clean(round, settings.keepMs, this.#cleanRound > 0);
     this.#cleanRound = round;
   }
@@ -254,7 +286,7 @@ export class JobWorker {
   async #stop(): Promise<void> {
     const { clock, drainMs, name } = this.#job;
     const { sinceMs, gone } = this.#leave();
-    // The time of an earlier `drain` counts.
+    // Time spent in an earlier `drain` counts towards `drainMs`.
     await endsInTime(clock, Math.max(0, sinceMs + drainMs - clock.now()), gone);
     const reason = new ClusterError('stopped', `this node no longer runs the job ${name}`);
     for (const attempt of this.#unended.keys()) attempt.abort(reason);
@@ -266,7 +298,10 @@ export class JobWorker {
     return this.#leaving;
   }
 
-  /** During an outage it goes on after `stop` has resolved, until the session ends. */
+  /**
+   * Removes this worker from the registry, and waits for its attempts. During an outage, it continues after `stop` has
+   * resolved, until the session ends.
+   */
   async #withdraw(): Promise<void> {
     const { registry, paths, workerName, clock, store } = this.#job;
     const left = this.#stream?.leave();
@@ -276,14 +311,14 @@ export class JobWorker {
     const plan = { budget: 'jobs', pause: tickMs, isWanted, onRetry: (error: unknown) => this.#warn(error) };
     await retryWhile(clock, plan, async () => {
       await registry.delete(paths.node(workerName));
-      // What this node has claimed shortly before goes back unseen.
+      // Put back the runs that this node has just claimed, without calling the handler.
       this.#takeClaims(await store.keys.readBoard());
     });
     await left;
-    // Outcomes that outlast their session must not keep the job from being defined again.
+    // Outcomes that outlast their session must not prevent the job from being defined again.
     await Promise.allSettled(Array.from(this.#unended, ([{ ended }, { lost }]) => unlessAborted(ended, lost)));
     await endsInTime(clock, abortMs, this.#allEnded());
-    // Until here the watch brings the notification of a cancellation.
+    // The watch was needed until now, because it delivers cancellations.
     this.#watch?.unsubscribe();
     this.#onGone();
   }

@@ -44,24 +44,38 @@ import { toReceived } from '../../io/codec/data-codec.js';
 import { toJobValue } from './job-values.js';
 
 const startNames = new Set(['id', 'input', 'delay', 'delayMs', 'at', 'priority']);
-/** `startMany` checks this many runs in one turn of the event loop. */
+/** Number of runs that `startMany` validates in one turn of the event loop. */
 const runsPerTurn = 1000;
-/** A store that is forgotten only has to find out again where its runs are. */
+/** Maximum number of cached stores. Eviction is cheap: a new store only has to find out again where the runs are. */
 const storesMax = 1000;
-/** How often `cancel` reads a run that changes meanwhile. Then it rejects with `conflict`. */
+/** How often `cancel` tries while the run keeps changing, before it rejects with `conflict`. */
 const cancelTriesMax = 20;
 
 type Job = string | JobContract;
 
-/** The jobs of one node. */
+/**
+ * Implements `node.jobs`, and owns the job machinery of one node; see docs/internals/jobs.md.
+ *
+ * A node can have three independent roles for a job:
+ * - As a client, it starts, reads, cancels and retries runs through a `JobStore`. This needs no definition. Each change
+ *   is a compare-and-set on one run.
+ * - As a worker, it has a `JobWorker` for each definition. All of them except proxies share one `Probation`, because a
+ *   run that kills the process kills the runs of every job.
+ * - As the leader of a job's stream, it serves the other nodes through `leaders`.
+ *
+ * Shutdown has three stages: `drain` stops claiming runs, `stop` also aborts the handlers that outlast `drainMs`, and
+ * `close` ends the leaders.
+ */
 export class NodeJobs implements Jobs {
   readonly leaders: QueueLeaders;
   readonly #deps: JobsDeps;
+  /** The workers by `<worker name>/<job>`. A stopped worker stays until its registry keys are gone. */
   readonly #workers = new Map<string, JobWorker>();
   readonly #probation: Probation;
   readonly #faults: FaultLog;
   readonly #stores = new BoundedMap<string, JobStore>(storesMax);
   readonly #removeLags: () => void;
+  /** Number of proxies created so far, which makes their worker names unique. */
   #proxies = 0;
 
   constructor(deps: JobsDeps, leaders: QueueLeaders, lags: Lags) {
@@ -79,12 +93,15 @@ export class NodeJobs implements Jobs {
     return { stop: () => worker.stop() };
   }
 
-  /** Defines a job on behalf of workers in other processes. A node can have many such definitions of a job, beside its own. */
+  /**
+   * Defines a job on behalf of workers in other processes. A node can have many such definitions of a job, in addition
+   * to its own.
+   */
   defineProxy(name: string, options: JobOptions, handler: (run: ProxyRun) => unknown): ProxyJob {
     this.#proxies += 1;
     const worker = this.#addWorker(name, options, {
       workerName: `${this.#deps.nodeName} #${this.#proxies}`,
-      // Its runs cannot kill this process.
+      // A proxy's runs cannot kill this process, so it does not share the node's probation.
       probation: new Probation(this.#deps.clock),
       handler: (run, controls) => handler(Object.assign(run, controls)),
     });
@@ -103,7 +120,7 @@ export class NodeJobs implements Jobs {
     const headers = this.#deps.contexts?.findHeaders();
     const firsts = new Map<string, RunChange>();
     const keys: string[] = [];
-    // The program may fill its array again while this waits.
+    // Copy the array, because the caller may reuse it while this loop awaits.
     for (const run of runs.slice()) {
       let change: RunChange;
       try {
@@ -129,7 +146,7 @@ export class NodeJobs implements Jobs {
     return isEndedState(head.state) ? endedToStatus(headToEnded(head)) : withoutInput(headToInfo(head));
   }
 
-  /** The status with the input. It also finds the newest run by the schedule by its id. */
+  /** The status of a run, with its input. Unlike `status`, it also finds the newest scheduled run by its id. */
   async info(job: Job, id: string): Promise<JobInfo | undefined> {
     const head = await find(this.#storeOf(job), id);
     return head && headToInfo(head);
@@ -154,7 +171,7 @@ export class NodeJobs implements Jobs {
     return (await this.#deps.registry.list(paths.nodes)).entries.some(({ path }) => path !== paths.node(blockerName));
   }
 
-  /** Each job that has a node, a run or a stream, by name. */
+  /** Summarizes each job that has a worker, a run or a stream. */
   async summarize(): Promise<readonly JobSummary[]> {
     const summaries = Array.from(await readBoards(this.#deps.registry), async ([name, board]) => {
       const summary = { name, nodes: board.listNodes(), runs: board.queue.count() };
@@ -176,7 +193,7 @@ export class NodeJobs implements Jobs {
       const { key, version, attempt, claim } = head;
       const outcome = { state: 'failed', error: 'the run was cancelled', isCancelled: true } as const;
       const record = { id, attempt, node, endedAtMs: clock.wallMs(), ...outcome, run: headToRun(head) };
-      // A worker of any release aborts the handler whose claim is gone, and cannot store its outcome.
+      // A worker of any release aborts a handler whose claim is gone, and can no longer store its outcome.
       if (await store.change({ key, expected: claim === undefined ? 'unclaimed' : 'claimed', version, record })) {
         await store.endCondition(head);
         return true;
@@ -232,13 +249,13 @@ export class NodeJobs implements Jobs {
     await Promise.all(Array.from(this.#workers.values(), (worker) => worker.stop()));
   }
 
-  /** The leaders outlast `stop`, because the modules that stop later may still start runs. */
+  /** Closes the leaders. They outlast `stop`, because modules that stop later may still start runs. */
   close(): void {
     this.#removeLags();
     this.leaders.close();
   }
 
-  /** `undefined` if the run may begin now. */
+  /** When a run is due, or `undefined` if it may begin now. */
   #findDueAtMs(time: JobTime, of: string): number | undefined {
     const { delayMs, at } = readOptions(timeFields, time, { of });
     if (delayMs !== undefined && at !== undefined) {
@@ -296,7 +313,10 @@ export class NodeJobs implements Jobs {
   }
 }
 
-/** A list shows a run by the schedule with its id, so that id must find it. */
+/**
+ * Finds a run by its id. Scheduled runs are stored under fixed keys, but lists show their ids, so those keys are
+ * checked too.
+ */
 async function find(store: JobStore, id: string): Promise<RunHead | undefined> {
   for (const key of [keyOf(id), scheduledKey, lastScheduledKey]) {
     const head = await store.read(key);

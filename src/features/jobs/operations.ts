@@ -43,13 +43,13 @@ const priority = flag(
   count({ least: -priorityMax, most: priorityMax }),
 );
 const newRun = { id: run.id, input: optional('the input of the run', data()), ...time, priority };
-/** One request must end within the deadline of a call, also with a slow registry. */
+/** Maximum number of runs in one request, which must finish within the deadline of a call even with a slow registry. */
 const startedRunsMax = 10_000;
-// Runs can be keys of the registry, so its rights already let a person read and change them.
+// Runs may be stored as registry keys, so the registry permissions already allow reading and changing them.
 const view = { right: ['view', 'registry'], hasStrictQuery: true } as const;
 const change = { right: ['manage', 'registry'], hasStrictQuery: true, audit: ['name', 'id'] } as const;
 
-/** What people and tools can ask about jobs. */
+/** The operations on jobs, for the command line and the HTTP API. */
 export const operations = [
   defineGroup('job', 'list, start, cancel and retry the runs of jobs'),
   defineOperation({
@@ -160,7 +160,7 @@ function withTime<Input extends { readonly at?: string | number }>({
 }: Input): Omit<Input, 'at'> & Pick<RunTime, 'atMs'> {
   if (at === undefined) return rest;
   if (typeof at === 'number') return { ...rest, atMs: at };
-  // A lenient parser reads "10" as a month of the year 2001, and the run would begin at once.
+  // A lenient parser reads "10" as a month of the year 2001, so the run would begin immediately.
   const atMs = /^\d{4}-\d\d-\d\d/.test(at) ? textToTime(at) : undefined;
   if (atMs === undefined) throw optionError('at', 'give a date such as 2030-01-31T08:00:00Z', at);
   return { ...rest, atMs };

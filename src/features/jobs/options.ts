@@ -5,7 +5,7 @@ import { listStates } from './job-states.js';
 
 /** When and how a job runs. */
 export const jobFields = fields({
-  // The library takes a text with a colon as a date.
+  // The cron library would parse a string with a colon as a date.
   /** A cron expression with five fields, or six with the seconds first. @defaultValue the job runs only by `start` */
   at: text({ pattern: /^[^:]*$/, expected: "a cron expression such as '0 2 * * *'" }),
   /** The time zone of `at`, such as `Europe/Berlin`. */
@@ -41,7 +41,7 @@ export const jobFields = fields({
    * finished runs.
    */
   keepMs: duration({ usual: '7d', least: '1s' }),
-  /** The older form of `retry`: the tries after the first one. */
+  /** The older form of `retry`: the number of attempts after the first one. */
   retries: count({ least: 0, most: 1000, isOld: true }),
   /** The pause before each of `retries`. It does not grow. */
   retryMs: duration({ least: 0, most: '1h', isOld: true }),
@@ -50,17 +50,17 @@ export const jobFields = fields({
 /** When and how a job runs. Each node follows its own options, so they may differ during a deploy. */
 export interface JobOptions extends Given<typeof jobFields> {}
 
-/** Priorities go from minus this number to this number. */
+/** Maximum absolute value of a priority. */
 export const priorityMax = 1_000_000;
 
-/** The last time that a `Date` can have. */
+/** The latest time that a `Date` can represent. */
 const timeMsMax = 8.64e15;
 
 /** When a run begins. */
 export const timeFields = fields({
-  /** The run begins after this time. @defaultValue at once */
+  /** The run begins after this time. @defaultValue immediately */
   delayMs: duration({ least: 0, most: '3650d' }),
-  /** The run begins at this time: a `Date`, or milliseconds since 1970. @defaultValue at once */
+  /** The run begins at this time: a `Date`, or milliseconds since 1970. @defaultValue immediately */
   at: code<Date | number>(
     'a Date, or milliseconds since 1970',
     (value) =>
@@ -76,9 +76,9 @@ export interface JobTime extends Given<typeof timeFields> {}
 export const listFields = fields({
   /** Only runs in this state. @defaultValue all */
   state: choice(listStates),
-  /** `next` of the page before. */
+  /** The cursor `next` of the previous page. */
   after: text({ least: 0 }),
-  /** The most runs of the page. It has at most 500, and fewer if they are large. @defaultValue 100 */
+  /** Maximum number of runs in the page. A page has at most 500, and fewer if they are large. @defaultValue 100 */
   limit: count(),
 });
 
@@ -87,7 +87,7 @@ export interface JobListOptions extends Given<typeof listFields> {}
 
 /** The options of `wait`. */
 export const waitFields = fields({
-  /** Ends the wait with `deadline-exceeded`. The run goes on. */
+  /** Ends the wait with `deadline-exceeded` after this time. The run continues. */
   waitMs: duration({ usual: '1m', most: 0x7fff_ffff }),
   /** Ends the wait with `cancelled`. */
   signal: code<AbortSignal>('an AbortSignal', (value) => typeof value === 'object' && value !== null),

@@ -7,7 +7,10 @@ import type { NodeJobs } from './node-jobs.js';
 import { queueContract } from './stream/queue-contract.js';
 import { type AboutRun, jobsContract, type NewRun, type RunTime } from './wires.js';
 
-/** Answers consoles and the command line, also while no node defines a job. The first call loads the feature. */
+/**
+ * Serves the console and the command line, even while no node defines a job. A node with storage also serves the queues
+ * in streams. The first call loads the feature.
+ */
 export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs>): void {
   const info = async ({ name, id }: AboutRun): Promise<JobInfo> => {
     const run = await (await load()).info(name, id);

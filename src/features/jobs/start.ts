@@ -5,7 +5,6 @@ import { NodeJobs } from './node-jobs.js';
 import { QueueCalls } from './stream/queue-calls.js';
 import { QueueLeaders } from './stream/queue-leaders.js';
 
-/** Lets a node define and start jobs. */
 export function start(host: FeatureHost<{ readonly drainMs: number }>): NodeJobs {
   const { clock, logger, metrics } = host.parts;
   const { drainMs } = host.options;

@@ -2,7 +2,7 @@ import { call, defineService } from '../../cluster/rpc/contract.js';
 import { idempotent } from '../../host/operations/wire.js';
 import type { JobInfo, JobListOptions, JobPage, JobSummary } from './api.js';
 
-/** Names one run. */
+/** Identifies one run. */
 export interface AboutRun {
   readonly name: string;
   readonly id: string;
@@ -21,20 +21,20 @@ export interface NewRun extends RunTime {
   readonly priority?: number;
 }
 
-/** The answer of `startMany`. */
+/** The response of `startMany`. */
 export interface StartedRuns extends Omit<StartedRun, 'isNew'> {
-  /** One for each run, in their order. */
+  /** For each run, in the order of the request, whether it was new. */
   readonly isNew: readonly boolean[];
 }
 
-/** The answer of `start`. */
+/** The response of `start`. */
 export interface StartedRun {
   readonly isNew: boolean;
-  /** No running node defines the job. */
+  /** Set if no running node defines the job. */
   readonly hasNoNode?: true;
 }
 
-/** The service of every node that has a registry. */
+/** The service for managing jobs, which every node with a registry offers. */
 export const jobsContract = defineService('scalebus.jobs', {
   version: '1.0.0',
   methods: {

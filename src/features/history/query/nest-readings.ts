@@ -3,17 +3,21 @@ import type { HistoryValue } from '../api.js';
 
 type Tree = Map<string, Tree | HistoryValue>;
 
-/** Readings as their report had them: paths become nested objects, the JSON of a list becomes a list, and a long integer a text. */
+/**
+ * Restores the shape that readings had in their report: paths become nested objects, and the JSON of a list becomes a
+ * list. Long integers become strings.
+ */
 export function nestReadings(readings: Readonly<Record<string, HistoryValue>>): Readonly<Record<string, unknown>> {
   const root: Tree = new Map();
-  // A path comes before those below it.
+  // Sorting puts each path before the paths below it.
   for (const [path, value] of Object.entries(readings).toSorted(([one], [other]) => (one < other ? -1 : 1))) {
     const keys = splitPath(path);
     let tree = root;
     while (keys.length > 1) {
       const key = keys[0] ?? '';
       const inner = tree.get(key) ?? new Map();
-      // Two reports of the same time can give one key a value and fields. The rest of the path then stays one key.
+      // Two reports with the same time can give one key both a value and fields. The rest of the path then stays a
+      // single key.
       if (typeof inner !== 'object') break;
       tree.set(key, inner);
       tree = inner;
@@ -45,7 +49,7 @@ function toValue(value: HistoryValue): unknown {
     const list = parseExactJson(value);
     return JSON.stringify(list) === value ? list : value;
   } catch {
-    // It is a text in brackets, and no JSON.
+    // An ordinary string that happens to be in brackets.
     return value;
   }
 }

@@ -4,21 +4,24 @@ import { bytesToText, textToBytes } from '../../../base/text.js';
 import { readingLimits } from '../intake/reading-limits.js';
 import type { TimeRange } from './questions.js';
 
-/** Where the next page begins. It holds the range, because a time such as `2h` moves between two pages. */
+/**
+ * The position at which the next page begins. It includes the resolved range, because a relative time such as `2h`
+ * moves between two pages.
+ */
 export interface PagePlace extends TimeRange {
-  /** The time of the last item. */
+  /** The time of the last item of the previous page. */
   readonly timeMs: number;
-  /** For points the last device, and for entries the number of those with this time that were given. */
+  /** For points, the last device. For entries, the number of entries at `timeMs` that were already returned. */
   readonly mark: string | number;
 }
 
-/** A text that needs no escape in an address. It gives no right: each page checks the caller again. */
+/** Encodes a position as a URL-safe token. The token grants no permission: each page authorizes the caller again. */
 export function placeToToken({ fromMs, toMs, timeMs, mark }: PagePlace): string {
   const base64 = bytesToBase64(textToBytes(JSON.stringify([fromMs, toMs, timeMs, mark])));
   return base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
 }
 
-/** The opposite of `placeToToken`; `undefined` for the first page. Throws `invalid-options`. */
+/** Decodes a token of `placeToToken`. Returns `undefined` for the first page. Throws `invalid-options`. */
 export function readToken(token: string | undefined, markType: 'string' | 'number'): PagePlace | undefined {
   if (token === undefined || token === '') return undefined;
   const fault = 'after: give the value next of the page before';

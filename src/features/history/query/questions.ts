@@ -6,7 +6,6 @@ import { readingLimits } from '../intake/reading-limits.js';
 import { toTimeInZone } from '../../../base/time/zone-offsets.js';
 import { findDateMs, findWrittenTime, openZone } from './time-text.js';
 
-/** All aggregates. */
 export const aggregateNames = [
   'min',
   'max',
@@ -26,15 +25,14 @@ export const aggregateNames = [
   'p99',
 ] as const;
 
-/** All kinds of entries. */
 export const entryKinds = ['event', 'command', 'connection', 'alarm'] as const;
 
-/** What a period without readings can get. */
+/** The ways to fill a period that has no readings. */
 export const fills = ['empty', 'previous', 'linear', 'zero'] as const;
 
 const name = text({ most: 1100 });
 
-/** What the operations add for a caller that acts for a user. */
+/** The fields that operations add to restrict a query to the permissions of a user. */
 export const callerShape = { scope: list(name), tenant: name };
 
 const rangeShape = {
@@ -53,7 +51,7 @@ const rangeShape = {
 export const selectionShape = { ...rangeShape, properties: list(name, { least: 1, most: 1000 }) };
 const pagingShape = { limit: count({ usual: 1000, most: 10_000 }), after: text({ least: 0, most: 10_000 }) };
 
-/** The fields of each question, as the node that answers checks them. */
+/** The fields of each kind of query. The node that runs a query validates them. */
 export const questions = {
   range: fields(rangeShape),
   read: fields(selectionShape),
@@ -75,16 +73,16 @@ export const questions = {
   }),
 };
 
-/** Devices and times, after their check. */
+/** The validated fields that select devices and times. */
 export type AskedRange = Resolved<typeof questions.range>;
 
-/** A range of time. `toMs` is not included. */
+/** A time range. `toMs` is exclusive. */
 export interface TimeRange {
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** Throws `invalid-options`. */
+/** Resolves `from` and `to`. `to` defaults to now, and `from` to one hour before `to`. Throws `invalid-options`. */
 export function readRange({ from, to, zone }: Pick<AskedRange, 'from' | 'to' | 'zone'>, nowMs: number): TimeRange {
   const toMs = to === undefined ? nowMs + 1 : readTime('to', to, zone, nowMs);
   const fromMs = from === undefined ? Math.max(0, toMs - 3_600_000) : readTime('from', from, zone, nowMs);
@@ -92,24 +90,27 @@ export function readRange({ from, to, zone }: Pick<AskedRange, 'from' | 'to' | '
   return { fromMs, toMs };
 }
 
-/** The length of periods, or their unit of the calendar. Throws `invalid-options`. */
+/** Parses `every` into a period length in milliseconds, or a calendar unit. Throws `invalid-options`. */
 export function readEvery(given: unknown, zone: string): number | 'day' | 'week' | 'month' | undefined {
   if (given === undefined || given === 'day' || given === 'week' || given === 'month') return given;
-  // With a zone, people mean its days.
+  // With a time zone, `1d` is meant as a local calendar day.
   if (given === '1d' && zone !== 'UTC') return 'day';
   const everyMs = typeof given === 'string' ? findDurationMs(given) : given;
   if (typeof everyMs === 'number' && Number.isSafeInteger(everyMs) && everyMs >= 1) return everyMs;
   throw optionError('every', 'give a duration such as 5m, or day, week or month', given);
 }
 
-/** The state as a text, because flags and parameters have no other type. Throws `invalid-options`. */
+/**
+ * Converts `state` to a string, because command-line flags and URL parameters have no other type. Throws
+ * `invalid-options`.
+ */
 export function readState(given: unknown): string | undefined {
   if (given === undefined) return undefined;
   if (typeof given === 'string' || typeof given === 'number' || typeof given === 'boolean') return String(given);
   throw optionError('state', 'give a string, a number or a boolean', given);
 }
 
-/** Throws `invalid-options`. */
+/** Parses an absolute or relative time, and clamps it to the times that can be stored. Throws `invalid-options`. */
 export function readTime(option: string, given: unknown, zone: string, nowMs: number): number {
   const timeMs = typeof given === 'string' ? textToMs(given, zone, nowMs) : (findDateMs(given) ?? given);
   if (typeof timeMs === 'number' && Number.isFinite(timeMs)) {
@@ -120,7 +121,7 @@ export function readTime(option: string, given: unknown, zone: string, nowMs: nu
 
 function textToMs(given: string, zone: string, nowMs: number): number | undefined {
   if (given === 'now') return nowMs + 1;
-  // A short number is a year, or a duration without its unit.
+  // Only long numbers are timestamps. A short one is probably a year, or a duration without its unit.
   if (/^(?:0|\d{11,})$/.test(given)) return Number(given);
   const written = findWrittenTime(given);
   if (written === undefined) return nowMs - (findDurationMs(given.replace(/^-/, '')) ?? Number.NaN);

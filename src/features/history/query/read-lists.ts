@@ -6,11 +6,11 @@ import type { Asking, StorePart } from './choose-devices.js';
 import type { PagePlace } from './page-token.js';
 import { cutByWeight } from '../machine/cut-by-weight.js';
 
-/** A page or a batch ends early at about this number of characters, so that sending it does not hold up the node. */
+/** Approximate number of characters at which a page ends early, so that sending it does not block the node. */
 export const pageWeightMax = 1_000_000;
 const batchWeightMax = 65_536;
 
-/** The points of devices in small batches, from behind a place on. */
+/** Reads the points of the selected devices in small batches. With `place`, it resumes after that position. */
 export async function* readPoints(
   { cancel, pause, promised }: Asking,
   parts: readonly StorePart[],
@@ -37,12 +37,12 @@ function toBatches(points: readonly HistoryPoint[]): Iterable<readonly HistoryPo
   return cutByWeight(points, weighPoint, batchWeightMax);
 }
 
-/** A store, and its devices; `undefined` for all. */
+/** A store and the devices to read from it. `undefined` means all devices. */
 export interface EntrySource extends Pick<StorePart, 'store'> {
   readonly devices: readonly string[] | undefined;
 }
 
-/** The entries of several stores by time. For equal times the earlier store comes first. */
+/** Merges the entries of several stores in time order. For equal times, the earlier source comes first. */
 export async function* readEntries(
   { cancel, pause, promised }: Asking,
   sources: readonly EntrySource[],
@@ -70,7 +70,7 @@ export async function* readEntries(
   }
 }
 
-/** About the characters of an entry as JSON. */
+/** Estimates the length of an entry as JSON, in characters. */
 export function weighEntry({ device, name, value }: HistoryEntry): number {
   return device.length + name.length + toJson(value).length + 80;
 }

@@ -3,11 +3,11 @@ import { textToTime } from '../../../base/date-text.js';
 import { optionError } from '../../../base/option-checks.js';
 import { type Offsets, zoneToOffsets } from '../../../base/time/zone-offsets.js';
 
-/** A date with a time of day, as a text has it. */
+/** A date and time of day, as parsed from a string. */
 export interface WrittenTime {
-  /** The time that it means in UTC. */
+  /** The date and time, interpreted as UTC. */
   readonly clockMs: number;
-  /** `undefined` if the text names no zone. */
+  /** The offset from UTC. Undefined if the string has none. */
   readonly offsetMs: number | undefined;
 }
 
@@ -15,7 +15,10 @@ const yearFirst = /^(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)(?<rest>
 const dayFirst = /^(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4})(?<rest>.*)$/;
 const timeOfDay = /^(?:T|,? )(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)? ?(?:(Z|UTC)|([+-])(\d\d)(?::?([0-5]\d))?)?$/i;
 
-/** Reads `2026-01-31T08:00Z` and the spellings near it. Dates such as `01/02/2026` have two meanings, and give `undefined`. */
+/**
+ * Parses `2026-01-31T08:00Z` and similar formats. Returns `undefined` for anything else, including ambiguous dates such
+ * as `01/02/2026`.
+ */
 export function findWrittenTime(text: string): WrittenTime | undefined {
   const { year, month = '', day = '', rest = '' } = (yearFirst.exec(text) ?? dayFirst.exec(text))?.groups ?? {};
   const clock = timeOfDay.exec(rest === '' ? 'T0:00' : rest);
@@ -31,12 +34,12 @@ export function findDateMs(value: unknown): number | undefined {
   return typeof value === 'object' && value !== null && isDate(value) ? value.valueOf() : undefined;
 }
 
-/** Throws `invalid-options` for a name that is no time zone. */
+/** Returns the offset function of a time zone. Throws `invalid-options` for an unknown name. */
 export function openZone(zone: string): Offsets {
   try {
     return zoneToOffsets(zone);
   } catch {
-    // The error of the runtime says only that it does not know the name.
+    // The runtime's error adds nothing: it only says that the name is unknown.
     throw optionError('zone', 'give a name such as Europe/Berlin or UTC', zone);
   }
 }

@@ -2,33 +2,44 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { utf8Length } from '../../../base/text.js';
 import type { RegistryCommit, RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 
-/** Keys are spread over this many buckets. One read of a bucket finds a key, the capacity that is left, and what has expired. */
+/**
+ * Number of buckets over which keys are spread. A single read of a bucket finds a key, the remaining capacity, and the
+ * expired records.
+ */
 export const bucketCount = 1024;
-/** A bucket of this size evicts its oldest keys, so that calls cannot fill the registry. */
+/** Size at which a bucket evicts its oldest keys, so that calls cannot fill the registry. */
 const bucketBytesMax = 32_768;
-/** The longest stored answer. A bucket has capacity for one more beyond its limit. */
+/** Maximum size of a stored outcome. A bucket may exceed its limit by this much. */
 export const outcomeBytesMax = 16_384;
-/** etcd takes 128 keys in a commit. */
+/** Maximum number of expired or evicted keys that one commit deletes. etcd accepts 128 keys per commit. */
 const deletesMax = 32;
 
-/** How a handler has ended. The text of a value is MessagePack as Base64, and that of an error is JSON as on the wire. */
+/**
+ * How a handler has ended. `text` is MessagePack in Base64 for a value, and the JSON of the wire format for an error.
+ */
 export interface Outcome {
   readonly kind: 'value' | 'declared' | 'error' | 'not-kept';
   readonly text?: string;
 }
 
-/** One call that wants to run the handler. */
+/** One call with an idempotency key, which may or may not run the handler. */
 export interface Attempt {
-  /** The registry key of its idempotency key. */
+  /** The registry path of the record for the idempotency key. */
   readonly path: string;
   readonly id: string;
-  /** The hash of all that a repetition must share with it. */
+  /** The hash of everything that must be equal in a retry. */
   readonly input: string;
   readonly idempotent: boolean;
   readonly keepMs: number;
 }
 
-/** What a call does next. `lost`: the node of the first call went away, and has stored no outcome. `full`: no key of the bucket can be evicted. */
+/**
+ * What a call does next: replay an outcome, `run` the handler, `wait` for another call, or fail for one of these
+ * reasons:
+ * - `reused`: the key was used with a different input.
+ * - `lost`: the node of the first call is gone, and has stored no outcome.
+ * - `full`: the bucket has no room, even if all finished keys are evicted.
+ */
 export interface Step {
   readonly kind: Outcome['kind'] | 'run' | 'wait' | 'reused' | 'lost' | 'full';
   readonly text?: string;
@@ -42,24 +53,28 @@ interface KeyRecord {
   readonly outcome?: Outcome;
 }
 
-/** The ephemeral key that exists while the handler runs. */
+/** The path of the ephemeral key that exists while the handler runs. */
 export function toClaimPath(path: string): string {
   return `${path}/claim`;
 }
 
-/** One reading of a bucket. Each of its commits writes the key of the bucket itself, and fails if another commit has done that meanwhile. */
+/**
+ * A snapshot of one bucket, which decides what a call does and builds its commits. Every commit also writes the
+ * bucket's own key, and fails if that key has changed since the snapshot.
+ */
 export class Bucket {
   readonly #path: string;
   readonly #nowMs: number;
   readonly #revision: number;
   readonly #paths: ReadonlySet<string>;
+  /** The unexpired records by path. A record of an unknown format is `undefined`. */
   readonly #records = new Map<string, KeyRecord | undefined>();
   readonly #expired: string[] = [];
-  /** The records whose handlers no longer run. */
+  /** The unexpired records whose handlers no longer run. Only these can be evicted. */
   readonly #ended: RegistryEntry[] = [];
   readonly #bytes: number = 0;
 
-  /** Records expire by `cautiousMs`. */
+  /** Expiry is checked against `cautiousMs`, which is earlier than `nowMs` if the wall clock may be ahead. */
   constructor(path: string, entries: readonly RegistryEntry[], nowMs: number, cautiousMs: number = nowMs) {
     this.#path = path;
     this.#nowMs = nowMs;
@@ -79,7 +94,7 @@ export class Bucket {
     }
   }
 
-  /** Throws `incompatible` for a record of another format. */
+  /** Decides what an attempt does next. Throws `incompatible` if its record has an unknown format. */
   decide({ path, input, idempotent }: Attempt): Step {
     if (!this.#records.has(path)) {
       return { kind: this.#bytes - countBytes(this.#ended) < bucketBytesMax ? 'run' : 'full' };
@@ -92,7 +107,10 @@ export class Bucket {
     return idempotent && step.kind !== 'value' && step.kind !== 'declared' ? { kind: 'run' } : step;
   }
 
-  /** The keys that the next commit of an attempt deletes before their time. The revision gives their order, whatever the clocks say. */
+  /**
+   * The records that the next commit of an attempt deletes before they expire. They are ordered by revision, so clock
+   * skew does not matter.
+   */
   listEvicted({ path }: Attempt): readonly RegistryEntry[] {
     const evicted: RegistryEntry[] = [];
     let bytes = this.#bytes;
@@ -105,13 +123,16 @@ export class Bucket {
     return evicted;
   }
 
-  /** Takes the key for an attempt. */
+  /** Builds the commit that claims the key for an attempt. */
   begin(attempt: Attempt, session: string, node: string): RegistryCommit {
     const claim: RegistryWrite = { type: 'put', path: toClaimPath(attempt.path), value: node, session };
     return this.#commit(attempt, [this.#put(attempt), claim]);
   }
 
-  /** Stores the outcome. Without one, the handler has done nothing and the key becomes free; a `begin` that is still on its way then fails. */
+  /**
+   * Builds the commit that stores the outcome. No outcome means that the handler has done nothing, so the key is freed,
+   * and a `begin` that is still in flight fails.
+   */
   end(attempt: Attempt, outcome: Outcome | undefined): RegistryCommit {
     const { path, id } = attempt;
     const record = this.#records.get(path);
@@ -150,7 +171,7 @@ function readRecord(text: string): KeyRecord | undefined {
     const record: unknown = JSON.parse(text);
     return isRecord(record) ? record : undefined;
   } catch {
-    // Another program has written it. Only a call with this very key fails.
+    // Another program has written this record. Only calls with this particular key fail.
     return undefined;
   }
 }

@@ -6,7 +6,7 @@ import type { JobInfo, JobSummary } from '../api.js';
 import { listStates, toListState } from '../job-states.js';
 import type { StartedRun } from '../wires.js';
 
-/** A job with its nodes and the numbers of its runs. */
+/** Formats a job with its nodes and the counts of its runs. */
 export function jobToLine({ name, nodes, runs, error }: JobSummary): string {
   const counts = listStates.filter((state) => runs[state] > 0).map((state) => `${runs[state]} ${state}`);
   const place = nodes.length === 0 ? pc.yellow('on no node') : `on ${escapeControls(nodes.join(', '))}`;
@@ -14,7 +14,7 @@ export function jobToLine({ name, nodes, runs, error }: JobSummary): string {
   return `${pc.cyan(escapeControls(name))} ${place}: ${content}`;
 }
 
-/** A run without its input and result. */
+/** Formats a run without its input and result. */
 export function runToLine(run: JobInfo): string {
   const { id, attempt, node, dueAtMs, endedAtMs, error, isCancelled, priority } = run;
   const parts = [
@@ -29,7 +29,7 @@ export function runToLine(run: JobInfo): string {
   return `${pc.cyan(escapeControls(id))} ${escapeControls(parts.filter(Boolean).join(''))}`;
 }
 
-/** A run with its input and result. */
+/** Formats a run with its input, progress and result. */
 export function runToLines(run: JobInfo): readonly string[] {
   const values = Object.entries({ input: run.input, progress: run.progress, result: run.result }).filter(
     ([, value]) => value !== undefined,
@@ -37,12 +37,12 @@ export function runToLines(run: JobInfo): readonly string[] {
   return [runToLine(run), ...values.map(([name, value]) => `${name.padEnd(7)} ${escapeControls(toJson(value))}`)];
 }
 
-/** A cursor as a word for a shell. It ends with the id of a run, which can have any character. */
+/** Quotes a cursor for a shell, if necessary. A cursor ends with the id of a run, which can contain any character. */
 export function cursorToWord(cursor: string): string {
   return /^[\w%.:@-]+$/.test(cursor) ? cursor : `'${escapeControls(cursor).replaceAll("'", String.raw`'\''`)}'`;
 }
 
-/** What became of a start. */
+/** Formats the result of `job start`. */
 export function startToLine({ isNew, hasNoNode }: StartedRun): string {
   if (!isNew) return 'the job knows this id already, so nothing has started';
   if (hasNoNode !== true) return 'the run is stored';

@@ -3,39 +3,46 @@ import { hashText } from '../../../base/hash.js';
 import { sliceToText, textInto, utf8Length } from '../../../base/text.js';
 import type { JobListState } from '../job-states.js';
 
-/** Who works on a run. */
+/** The worker that holds a run. */
 export interface Claim {
   readonly node: string;
   readonly worker: string;
-  /** The number of the key that backs `run.condition`. A claim that was made in the registry is such a key itself. */
+  /**
+   * The number of the *fence*, the ephemeral key that backs `run.condition`. Undefined for a claim that was made in the
+   * registry, whose own key has that function.
+   */
   readonly fence?: number | undefined;
 }
 
-/** All that the rules need to know of a run. The input and the result are only in its record, which may stay on the disk. */
+/**
+ * The metadata of a run, which is all that the scheduling rules need. The input and the result are only in the run's
+ * record, which may stay on disk.
+ */
 export interface RunHead {
   readonly key: string;
   readonly state: JobListState;
-  /** Rises with each change but progress. With a claim, it is the fencing token. */
+  /** Increases with each change except progress. For a claimed run, it is the fencing token. */
   readonly version: number;
-  /** Rises with each start. */
+  /** The position of the run in start order. */
   readonly order: number;
   readonly priority: number;
   /** When a delayed run is due, or when a run has ended. */
   readonly atMs: number | undefined;
   readonly attempt: number;
-  /** See `countLosses`. */
+  /** Attempts that have lost their node, including a running one. See `countLosses`. */
   readonly losses: number;
   readonly claim: Claim | undefined;
   readonly size: number;
-  /** The record as text, or the sequence under which the stream has it. */
+  /** The serialized record, or the sequence of the stream entry that contains it. */
   body: string | number;
 }
 
-/** Where the fields lie in a cell: four floats, eight integers, and then the key. */
+/** The layout of a cell, as indexes into its typed arrays: four floats, eight integers, and then the key. */
 const floats = { version: 0, order: 1, atMs: 2, body: 3 } as const;
 const ints = { priority: 8, attempt: 9, losses: 10, size: 11, state: 12, keyBytes: 13, hash: 14, next: 15 } as const;
+/** Byte offset of the key in a cell. */
 const keyStart = 64;
-/** A page has 2 to this power of words, and a word has eight bytes. */
+/** A page has `2 ** pageBits` words of eight bytes. */
 const pageBits = 13;
 const wordMask = (1 << pageBits) - 1;
 const states: readonly JobListState[] = ['delayed', 'waiting', 'running', 'done', 'failed', 'cancelled'];
@@ -47,17 +54,23 @@ interface Page {
 }
 
 /**
- * A hash table of heads outside the heap, because V8 lets a heap grow to four times its live objects. A *cell* is the number of the
- * first word of a head, and 0 is none. A freed cell serves the next key of its size.
+ * A hash table of run heads in typed arrays. It stays outside the heap, because V8 lets the heap grow to four times its
+ * live objects.
+ *
+ * A head is addressed by its *cell*, the index of its first word, and 0 means none. A cell never moves or crosses a
+ * page. `ints.next` chains the cells of a bucket, and also those of a free list. A freed cell is reused for the next
+ * key that needs the same number of words.
  */
 export class HeadTable {
   readonly #pages: Page[] = [];
-  /** The heads with a claim or a text, which no cell can hold. */
+  /** The heads with a claim or a string body, by cell. A cell cannot hold those fields. */
   readonly #whole = new Map<number, RunHead>();
-  /** The first free cell for each number of words. */
+  /** The first cell of each free list, by the size of its cells in words. */
   readonly #free = new Map<number, number>();
+  /** The first cell of each hash chain. */
   #buckets = new Int32Array(16);
   #count = 0;
+  /** The first word that has never been allocated. */
   #end = 1;
 
   find(key: string): number {
@@ -69,7 +82,7 @@ export class HeadTable {
     return cell;
   }
 
-  /** Makes the cell for a new key. */
+  /** Allocates the cell for a key that is not in the table yet. */
   add(key: string): number {
     if ((this.#count += 1) > this.#buckets.length) this.#grow();
     const keyBytes = utf8Length(key);
@@ -109,7 +122,9 @@ export class HeadTable {
     else this.#whole.delete(cell);
   }
 
-  /** A head with a claim or a text is the object that was written. */
+  /**
+   * Reads a head. One with a claim or a string body is the same object that was written, and any other is a new object.
+   */
   read(cell: number): RunHead {
     return (
       this.#whole.get(cell) ?? {

@@ -5,15 +5,17 @@ import { SortedList } from './sorted-list.js';
 
 export type { Claim, RunHead } from './head-table.js';
 
-/** Asks for a page of runs. */
+/** A query for a page of runs. */
 export interface RunQuery {
   readonly state?: JobListState | undefined;
-  /** See `toCursor`. */
+  /** The cursor after which the page begins. See `toCursor`. */
   readonly after: string;
   readonly count: number;
 }
 
-/** The newest ended run by the schedule stays beside the open one, so it needs a key of its own. */
+/**
+ * The key of the newest scheduled run that has ended. It coexists with the open scheduled run, so it needs its own key.
+ */
 export const lastScheduledKey = '%last';
 
 /** The key of a run in a queue. */
@@ -21,7 +23,7 @@ export function toQueueKey(key: string, isEnded: boolean): string {
   return isEnded && key === scheduledKey ? lastScheduledKey : key;
 }
 
-/** The head of a record. */
+/** Builds the head of a record. */
 export function toHead(
   record: RunRecord | EndedRecord,
   { key, version, order, claim, size, body }: Pick<RunHead, 'key' | 'version' | 'order' | 'claim' | 'size' | 'body'>,
@@ -37,35 +39,47 @@ export function toHead(
   return { key, state, version, order, priority, atMs, attempt, losses: countLosses(record), claim, size, body };
 }
 
-/** True for the states of a run that is not open. */
 export function isEndedState(state: JobListState | undefined): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled';
 }
 
-/** The place of a run in a list: open runs in the order of their start, and then ended runs, the newest first. */
+/**
+ * A string that sorts runs in list order: open runs in the order in which they were started, and then ended runs,
+ * newest first.
+ */
 export function toCursor({ state, order, atMs = 0, key }: RunHead): string {
   const [part, rank] = isEndedState(state) ? ['b', Number.MAX_SAFE_INTEGER - atMs] : ['a', order];
   return `${part}${rank.toString(36).padStart(11, '0')}${key}`;
 }
 
-/** True for a result of `toCursor`, and for the empty text, which comes before all runs. */
+/** True for a result of `toCursor`, and for the empty string, which sorts before all runs. */
 export function isCursor(text: string): boolean {
   return text === '' || /^[ab][\da-z]{11}./s.test(text);
 }
 
-/** The runs of one job, with an index for each question, so that no step reads the whole queue. */
+/**
+ * The runs of one job in memory. Each kind of query has an index, so that no operation scans the whole queue. The
+ * indexes hold cells of the `HeadTable`.
+ */
 export class JobQueue {
   readonly claimed: Map<string, RunHead> = new Map();
+  /** Totals of the runs that have not ended. */
   readonly open = { count: 0, size: 0 };
-  /** Without the last run by the schedule, which always stays. */
+  /** Totals of the ended runs, without the last scheduled run, which never expires. */
   readonly ended = { count: 0, size: 0 };
   readonly #table = new HeadTable();
-  /** By their losses, so that no step walks past the runs that wait to be tried alone. */
+  /**
+   * The waiting runs by priority, in one list for each number of losses, so that a search never has to skip the runs
+   * that wait for isolation.
+   */
   readonly #ready = new Map<number, SortedList<number>>();
+  /** The delayed runs by due time. */
   readonly #due = this.#sortBy(
     (table, left, right) => table.atMs(left) - table.atMs(right) || byStart(table, left, right),
   );
+  /** The ended runs that can expire, newest first. */
   readonly #ended = this.#sortBy(byEnd);
+  /** The runs of each state in list order. */
   readonly #lists: Readonly<Record<JobListState, SortedList<number>>> = {
     delayed: this.#sortBy(byStart),
     waiting: this.#sortBy(byStart),
@@ -107,20 +121,20 @@ export class JobQueue {
     if (cell > 0) this.#table.delete(cell);
   }
 
-  /** Frees the text of a head, which the stream has under this sequence now. */
+  /** Replaces the string body of a head with the sequence at which the stream has stored it, to free memory. */
   noteStored(head: RunHead, sequence: number): void {
     head.body = sequence;
     const cell = this.#table.find(head.key);
     if (this.#find(cell) === head) this.#table.write(cell, head);
   }
 
-  /** The first `count` waiting runs for each number of losses, all in the order in which they begin. */
+  /** The first `count` waiting runs for each number of losses, merged in the order in which they should begin. */
   findReady(count: number): readonly RunHead[] {
     const cells = [...this.#ready.values()].flatMap((list) => list.slice(count));
     return cells.toSorted(this.#breakTies(byPriority)).map((cell) => this.#table.read(cell));
   }
 
-  /** The delayed runs whose time has come. */
+  /** Up to `count` delayed runs that are due. */
   findDue(nowMs: number, count: number): readonly RunHead[] {
     if (nowMs < this.firstDueAtMs) return [];
     const due = this.#due.slice(count).filter((cell) => this.#table.atMs(cell) <= nowMs);

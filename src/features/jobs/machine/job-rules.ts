@@ -1,4 +1,7 @@
-/** Which run begins where and when, and which one is forgotten. The workers apply these rules to the registry, and a leader applies them to a stream. */
+/**
+ * The scheduling rules of jobs: which run begins where and when, and which ended runs are deleted. Each worker applies
+ * them to the runs in the registry, and a leader applies them to the runs in its stream.
+ */
 import { findRendezvous } from '../../../base/rendezvous.js';
 import type { Claim, JobQueue, RunHead } from './job-queue.js';
 import { aloneMs } from './probation.js';
@@ -10,24 +13,33 @@ export interface ClaimTerms {
   readonly rateLimit?: { readonly runs: number; readonly perMs: number } | undefined;
 }
 
-/** What limits the runs that are assigned in one step. */
+/** Limits on the runs that are assigned in one step. */
 interface AssignLimits extends Pick<ClaimTerms, 'takeoversMax'> {
   readonly countMax: number;
-  /** The workers that are trying a run alone. Without it, all may do so at once, as in earlier releases. */
+  /**
+   * The workers that are running an attempt in isolation. If undefined, all workers may do so at the same time, as in
+   * earlier releases.
+   */
   readonly trying: ReadonlySet<string> | undefined;
 }
 
-/** Which ended runs stay. */
+/** Limits on the ended runs that are retained. */
 export interface Retention {
   readonly sinceMs: number;
   readonly countMax: number;
   readonly sizeMax: number;
 }
 
-/** Claims are counted in this many groups for each period of a rate limit. More would waste less of the rate, and take more space. */
+/**
+ * Number of groups in which claims are counted for each period of a rate limit. More groups would waste less of the
+ * rate, but need more space.
+ */
 const groupsPerPeriod = 20;
 
-/** Gives each of the first waiting runs to the worker with the most free places. Earlier releases compute the same from the same keys. */
+/**
+ * Assigns each of the first waiting runs to the worker with the most free slots. Workers of earlier releases compute
+ * the same assignment from the same keys.
+ */
 export function assignRuns(
   queue: JobQueue,
   concurrencies: Iterable<readonly [string, number]>,
@@ -54,42 +66,45 @@ export function assignRuns(
   return assigned;
 }
 
-/** A worker begins nothing beside a run that it tries alone, so only half of them do that at a time. */
+/**
+ * How many more isolated attempts may begin. A worker in isolation starts no other run, so at most half of the workers,
+ * rounded up, are in isolation.
+ */
 function countFreeTrials(concurrencies: ReadonlyMap<string, number>, { trying }: AssignLimits): number {
   if (trying === undefined) return Infinity;
   const others = [...concurrencies].filter(([worker, count]) => count > 0 && !trying.has(worker));
   return Math.ceil((others.length + trying.size) / 2) - trying.size;
 }
 
-/** The first waiting runs, of which at most `trials` are tried alone. */
+/** The first `count` waiting runs, of which at most `trials` need isolation. */
 function findNext(queue: JobQueue, count: number, trials: number, terms: ClaimTerms): readonly RunHead[] {
   let left = trials;
   const next = queue.findReady(count).filter((run) => !isTriedAlone(run, terms) || (left -= 1) >= 0);
   return next.slice(0, count);
 }
 
-/** True for a run that may kill its process. */
+/** True for a run that is suspected of killing its process, and must be attempted in isolation. */
 export function isTriedAlone({ losses }: RunHead, { takeoversMax }: ClaimTerms): boolean {
   return aloneMs(losses, takeoversMax) > 0;
 }
 
-/** The assigned runs that a worker claims in one step. */
+/** Chooses which of its assigned runs a worker claims in one step. A run that needs isolation is claimed alone. */
 export function chooseClaims(assigned: readonly RunHead[], terms: ClaimTerms, countMax: number): readonly RunHead[] {
   const alone = assigned.find((run) => isTriedAlone(run, terms));
   return (alone === undefined ? assigned : [alone]).slice(0, countMax);
 }
 
-/** The attempt counts as lost until its worker reports an outcome. */
+/** Claims a run. The attempt counts as a loss until its worker reports an outcome. */
 export function toClaimed(run: RunHead, claim: Claim, version = run.version): RunHead {
   return { ...run, state: 'running', version, attempt: run.attempt + 1, losses: run.losses + 1, claim };
 }
 
-/** For a run that is due, or has lost its worker. */
+/** Makes a run wait for a worker, because it is due or has lost its worker. */
 export function toWaiting(run: RunHead, version = run.version): RunHead {
   return { ...run, state: 'waiting', version, atMs: undefined, claim: undefined };
 }
 
-/** How many attempts the rate limit lets begin now. If none, `nextMs` says when that may change. */
+/** How many attempts the rate limit allows now. If none, `nextMs` is the time at which that may change. */
 export function findAllowance(
   recent: RecentClaims,
   { rateLimit }: ClaimTerms,
@@ -102,7 +117,10 @@ export function findAllowance(
   return { count: 0, nextMs: Math.min(...groups.map(([atMs]) => atMs)) + rateLimit.perMs };
 }
 
-/** A group has the time of its last claim, so no period of that length has too many, wherever it begins. */
+/**
+ * Records claims for the rate limit. A group has the time of its last claim, so that the limit holds for every sliding
+ * window.
+ */
 export function addClaims(recent: RecentClaims, { rateLimit }: ClaimTerms, count: number, nowMs: number): RecentClaims {
   if (rateLimit === undefined || count === 0) return recent;
   const groups = withinPeriod(recent, rateLimit.perMs, nowMs);
@@ -112,17 +130,22 @@ export function addClaims(recent: RecentClaims, { rateLimit }: ClaimTerms, count
   return [...groups.slice(0, -1), [Math.max(lastMs, nowMs), lastCount + count]];
 }
 
-/** The times of a clock that was far ahead must not stop the job. */
+/**
+ * The groups of the current period. Groups far in the future are dropped, so that a wrong clock cannot stall the job.
+ */
 function withinPeriod(recent: RecentClaims, perMs: number, nowMs: number): RecentClaims {
   return recent.filter(([atMs]) => atMs > nowMs - perMs && atMs < nowMs + Math.max(perMs, 60_000));
 }
 
-/** Runs by the schedule never overlap. */
+/** Whether a scheduled run may start. Scheduled runs never overlap. */
 export function maySchedule(queue: JobQueue): boolean {
   return queue.get(scheduledKey) === undefined;
 }
 
-/** Removes the oldest ended runs from a queue, and returns them. `isEarly`: a limit has taken one before its time. */
+/**
+ * Removes the oldest ended runs from a queue, and returns them. `isEarly` is true if a count or size limit has removed
+ * one before it expired.
+ */
 export function expireRuns(
   queue: JobQueue,
   { sinceMs, countMax, sizeMax }: Retention,

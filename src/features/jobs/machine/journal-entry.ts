@@ -1,4 +1,4 @@
-/** The records of the stream of a job; see docs/reference/formats.md. */
+/** The format version of the records in a job's stream; see docs/reference/formats.md. */
 import { ClusterError, readField } from '../../../base/errors.js';
 import type { JobListState } from '../job-states.js';
 import type { Claim, RunHead } from './job-queue.js';
@@ -6,24 +6,27 @@ import type { RecentClaims, ScheduleRecord } from './run-records.js';
 
 const format = 1;
 
-/** What a job has beside its runs. Each entry has all of it. */
+/** The state of a job apart from its runs. Each entry contains all of it. */
 export interface QueueState {
   /** The highest version or order so far. */
   version: number;
   schedule?: ScheduleRecord | undefined;
   claims: RecentClaims;
-  /** The revision of the mark `moved` whose runs were taken from the registry. */
+  /** The revision of the marker `moved` for which the runs were imported from the registry. */
   imported?: number;
-  /** The registry may still have ended runs. */
+  /** True if the registry may still have ended runs that were imported. */
   hasLeftovers?: boolean;
 }
 
-/** Changes that are stored together or not at all. */
+/** One record of the stream: changes that are stored atomically. */
 export interface JournalEntry {
   readonly state: QueueState;
-  /** New heads, and the keys of deleted runs, in their order. */
+  /** New heads and the keys of deleted runs, in the order of the changes. */
   readonly rows: readonly (RunHead | string)[];
-  /** The ids of batches, each with the indexes of its changes that are in this entry. */
+  /**
+   * The ids of change batches, each with the indexes of those of its changes that are in this entry. They are used to
+   * deduplicate retries.
+   */
   readonly batches: readonly (readonly [id: string, indexes: readonly number[]])[];
 }
 
@@ -46,13 +49,13 @@ interface Header extends Omit<JournalEntry, 'rows'> {
   readonly rows: readonly (Row | string)[];
 }
 
-/** One line of JSON, and then a line for each body that no earlier entry has. */
+/** Serializes an entry as one line of JSON, followed by one line for each body that no earlier entry contains. */
 export function entryToText(entry: JournalEntry, sequence: number): string {
   const bodies: string[] = [];
   const rows = entry.rows.map((row): Row | string => {
     if (typeof row === 'string') return row;
     const { key, state, version, order, priority, atMs, attempt, losses, claim, size, body } = row;
-    // In JSON, a line break can only be white space.
+    // In JSON, a line break can only be white space, so it is safe to replace.
     if (typeof body === 'string') bodies.push(body.replaceAll('\n', ' '));
     return [
       key,
@@ -71,7 +74,10 @@ export function entryToText(entry: JournalEntry, sequence: number): string {
   return [JSON.stringify({ format, sequence, ...entry, rows }), ...bodies].join('\n');
 }
 
-/** The heads have sequences as their bodies. `undefined` for an entry that was written for another sequence. Throws `incompatible`. */
+/**
+ * Parses an entry. The bodies of its heads are sequences. Returns `undefined` if the entry was written for another
+ * sequence. Throws `incompatible`.
+ */
 export function findEntry(text: string, sequence: number): JournalEntry | undefined {
   const header = readHeader(text);
   if (header.sequence !== sequence) return undefined;
@@ -95,7 +101,7 @@ export function findEntry(text: string, sequence: number): JournalEntry | undefi
   return { state: header.state, batches: header.batches, rows };
 }
 
-/** The last body of each key in an entry. Throws `incompatible`. */
+/** The bodies that an entry contains, by key. If a key has several, the last one wins. Throws `incompatible`. */
 export function readBodies(text: string): ReadonlyMap<string, string> {
   const { rows, sequence } = readHeader(text);
   const lines = text.split('\n');
@@ -110,7 +116,7 @@ function readHeader(text: string): Header {
   throw new ClusterError('incompatible', 'the stream of a job has a record of an unknown format: upgrade this node');
 }
 
-/** Only leaders write entries, and the log has checksums. */
+/** Checks only the format, because only leaders write entries and the log has checksums. */
 function isHeader(value: unknown): value is Header {
   return readField(value, 'format') === format;
 }

@@ -25,34 +25,45 @@ import {
 
 type Standing = RunChange['expected'];
 
-/** A `RunChange` as it travels. */
+/** The wire form of a `RunChange`. */
 export type SentChange = readonly [key: string, expected: Standing, version: number, next: Standing, record: string];
 
-/** False if the run is not as expected. */
+/** True if a change is applied, false if the run is not as expected, and `full` if no more runs may be opened. */
 export type ChangeResult = boolean | 'full';
 
-/** An entry ends at about this size, because a single run is read with its whole entry. */
+/** Approximate size at which an entry is ended. Entries are small, because reading one run reads its whole entry. */
 const entrySize = 32_000;
-/** About what a head takes in an entry, without its key. */
+/** Approximate size of a head in an entry, without its key. */
 const headSize = 64;
-/** A repetition of an older batch is still harmless, but hears `false` for its own changes. */
+/**
+ * Number of batches that are remembered for deduplication. A retry of an older batch is still harmless, but gets
+ * `false` for its own changes.
+ */
 const batchesMax = 1000;
 
-/** The queue of a job at the leader of its stream. Each change applies at once, and goes into an entry, which the driver stores before it answers. */
+/**
+ * The queue of a job at the leader of its stream. Each change is applied immediately and recorded in a journal entry,
+ * which the driver (`QueueJournal`) stores before the leader responds. A new leader rebuilds the queue with `replay`.
+ */
 export class JournaledQueue {
   readonly queue: JobQueue = new JobQueue();
   state: QueueState = { version: 0, claims: [] };
+  /** For each recent batch, the indexes of the changes that were applied. */
   readonly #applied = new BoundedMap<string, number[]>(batchesMax);
+  /** Complete entries that the driver has not taken yet. */
   readonly #entries: JournalEntry[] = [];
+  /** The rows of the entry that is being built. */
   #rows: (RunHead | string)[] = [];
+  /** The batch indexes of the entry that is being built. */
   #batches = new Map<string, number[]>();
+  /** The approximate size of the entry that is being built. It is 0 only if that entry has no changes. */
   #size = 0;
 
   get hasChanges(): boolean {
     return this.#size > 0 || this.#entries.length > 0;
   }
 
-  /** The entries since the last call. */
+  /** Removes and returns the entries with all changes since the last call. */
   takeEntries(): JournalEntry[] {
     this.#cut(0);
     return this.#entries.splice(0);
@@ -67,7 +78,10 @@ export class JournaledQueue {
     for (const [id, indexes] of batches) this.#applied.set(id, [...(this.#applied.get(id) ?? []), ...indexes]);
   }
 
-  /** Applies the changes of a batch, each at most once. No run opens while `openMax` are open. */
+  /**
+   * Applies the changes of a batch, each at most once even if the batch is retried. A change that would open a run gets
+   * `full` while `openMax` runs are open.
+   */
   change(id: string, changes: readonly SentChange[], openMax: number): ChangeResult[] {
     const applied = this.#applied.get(id) ?? [];
     const earlier = new Set(applied);
@@ -84,7 +98,7 @@ export class JournaledQueue {
     });
   }
 
-  /** Takes a run from the registry, with its version and claim, unless its id is known. */
+  /** Imports a run from the registry with its version and claim, unless its key is already known. */
   adopt(head: RunHead): void {
     if (this.queue.get(head.key) !== undefined) return;
     this.state.version = Math.max(this.state.version, head.version);
@@ -92,7 +106,7 @@ export class JournaledQueue {
     this.#cut();
   }
 
-  /** Gives a worker as many of its assigned runs as its terms and fences allow. */
+  /** Claims as many of a worker's assigned runs as its limits and unused fences allow. */
   claim(
     assigned: readonly RunHead[],
     offer: ClaimTerms & Claim & { readonly fences: readonly number[] },
@@ -108,7 +122,7 @@ export class JournaledQueue {
     });
   }
 
-  /** Lets runs wait that are due, or have lost their workers. */
+  /** Makes runs wait for a worker, because they are due or have lost their workers. */
   release(runs: readonly RunHead[]): void {
     for (const run of runs) {
       this.#set(toWaiting(run, this.#next()));
@@ -126,7 +140,7 @@ export class JournaledQueue {
     this.#size += 1;
   }
 
-  /** See `expireRuns`. */
+  /** Deletes the oldest ended runs. See `expireRuns`. */
   expire(retention: Retention, stepMax: number): ReturnType<typeof expireRuns> {
     const expired = expireRuns(this.queue, retention, stepMax);
     for (const { key } of expired.runs) this.#delete(key);
@@ -134,7 +148,7 @@ export class JournaledQueue {
     return expired;
   }
 
-  /** Writes the bodies again that are still needed of an old entry, so that it can be deleted. */
+  /** Appends again the bodies of an old entry that are still in use, so that the entry can be deleted. */
   rescue(sequence: number, bodies: ReadonlyMap<string, string>): void {
     for (const [key, body] of bodies) {
       const head = this.queue.get(key);
@@ -177,7 +191,10 @@ export class JournaledQueue {
     this.#size += key.length;
   }
 
-  /** Called only between two changes, so that none is stored in part. */
+  /**
+   * Ends the current entry if it exceeds `sizeMax`. Only called between two changes, so that no change is split across
+   * entries.
+   */
   #cut(sizeMax = entrySize): void {
     if (this.#size <= sizeMax) return;
     this.#entries.push({ state: { ...this.state }, rows: this.#rows, batches: [...this.#batches] });

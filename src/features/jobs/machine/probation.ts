@@ -1,19 +1,31 @@
 import type { Clock } from '../../../base/clock.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 
-/** One loss is usually the fault of the machine, so the runs of a dead node first start again all at once. */
+/**
+ * Number of losses after which a run is not suspected yet. One loss is usually caused by the machine, so the runs of a
+ * dead node first restart concurrently.
+ */
 const usualLossesMax = 1;
-/** The time has a limit because a run may wait for another one. It grows, so a run that kills its process late is found too. */
+/**
+ * Duration of an isolation. It is limited, because the run may be waiting for another one. It grows with each loss, so
+ * that a run that kills its process late is identified too.
+ */
 const aloneTime = { backoffMs: 10_000, backoffMaxMs: 600_000 };
 
-/** How long a run that has lost its node this often is tried alone. 0 if it is not. The last allowed takeover is always alone. */
+/**
+ * How long a run that has lost its node this often is attempted in isolation, or 0 if it is not. The last allowed
+ * takeover is always isolated.
+ */
 export function aloneMs(losses: number, takeoversMax: number): number {
   if (losses === 0 || losses > takeoversMax) return 0;
   if (losses <= usualLossesMax && losses < takeoversMax) return 0;
   return retryDelayMs(aloneTime, Math.max(0, losses - usualLossesMax - 1));
 }
 
-/** Lets a node try one run at a time that may kill its process. All jobs of the node share it, since they die together. */
+/**
+ * Isolates a run that is suspected of killing its process: while the probation is held, the node starts no other run.
+ * All jobs of the node share it, because they would die together.
+ */
 export class Probation {
   readonly #clock: Pick<Clock, 'now'>;
   #held: { readonly job: string; readonly untilMs: number } | undefined;
@@ -22,12 +34,12 @@ export class Probation {
     this.#clock = clock;
   }
 
-  /** The job whose run is being tried. */
+  /** The job whose run is in isolation, if any. */
   get job(): string | undefined {
     return this.#held !== undefined && this.#clock.now() < this.#held.untilMs ? this.#held.job : undefined;
   }
 
-  /** Replaces the earlier holder. The result ends it before its time. */
+  /** Begins an isolation, which replaces any earlier one. Returns a function that ends it early. */
   hold(job: string, durationMs: number): () => void {
     const held = { job, untilMs: this.#clock.now() + durationMs };
     this.#held = held;

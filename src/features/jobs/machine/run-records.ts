@@ -1,34 +1,44 @@
 const format = 1;
-/** Nodes that know no delay would run such a run at once. They report a record of this format and leave it alone. */
+/**
+ * The format of a run with a start delay. Releases without delays would begin such a run immediately, but they report
+ * an unknown format and leave the record alone.
+ */
 const delayedFormat = 2;
-/** All runs by the schedule have this key, so they never overlap. No escaped id equals it. */
+/** The key of every scheduled run, so that they never overlap. No escaped id collides with it. */
 export const scheduledKey = '%scheduled';
 
-/** A run that has not ended. Fields that this release does not know stay in it through all attempts, and through `retry`. */
+/**
+ * The record of an *open* run, one that has not ended. Fields that this release does not know are preserved through all
+ * attempts, and through `retry`.
+ */
 export interface RunRecord {
   readonly id: string;
   readonly input?: unknown;
-  /** `JobValue.packed` of the input. Nothing has checked that. */
+  /** `JobValue.packed` of the input. Not validated when the record is parsed. */
   readonly packed?: unknown;
-  /** The context of `start`, as an object of texts. Nothing has checked that. */
+  /** The context of the `start` call, as a map of strings. Not validated when the record is parsed. */
   readonly headers?: unknown;
   readonly attempt: number;
   /** Attempts whose handler threw. */
   readonly failures: number;
-  /** Attempts that a node gave back, because it stopped or its schema refused the input. */
+  /** Attempts that a node gave back, because it stopped or its schema rejected the input. */
   readonly handovers: number;
-  /** No node takes the run while it has this time. The first node whose clock reaches it removes it. */
+  /**
+   * The end of a delay. No node claims the run while this is set, and the first node whose clock reaches it removes it.
+   */
   readonly dueAtMs?: number | undefined;
-  /** The text with which a schema refused the input in the last attempt. Nothing has checked that. */
+  /**
+   * The message with which a schema rejected the input in the last attempt. Not validated when the record is parsed.
+   */
   readonly refusal?: unknown;
   readonly priority?: number | undefined;
   /** The last value of `run.progress`. */
   readonly progress?: unknown;
-  /** Orders the runs that one commit to the registry has started. Nothing has checked that. */
+  /** Orders the runs that were started in the same registry commit. Not validated when the record is parsed. */
   readonly index?: unknown;
 }
 
-/** A run that has ended. */
+/** The record of a run that has ended. */
 export interface EndedRecord {
   readonly id: string;
   readonly state: 'done' | 'failed';
@@ -38,65 +48,70 @@ export interface EndedRecord {
   readonly isCancelled?: true;
   readonly node: string;
   readonly endedAtMs: number;
-  /** `JobValue.packed` of the result. Nothing has checked that. */
+  /** `JobValue.packed` of the result. Not validated when the record is parsed. */
   readonly packed?: unknown;
-  /** What `retry` starts again. Only failed runs have it, and none that an earlier release has ended. */
+  /**
+   * The open record, from which `retry` starts again. Only failed runs have it, unless an earlier release has ended
+   * them.
+   */
   readonly run?: RunRecord | undefined;
 }
 
-/** All times of the schedule `plan` up to `untilMs` are handled. */
+/** The progress of a schedule: all times of `plan` up to `untilMs` are handled. */
 export interface ScheduleRecord {
   readonly plan: string;
   readonly untilMs: number;
 }
 
-/** For the rate limit: groups of claims, the oldest first. */
+/** The claims that count towards the rate limit, in groups, oldest first. */
 export type RecentClaims = readonly (readonly [atMs: number, count: number])[];
 
-/** Compare-and-set for one run. */
+/** A compare-and-set operation on one run. */
 export interface RunChange {
   readonly key: string;
-  /** What the run must be, at this `version`. */
+  /** The state that the run must have, at `version`. */
   readonly expected: 'unknown' | 'unclaimed' | 'claimed' | 'ended';
   readonly version: number;
   readonly record: RunRecord | EndedRecord;
-  /** Only progress leaves the claim as it is. */
+  /** True for a progress update, the only change that does not end the claim. */
   readonly keepsClaim?: boolean;
 }
 
-/** Tells the two records of a run apart. */
 export function isEndedRecord(record: RunRecord | EndedRecord): record is EndedRecord {
   return !('failures' in record);
 }
 
-/** A run before its first attempt. */
+/** Creates the record of a run before its first attempt. */
 export function createRun(id: string, input?: unknown): RunRecord {
   return { id, input, attempt: 0, failures: 0, handovers: 0 };
 }
 
-/** True for a run that waits for the time that `start` or `retry` gave it. The pause between two tries does not count. */
+/**
+ * True for a run that waits for the start time that `start` or `retry` gave it. The backoff between two attempts does
+ * not count.
+ */
 export function isDelayed({ dueAtMs, attempt }: RunRecord): boolean {
   return dueAtMs !== undefined && attempt === 0;
 }
 
-/** How often a run has lost its node, if no attempt works now. */
+/** How often a run has lost its node. A running attempt counts as a loss too. */
 export function countLosses({ attempt, failures, handovers }: RunRecord): number {
   return attempt - failures - handovers;
 }
 
-/** A record as both stores have it. */
+/** Serializes a record. The registry and the stream use the same format. */
 export function recordToText(record: RunRecord | ScheduleRecord | EndedRecord | { claims: RecentClaims }): string {
   return JSON.stringify({ format: 'failures' in record && isDelayed(record) ? delayedFormat : format, ...record });
 }
 
-/** None if the text has no known format. */
+/** Parses the recent claims. Returns an empty list for an unknown format. */
 export function readRecentClaims(text = '{}'): RecentClaims {
   const { claims } = readFields(text);
   const groups: readonly unknown[] = Array.isArray(claims) ? claims : [];
   return groups.filter((group) => Array.isArray(group)).map((group) => [Number(group[0]), Number(group[1])]);
 }
 
-/** `undefined` if the text is no run in a known format. */
+/** Parses an open run. Returns `undefined` for an unknown format. */
 export function findRun(text: string): RunRecord | undefined {
   return toRun(readFields(text, [format, delayedFormat]));
 }
@@ -117,13 +132,13 @@ function toRun(value: unknown): RunRecord | undefined {
   };
 }
 
-/** `undefined` if the text is no schedule in a known format. */
+/** Parses a schedule. Returns `undefined` for an unknown format. */
 export function findSchedule(text: string): ScheduleRecord | undefined {
   const { plan, untilMs } = readFields(text);
   return typeof plan === 'string' && typeof untilMs === 'number' ? { plan, untilMs } : undefined;
 }
 
-/** `undefined` if the text is no ended run in a known format. */
+/** Parses an ended run. Returns `undefined` for an unknown format. */
 export function findEnded(text: string): EndedRecord | undefined {
   const { id, state, attempt, node, result, packed, error, endedAtMs, isCancelled, run } = readFields(text);
   if (typeof id !== 'string' || typeof attempt !== 'number') return undefined;
@@ -142,7 +157,7 @@ function readFields(text: string, known: readonly unknown[] = [format]): Fields 
       ? value
       : {};
   } catch {
-    // The caller reports the key.
+    // Invalid JSON is treated as an unknown format, which the caller reports with its key.
     return {};
   }
 }

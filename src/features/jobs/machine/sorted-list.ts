@@ -1,10 +1,13 @@
-/** A change moves at most this many items. */
+/** Maximum length of a chunk, and so the most items that one insertion or deletion moves. */
 const chunkLengthMax = 512;
 
-/** Items in the order of a comparison. Unlike `SortedRecords`, it needs no string for each item. No two items may compare as equal. */
+/**
+ * A list that is sorted by a comparison function, and stored in chunks. Unlike `SortedRecords`, it needs no string key
+ * for each item. No two items may compare as equal.
+ */
 export class SortedList<Item> {
   size = 0;
-  /** None is empty. */
+  /** The items in order. No chunk is empty. */
   readonly #chunks: Item[][] = [];
   readonly #compare: (left: Item, right: Item) => number;
 
@@ -38,7 +41,10 @@ export class SortedList<Item> {
     if (chunk.length === 0) this.#chunks.splice(index, 1);
   }
 
-  /** Up to `count` items, from the first one that is not skipped. */
+  /**
+   * Up to `count` items, starting at the first one that is not skipped. `isSkipped` must be true only for a prefix of
+   * the list.
+   */
   slice(count: number, isSkipped: (item: Item) => boolean = () => false): Item[] {
     const items: Item[] = [];
     for (let { index, at } = this.#find(isSkipped); items.length < count; index += 1, at = 0) {
@@ -53,7 +59,7 @@ export class SortedList<Item> {
     const chunks = this.#chunks;
     const first = chunks[0] ?? [];
     const last = chunks.at(-1) ?? first;
-    // A queue changes mostly at its ends.
+    // Fast path: a queue changes mostly at its ends.
     if (first[0] === undefined || !isBefore(first[0])) return { index: 0, chunk: first, at: 0 };
     if (isBefore(last.at(-1) ?? first[0])) return { index: chunks.length - 1, chunk: last, at: last.length };
     const index = bisect(chunks.length - 1, (one) => chunks[one]?.at(-1), isBefore);

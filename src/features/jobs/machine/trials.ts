@@ -1,9 +1,12 @@
 import type { JobQueue } from './job-queue.js';
 import { aloneMs } from './probation.js';
 
-/** Knows which workers of a job are trying a run alone. A claim has no time, so a trial counts from when this node first sees it. */
+/**
+ * Tracks which workers of a job are running an attempt in isolation. A claim has no timestamp, so an isolation is timed
+ * from when this node first sees it.
+ */
 export class Trials {
-  /** By token. */
+  /** When each claim was first seen, by its token. */
   #sinceMs = new Map<number, number>();
 
   findWorkers(queue: JobQueue, takeoversMax: number, nowMs: number): ReadonlySet<string> {
@@ -11,7 +14,7 @@ export class Trials {
     const known = this.#sinceMs;
     this.#sinceMs = new Map();
     for (const { version, losses, claim } of queue.claimed.values()) {
-      // The losses include the present attempt.
+      // `losses` includes the running attempt.
       if (losses <= 1 || claim === undefined) continue;
       const sinceMs = known.get(version) ?? nowMs;
       this.#sinceMs.set(version, sinceMs);

@@ -1,15 +1,19 @@
 import type { JobQueue } from './job-queue.js';
 
+/** Minimum time between two marks. */
 const markMs = 1000;
-/** Above this number, every second mark goes. */
+/** Number of marks above which every second one is dropped. */
 const marksMax = 1000;
 
-/** Estimates how long the oldest run has waited. A run does not store when it began to wait, so the age counts from when this node saw it. */
+/**
+ * Estimates how long the oldest waiting run has waited. Runs do not store when they began to wait, so the age counts
+ * from when this node first saw the run.
+ */
 export class WaitingAge {
-  /** The runs up to `order` were there at `atMs`. */
+  /** Each mark records that the runs up to `order` existed at `atMs`. Oldest first. */
   #marks: { readonly order: number; readonly atMs: number }[] = [];
 
-  /** It needs a call about once a second. */
+  /** Updates the marks, and returns the age in milliseconds. Must be called about once a second to be accurate. */
   measure({ waitingOrders }: Pick<JobQueue, 'waitingOrders'>, nowMs: number): number {
     const [first, last] = waitingOrders ?? [Infinity, -Infinity];
     while ((this.#marks[0]?.order ?? Infinity) < first) this.#marks.shift();

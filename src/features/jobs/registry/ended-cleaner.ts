@@ -8,13 +8,19 @@ import { JobQueue } from '../machine/job-queue.js';
 import { expireRuns } from '../machine/job-rules.js';
 import type { RegistryRuns } from './registry-runs.js';
 
-/** The ended runs of all jobs share this many characters of the registry. Above it, the oldest runs of the largest jobs go early. */
+/**
+ * Characters of the registry that the ended runs of all jobs share. Above the limit, the oldest runs of the largest
+ * jobs are deleted early.
+ */
 const endedKeysSizeMax = 48_000_000;
-/** The same for the number of ended runs of one job. */
+/** Maximum number of ended runs of one job in the registry. */
 const endedKeysMax = 200_000;
-/** A node cleans a shard each time that it has stored this much, so the cleaning keeps up with any load. */
+/**
+ * A node cleans a shard each time it has stored this many characters of ended runs, so that cleaning keeps up with any
+ * load.
+ */
 const sizePerCleaning = 128_000;
-/** Sizes are published in these steps, so that a small job writes none. */
+/** Granularity of the published size of a job, so that a small job publishes none. */
 const sizeStep = 250_000;
 
 /** Deletes the ended runs of one job from the registry, one shard at a time. */
@@ -24,6 +30,7 @@ export class EndedCleaner {
   readonly #deps: JobsDeps;
   readonly #warnEarly: () => void;
   readonly #inTurn = createSerializer();
+  /** Characters of ended runs that this node has stored since `count` last started a cleaning. */
   #written = 0;
   #round: number;
 
@@ -35,7 +42,7 @@ export class EndedCleaner {
     this.#round = Math.floor(deps.clock.wallMs());
   }
 
-  /** This node has ended a run. */
+  /** Records that this node has stored an ended run of this size, and cleans a shard when enough have accumulated. */
   count(size: number): void {
     this.#written += size;
     if (this.#written < sizePerCleaning) return;
@@ -43,10 +50,10 @@ export class EndedCleaner {
     this.clean((this.#round += 1), Infinity, true);
   }
 
-  /** Cleans the shard of this round in the background. */
+  /** Cleans the shard of this round in the background. The count and size limits apply only with `hasLimits`. */
   clean(round: number, keepMs: number, hasLimits: boolean): void {
     const { calls, logger } = this.#deps;
-    // An upgrade must not lose runs for which a stream will have room.
+    // During an upgrade, do not delete runs early for which a stream will have room.
     const isLimited = hasLimits && !calls.isUpgrading();
     this.#inTurn(() => this.#clean(round % shards, keepMs, isLimited)).catch((error: unknown) => {
       if (calls.isRunning) logger.warn('the old runs of a job are not deleted yet', { job: this.#name, error });

@@ -5,28 +5,33 @@ import { blockerName } from '../job-records.js';
 import { JobQueue, type RunHead, toHead } from '../machine/job-queue.js';
 import { findEnded, findRun } from '../machine/run-records.js';
 
-/** Each run of a commit has two conditions or two writes, and etcd takes 128 in all. */
+/** Maximum number of runs in one commit. Each needs two conditions or two writes, and etcd accepts 128 in total. */
 export const runsPerCommit = 32;
-/** Stands before the concurrency of a worker that can follow its job to a stream. Earlier releases read the same number. */
+/**
+ * Prefix of the concurrency in the key of a worker that supports the move to a stream. Earlier releases still parse the
+ * value as the same number.
+ */
 export const currentMark = '+';
 
 const singleKeys = ['schedule', 'full', 'fullOfDelayed', 'rate', 'moved'] as const;
 
-/** A copy of the live keys of a job. All workers compute from it which of them takes which run. */
+/**
+ * A local mirror of the live registry keys of a job. Every worker computes from its board which worker takes which run.
+ */
 export class JobBoard {
   queue: JobQueue = new JobQueue();
-  /** By the key of the run. The value is the name of a worker. */
+  /** The claims by run key. The value of a claim is the name of its worker. */
   readonly claims: Map<string, RegistryEntry> = new Map();
-  /** By the name of the worker. The value is the concurrency. */
+  /** The registered workers by name. The value of an entry is the worker's concurrency. */
   readonly nodes: Map<string, RegistryEntry> = new Map();
-  /** The workers that may hold claims in the stream. */
+  /** The leases of the workers that may hold claims in the stream. */
   readonly leases: Map<string, RegistryEntry> = new Map();
   schedule: RegistryEntry | undefined;
   full: RegistryEntry | undefined;
   fullOfDelayed: RegistryEntry | undefined;
   rate: RegistryEntry | undefined;
   moved: RegistryEntry | undefined;
-  /** Characters of the runs that wait for the time of their start. */
+  /** Characters of the runs that wait for their start time. */
   delayedSize = 0;
   readonly #runs = new Map<string, RegistryEntry>();
   readonly #root: string;
@@ -53,7 +58,7 @@ export class JobBoard {
     for (const entry of event.entries) this.add(entry);
   }
 
-  /** Also takes the key of an ended run, which no watch brings. */
+  /** Adds a live key or the key of an ended run, which the watch does not cover. */
   add(entry: RegistryEntry): void {
     if (entry.path.startsWith(this.#root)) return this.#set(entry.path, entry);
     const head = findEndedHead(entry);
@@ -91,7 +96,7 @@ export class JobBoard {
   }
 }
 
-/** `undefined` for an unknown format. */
+/** Builds the head of an open run from its registry entries. Returns `undefined` for an unknown format. */
 export function findOpenHead(entry: RegistryEntry, claim: RegistryEntry | undefined): RunHead | undefined {
   const record = findRun(entry.value);
   if (record === undefined) return undefined;
@@ -100,7 +105,7 @@ export function findOpenHead(entry: RegistryEntry, claim: RegistryEntry | undefi
   return toHead(record, { ...toPlace(entry), order, ...claimed });
 }
 
-/** `undefined` for an unknown format. */
+/** Builds the head of an ended run from its registry entry. Returns `undefined` for an unknown format. */
 export function findEndedHead(entry: RegistryEntry): RunHead | undefined {
   const record = findEnded(entry.value);
   return record && toHead(record, toPlace(entry));
@@ -115,7 +120,7 @@ function toDelayedSize(head: RunHead | undefined): number {
   return head?.state === 'delayed' && head.attempt === 0 ? head.size : 0;
 }
 
-/** See `JobContext.workerName`. */
+/** Removes the proxy suffix from the name of a worker. See `JobContext.workerName`. */
 export function workerToNode(worker: string): string {
   return worker.replace(/ #\d+$/, '');
 }

@@ -21,16 +21,22 @@ import { findSchedule, readRecentClaims, scheduledKey } from '../machine/run-rec
 import { currentMark, type JobBoard, runsPerCommit } from './job-board.js';
 import { boardSizeMax, delayedSizeMax } from './registry-runs.js';
 
-/** Workers of earlier releases set the mark `full` at this size, and would set it again each time that it is deleted. */
+/**
+ * Size at which workers of earlier releases set the marker `full`. It applies while the job has such a worker, which
+ * would otherwise set the marker again after each deletion.
+ */
 const earlierSizeMax = 2_000_000;
 
-/** A commit that a worker owes. */
+/** A commit that a worker has to make. */
 export interface JobCommit extends RegistryCommit {
-  /** It claims a run that is tried alone. */
+  /** Set if the commit claims a run that needs isolation. */
   readonly isAlone?: true;
 }
 
-/** The next commit that this worker owes. Each has conditions, so it does no harm if the board is old. `isQuiet`: the board has not changed for a while. */
+/**
+ * The next commit that this worker has to make, if any. Every commit has conditions, so a stale board does no harm.
+ * `isQuiet` means that the board has not changed for a while.
+ */
 export function findCommit(job: JobContext, board: JobBoard, session: string, isQuiet: boolean): JobCommit | undefined {
   const { paths, workerName, concurrency } = job;
   const own = board.nodes.get(workerName);
@@ -50,7 +56,7 @@ export function findCommit(job: JobContext, board: JobBoard, session: string, is
   return commit && { ...commit, conditions: [...(commit.conditions ?? []), unchanged(paths.moved, undefined)] };
 }
 
-/** When a commit may be owed although the board has not changed. */
+/** The wall-clock time at which a commit may become due even if the board does not change. */
 export function findNextMs(job: JobContext, board: JobBoard): number {
   if (board.moved !== undefined) return Infinity;
   const { nextMs } = findAllowance(readRecentClaims(board.rate?.value), job.settings, job.clock.wallMs());
@@ -70,6 +76,7 @@ function findScheduled(job: JobContext, board: JobBoard): RegistryCommit | undef
   return { conditions: [unchanged(job.paths.schedule, board.schedule)], writes };
 }
 
+/** Sets a `full` marker when the used `share` of its limit exceeds 1, and clears it below 0.9. */
 function findFullMark(path: string, mark: RegistryEntry | undefined, share: number): RegistryCommit | undefined {
   const conditions = [unchanged(path, mark)];
   if (mark === undefined && share > 1) return { conditions, writes: [{ type: 'put', path, value: '' }] };
@@ -77,7 +84,10 @@ function findFullMark(path: string, mark: RegistryEntry | undefined, share: numb
   return undefined;
 }
 
-/** A commit ends a delay, so the assignment depends on no clock, and nodes of earlier releases can take the run too. */
+/**
+ * Ends the delays that are due. This is a commit of its own, so that the assignment depends on no clock, and nodes of
+ * earlier releases can claim the runs too.
+ */
 function findDue({ paths, clock }: JobContext, board: JobBoard): RegistryCommit | undefined {
   const due = board.queue.findDue(dueNowMs(clock), runsPerCommit);
   if (due.length === 0) return undefined;
@@ -98,11 +108,12 @@ function findClaims(
   const trying = board.hasEarlierWorker
     ? undefined
     : job.store.trials.findWorkers(board.queue, takeoversMax, clock.now());
-  // The runs of all jobs would die with the one that is tried.
+  // Claim nothing while a run of any job is in isolation, because the new runs would die with it.
   if (probation.job !== undefined) return undefined;
   const recent = readRecentClaims(board.rate?.value);
   const { count } = findAllowance(recent, settings, clock.wallMs());
-  // Earlier releases know no priorities, so each side may think that a run is the other's.
+  // Earlier releases ignore priorities, so each side may assign a run to the other. If the board has stalled, this
+  // worker ignores the others.
   const workers = isQuiet && board.hasEarlierWorker ? new Map([[worker, own]]) : board.nodes;
   const concurrencies = Array.from(workers, ([name, { value }]) => [name, Number(value) || 0] as const).filter(
     ([name]) => name === worker || trying?.has(name) !== true,
@@ -115,7 +126,7 @@ function findClaims(
     assignRuns(board.queue, concurrencies, toHashKey, { countMax: count, takeoversMax, trying }).get(worker) ?? [];
   const runs = chooseClaims(assigned, settings, runsPerCommit);
   if (runs.length === 0) return undefined;
-  // A claim that arrives after this node has withdrawn must fail.
+  // A claim that arrives after this worker has withdrawn must fail.
   const conditions = [unchanged(own.path, own)];
   const writes: RegistryWrite[] = [];
   for (const run of runs) {
