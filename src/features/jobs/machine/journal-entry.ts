@@ -1,4 +1,4 @@
-/** The format version of the records in a job's stream; see docs/reference/formats.md. */
+/** The format of the records in a job's stream; see docs/reference/formats.md. */
 import { ClusterError, readField } from '../../../base/errors.js';
 import type { JobListState } from '../job-states.js';
 import type { Claim, RunHead } from './job-queue.js';

@@ -6,25 +6,45 @@ import { isEndedState, JobQueue, lastScheduledKey, type RunHead, type RunQuery }
 import { isEndedRecord, recordToText, type RunChange, scheduledKey } from '../machine/run-records.js';
 import { findEndedHead, findOpenHead, JobBoard, runsPerCommit } from './job-board.js';
 
-/** Above this size of the open runs that are not delayed, `start` is refused. Each worker must be able to list them. */
+/**
+ * Size of the open runs that are not delayed above which `start` is rejected. Each worker must be able to list them
+ * all.
+ */
 export const boardSizeMax = 16_000_000;
-/** Above this size of the delayed runs, `start` with a delay is refused. They are counted apart, so they leave capacity for the work of now. */
+/**
+ * Size of the delayed runs above which `start` with a delay is rejected. They are counted separately, so that they
+ * leave capacity for immediate work.
+ */
 export const delayedSizeMax = 8_000_000;
-/** ZooKeeper takes about 450 KB in a commit, and a character can have three bytes. */
+/**
+ * Maximum characters of the records in one commit. ZooKeeper accepts about 450 KB, and a character can take three
+ * bytes.
+ */
 const commitSizeMax = 100_000;
-/** Deletions in one commit, for etcd. */
+/** Maximum deletions in one commit, to stay within etcd's limit. */
 const deletionsMax = 50;
-/** How often a start is tried whose obstacle is gone when it looks. Then it is refused with `overloaded`. */
+/**
+ * How often a start is tried when its commit fails but the following read finds no cause. It is then rejected with
+ * `overloaded`.
+ */
 const triesMax = 10;
-/** A node measures a job without workers after it has added this much, and a full one again after this time. */
+/**
+ * A node measures a job without workers after adding this many characters, and measures a full job again after this
+ * time.
+ */
 const [sizePerMeasure, measureAgainMs] = [2_000_000, 2000];
 
-/** The runs of one job as keys of the registry. No change succeeds once they have moved to a stream. */
+/**
+ * Stores the runs of one job as registry keys. Every change is conditional on the marker `moved` being absent, so none
+ * succeeds once the runs have moved to a stream.
+ */
 export class RegistryRuns {
   readonly paths: JobPaths;
   readonly #name: string;
   readonly #registry: Registry;
+  /** Characters of the runs that this node has added since it last found that the job is not full. */
   #unmeasured = 0;
+  /** The measurement that is in progress, or the last one if it found the job full. */
   #measured: { readonly atMs: number; readonly isFull: Promise<boolean> } | undefined;
 
   constructor(name: string, registry: Registry) {
@@ -37,7 +57,10 @@ export class RegistryRuns {
     return (await this.#registry.get(this.paths.moved)) !== undefined;
   }
 
-  /** Starts runs, and notes the keys of the new ones in `added`. Returns false if the job has moved before all were stored. */
+  /**
+   * Starts runs, and adds the keys of the new ones to `added`. Returns false if the job has moved before all were
+   * stored.
+   */
   async add(runs: readonly RunChange[], added: Set<string>, nowMs: number): Promise<boolean> {
     for (let batch of toBatches(runs)) {
       const isFull = await this.#isFullUnwatched(nowMs);
@@ -67,16 +90,16 @@ export class RegistryRuns {
 
   async read(key: string): Promise<RunHead | undefined> {
     if (key === lastScheduledKey) return this.#readEnded(scheduledKey);
-    // In this order, a run that ends or starts again between two reads is found.
+    // Read the open key twice, so that a run is found even if it ends or is retried between two reads.
     return (await this.#readOpen(key)) ?? (await this.#readEnded(key)) ?? this.#readOpen(key);
   }
 
-  /** Keys of an unknown format are left out. */
+  /** Lists a page of runs. Keys of an unknown format are skipped. */
   async list(query: RunQuery): Promise<readonly RunHead[]> {
     const isEnded = isEndedState(query.state);
     let first = isEnded ? [] : (await this.readBoard()).queue.list(query);
     if ((!isEnded && query.state !== undefined) || first.length >= query.count) return first;
-    // The registry has no index by time. One shard after the other keeps each answer small.
+    // The registry has no index by time, so all shards are read. Reading one at a time keeps each response small.
     for (let shard = 0; shard < shards; shard += 1) {
       const queue = new JobQueue();
       for (const head of [...first, ...(await this.readShard(shard))]) queue.set(head);
@@ -95,7 +118,10 @@ export class RegistryRuns {
     return (await this.#registry.list(this.paths.shard(shard))).entries.flatMap((entry) => findEndedHead(entry) ?? []);
   }
 
-  /** Deletes the records of runs, but no claims. Ended runs that have changed stay, and so may some beside them. */
+  /**
+   * Deletes the records of runs, but not their claims. If an ended run has changed, it stays, and so do the other runs
+   * of its commit.
+   */
   async delete(runs: readonly RunHead[]): Promise<void> {
     const toPath = ({ key, state }: RunHead): string =>
       isEndedState(state) ? this.paths.ended(key === lastScheduledKey ? scheduledKey : key) : this.paths.run(key);
@@ -110,7 +136,10 @@ export class RegistryRuns {
     }
   }
 
-  /** Only workers set the mark `full`, so without them nothing else would keep a job from filling the registry. */
+  /**
+   * Whether a job without workers is full. Only workers set the marker `full`, so nothing else would keep such a job
+   * from filling the registry.
+   */
   async #isFullUnwatched(nowMs: number): Promise<boolean> {
     if (this.#unmeasured < sizePerMeasure) return false;
     const measure = async (): Promise<boolean> =>
@@ -128,7 +157,8 @@ export class RegistryRuns {
   async #commit(changes: readonly RunChange[]): Promise<boolean> {
     const marks = absent(this.paths.moved, ...this.#fullMarks(changes));
     const conditions = [...marks, ...changes.flatMap((change) => this.#toConditions(change))];
-    // Earlier releases order the runs of one commit by the writes, but by the paths after a snapshot. These must agree.
+    // Earlier releases order the runs of one commit by their writes, but by their paths after a snapshot. Sorting makes
+    // both orders agree.
     const sorted = changes.toSorted((left, right) => (left.key < right.key ? -1 : 1));
     return (await this.#registry.commit({ conditions, writes: sorted.flatMap((one) => this.#toWrites(one)) }))
       .committed;
@@ -151,7 +181,10 @@ export class RegistryRuns {
     return writes;
   }
 
-  /** A delayed run needs capacity of both kinds, or runs that become due could grow without a limit. */
+  /**
+   * The `full` markers that must be absent for these changes. A delayed run needs capacity of both kinds, or runs that
+   * become due could grow without limit.
+   */
   #fullMarks(changes: readonly RunChange[]): readonly string[] {
     if (changes.every(({ expected }) => expected === 'claimed' || expected === 'unclaimed')) return [];
     const isDelayed = changes.some(({ record }) => !isEndedRecord(record) && record.dueAtMs !== undefined);

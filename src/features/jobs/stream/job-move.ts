@@ -1,4 +1,4 @@
-/** How the runs of a job get from the registry into its stream; see docs/internals/jobs.md. */
+/** Moves the runs of a job from the registry into its stream; see docs/internals/jobs.md. */
 import type { Registry } from '../../../state/registry/api.js';
 import type { RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 import { nameToPath } from '../../../state/registry/api/registry-checks.js';
@@ -9,35 +9,41 @@ import { currentMark, type JobBoard, workerToNode } from '../registry/job-board.
 import type { RegistryRuns } from '../registry/registry-runs.js';
 import type { QueueJournal } from './queue-journal.js';
 
-/** In place of the schedule. A worker of an earlier release starts no run by it, and logs that it needs an upgrade. */
+/**
+ * Replaces the schedule in the registry after a move. A worker of an earlier release cannot read it, so it schedules no
+ * run and logs that it needs an upgrade.
+ */
 export const movedSchedule = '{"format":3}';
 
-/** The value of the mark after the first stream of a job is gone, and with it the last token. */
+/** The value of the marker `moved` after the job's original stream, and with it the last fencing token, was lost. */
 export const renewedMark = 'renewed';
 
 const runsPerStep = 1000;
 
-/** True if a worker of the job might not follow it to a stream: it has an earlier release, or shares only the registry with this cluster. */
+/**
+ * True if a worker of the job might not support the move: it runs an earlier release, or shares only the registry with
+ * this cluster.
+ */
 export async function hasForeignWorker(job: string, registry: Registry, members: readonly string[]): Promise<boolean> {
   const paths = new JobPaths(job);
   const workers = (await registry.list(paths.nodes)).entries.filter(({ path }) => path !== paths.node(blockerName));
   const canFollow = ({ path, value }: RegistryEntry): boolean =>
     value.startsWith(currentMark) && members.includes(workerToNode(path.slice(paths.nodes.length + 1)));
   if (workers.length > 0) return !workers.every(canFollow);
-  // The job has had a worker, which may only be restarting.
+  // A schedule or ended runs show that the job has had a worker, which may only be restarting.
   for (const path of [paths.schedule, ...Array.from({ length: shards }, (_none, shard) => paths.shard(shard))]) {
     if ((await registry.list(path)).entries.length > 0) return true;
   }
   return false;
 }
 
-/** Sets the mark `moved`, after which no run changes in the registry. Returns false if that has to wait. */
+/** Sets the marker `moved`, after which no run changes in the registry. Returns false if the move has to wait. */
 export async function markMoved(job: string, registry: Registry, members: readonly string[]): Promise<boolean> {
   const paths = new JobPaths(job);
   const blocker = { type: 'put', path: paths.node(blockerName), value: '1000000000' } as const;
   const unmoved = { path: paths.moved, revision: 0 };
   try {
-    // A worker that comes after this commit sees the blocker, and the list shows all that came before.
+    // A worker that registers after this commit sees the blocker, and the check below sees all earlier ones.
     const blocked = await registry.commit({
       conditions: [unmoved],
       writes: [{ ...blocker, session: (await registry.session()).id }],
@@ -68,7 +74,10 @@ export async function hasMark(paths: JobPaths, registry: Registry): Promise<bool
   return (await registry.get(paths.moved)) !== undefined;
 }
 
-/** Copies the ended runs and the schedule. No run changes in the stream before this has ended, so it can begin again after a failure. */
+/**
+ * Copies the ended runs and the schedule into the stream. No run changes in the stream until this has finished, so it
+ * can start over after a failure.
+ */
 export async function importEnded(
   journal: QueueJournal,
   keys: RegistryRuns,
@@ -83,7 +92,8 @@ export async function importEnded(
     hasLeftovers ||= runs.length > 0;
     await journal.stored();
   }
-  // All earlier tokens are revisions below that of the mark. A lost stream has made fewer than one for each microsecond.
+  // New tokens must exceed all earlier ones. Registry tokens are revisions below that of the marker, and a lost stream
+  // has issued fewer than one per microsecond.
   const version = Math.max(
     machine.state.version,
     mark.value === renewedMark ? Math.floor(nowMs) * 1000 : mark.revision,
@@ -94,7 +104,10 @@ export async function importEnded(
   await journal.stored();
 }
 
-/** Takes the open runs out of the registry. A program of an earlier release can put more there at any time. */
+/**
+ * Moves the open runs from the registry into the stream. A program of an earlier release can add more to the registry
+ * at any time.
+ */
 export async function importOpen(journal: QueueJournal, keys: RegistryRuns, board: JobBoard): Promise<void> {
   for (let after = ''; ;) {
     const runs = board.queue.list({ after, count: runsPerStep });
@@ -107,7 +120,7 @@ export async function importOpen(journal: QueueJournal, keys: RegistryRuns, boar
   }
 }
 
-/** Deletes the ended runs that `importEnded` has copied. */
+/** Deletes from the registry the ended runs that `importEnded` has copied. */
 export async function deleteLeftovers(journal: QueueJournal, keys: RegistryRuns): Promise<void> {
   for (let shard = 0; shard < shards; shard += 1) await keys.delete(await keys.readShard(shard));
   journal.machine.update({ hasLeftovers: false });

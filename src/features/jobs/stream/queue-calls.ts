@@ -12,26 +12,33 @@ import { queueContract } from './queue-contract.js';
 
 type Client = ServiceClient<typeof queueContract.methods>;
 
-/** One call to a leader. */
+/** One call to the leader of a job's stream. */
 export type QueueCall<T> = (client: Client, options: { readonly node: string }) => Promise<T>;
 
-/** The leader answers a poll or a wait after three seconds at most. */
+/** Timeout of a call. The leader responds to a poll or a wait within three seconds. */
 const callMs = 8000;
-/** Programs without data folders are often upgraded long after the servers. One that has gone may be back within this time. */
+/**
+ * How long an upgrade is assumed to continue after the last outdated member without a data directory was seen. Such
+ * programs are often upgraded long after the servers, and one that is gone may only be restarting.
+ */
 const restartMs = 180_000;
 
-/** The name of the stream of a job. Jobs may have names that no stream can have. */
+/**
+ * The name of a job's stream. A job name that is not valid for a stream is sanitized, and gets a hash to keep it
+ * unique.
+ */
 export function jobToStream(job: string): string {
   const plain = job.toLowerCase().replaceAll(/[^a-z\d_-]/g, '_');
   if (plain === job) return `scalebus-job.${job}`;
   return `scalebus-job.${plain}.${[job, `${job}/${job}`].map((text) => hashText(text).toString(36)).join('-')}`;
 }
 
-/** How this node reaches the nodes that keep the streams of jobs. */
+/** Sends this node's calls to the nodes that host the streams of jobs. */
 export class QueueCalls {
   readonly #host: FeatureHost;
   readonly #client: Client;
   #ids = 0;
+  /** When a member of an earlier release without a data directory was last seen. */
   #earlierAtMs = -Infinity;
 
   constructor(host: FeatureHost) {
@@ -43,18 +50,18 @@ export class QueueCalls {
     return this.#host.state === 'running';
   }
 
-  /** No other call of this method gives the same, on any node. */
+  /** Creates an id that is unique in the cluster, also across restarts. */
   createId(): string {
     this.#ids += 1;
     return `${this.#host.name}.${this.#host.epoch.toString(36)}.${this.#ids}`;
   }
 
-  /** The nodes with a data folder and a registry. */
+  /** The nodes that can host a job's stream: those with a data directory and a registry. */
   listServers(): readonly string[] {
     return this.#host.clusterParts.rpc.instances(queueContract.name).map(({ node }) => node);
   }
 
-  /** True while there are such nodes, but a member may not find runs in a stream. */
+  /** True while some node can host streams, but a member of an earlier release might not find runs in them. */
   isUpgrading(): boolean {
     const { membership, links } = this.#host.clusterParts;
     const nowMs = this.#host.parts.clock.now();
@@ -67,7 +74,10 @@ export class QueueCalls {
     return (earlier.length > 0 || nowMs < this.#earlierAtMs + restartMs) && this.listServers().length > 0;
   }
 
-  /** Asks one server after the other to give a job its stream. The first one leads it, so each job has an order of its own. */
+  /**
+   * Requests a stream for a job from one server after another. The first that accepts leads it, so the order differs
+   * for each job to spread the load.
+   */
   async move(job: string): Promise<void> {
     const rank = (node: string): number => hashText(`${node}/${job}`);
     for (const node of this.listServers().toSorted((left, right) => rank(left) - rank(right))) {
@@ -75,7 +85,9 @@ export class QueueCalls {
     }
   }
 
-  /** Calls the leader of a stream once. The call may serve many handlers, so it has the deadline of none. */
+  /**
+   * Calls the leader of a stream once. The call may serve many handlers, so it does not inherit the deadline of any.
+   */
   async call<T>(stream: string, call: QueueCall<T>): Promise<T> {
     const host = this.#host;
     if (host.state === 'stopped') throw new ClusterError('stopped', 'the node has stopped');

@@ -9,45 +9,51 @@ interface AboutJob {
   readonly job: string;
 }
 
-/** Changes that one node sends together. A repetition with the same id gets the same results. */
+/** Changes that one node sends together. A retry with the same id gets the same results. */
 export interface ChangeBatch extends AboutJob {
   readonly id: string;
   readonly changes: readonly SentChange[];
 }
 
-/** The whole state of a worker, so that a lost answer or a new leader needs no other step. */
+/**
+ * A worker's request for runs. It carries the worker's whole state, so that a lost response or a new leader needs no
+ * extra step.
+ */
 export interface Poll extends AboutJob, ClaimTerms {
-  /** The name of its lease in the registry. */
+  /** The name of the worker's lease in the registry. */
   readonly worker: string;
   readonly node: string;
   readonly concurrency: number;
-  /** Its unused fences. Each claim takes one. */
+  /** The worker's unused fences. Each claim takes one. */
   readonly fences: readonly number[];
-  /** The tokens of the claims that it knows. */
+  /** The tokens of the claims that the worker knows. */
   readonly tokens: readonly number[];
   readonly keepMs: number;
   readonly lateMsMax: number;
   readonly schedule: JobSchedule['source'] | undefined;
 }
 
-/** How the claims of a worker differ from its `tokens`. */
+/** How the claims of a worker at the leader differ from the `tokens` of its poll. */
 export interface PollAnswer {
   readonly claimed: readonly RunHead[];
   readonly ended: readonly number[];
 }
 
-/** The service of every node with a data folder and a registry. All calls but `move` go to the leader of the job's stream. */
+/**
+ * The service of every node with a data directory and a registry. All calls except `move` go to the leader of the job's
+ * stream.
+ */
 export const queueContract = defineService('scalebus.job-queues', {
   version: '1.0.0',
   methods: {
-    /** True if the job has a stream afterwards. */
+    /** Requests a stream for the job. Returns true if the job has one afterwards. */
     move: call<AboutJob, boolean>(),
     change: call<ChangeBatch, readonly ChangeResult[]>(),
     poll: call<Poll, PollAnswer>(),
-    /** Answers the open poll of a worker now. */
+    /** Makes the leader respond to the open poll of a worker immediately. */
     interrupt: call<AboutJob & { readonly worker: string }>(),
     read: call<AboutJob & { readonly key: string }, RunHead | undefined>(),
-    /** `undefined` if the run does not end within a few seconds. */
+    /** Waits for a run to end. Returns `undefined` if it does not end within a few seconds. */
     wait: call<AboutJob & { readonly key: string }, RunHead | undefined>(),
     list: call<AboutJob & { readonly query: RunQuery }, readonly RunHead[]>(),
     count: call<AboutJob, Record<JobListState, number>>(),

@@ -8,27 +8,34 @@ import { JournaledQueue } from '../machine/journaled-queue.js';
 
 const topic = '/scalebus/job';
 const head = { source: '', headers: {}, id: undefined, key: undefined, edge: undefined, missed: undefined };
-/** The stream deletes the entries before its position. */
+/** The stream consumer whose position controls retention: the stream deletes the entries before it. */
 const consumer = '$job';
-/** The log refuses records while too many bytes wait for the disk. */
+/** Maximum entries in one write. The log rejects records while too many bytes wait for the disk. */
 const entriesPerWrite = 32;
 const [readBytes, scanBytes] = [64 * 1024, 2 * 1024 * 1024];
-/** Characters of the entries that stay in memory. Then all are forgotten. */
+/** Characters of cached entries above which the whole cache is cleared. */
 const cacheSizeMax = 2_000_000;
-/** The log is compacted while it is larger than twice its runs and this. */
+/** The log is compacted while it is larger than twice the size of its runs plus this slack. */
 const slackBytes = 8 * 1024 * 1024;
 
-/** Stores a queue in the stream that this node leads. After one failed write, the queue is ahead of the stream, so all later calls fail. */
+/**
+ * Stores a `JournaledQueue` in the stream that this node leads. It replays the stream, appends new entries, loads the
+ * bodies of runs, and compacts the log. After a failed write, the queue is ahead of the stream, so the journal closes
+ * for good and a new one must replay the stream.
+ */
 export class QueueJournal {
   readonly machine: JournaledQueue = new JournaledQueue();
   readonly #hosted: HostedStream;
   readonly #streams: NodeStreams;
+  /** Recently used entries by sequence: the raw entry until it is first needed, and then its bodies by key. */
   readonly #cache = new Map<number, string | ReadonlyMap<string, string>>();
   #cacheSize = 0;
+  /** The latest write, which may be finished, in flight or queued. */
   #written: Promise<void> = Promise.resolve();
+  /** True if a write is queued but has not taken its entries yet, so that new changes can still join it. */
   #isWritePlanned = false;
   #isClosed = false;
-  /** No run needs an entry before this one. */
+  /** The sequence of the oldest entry that a run may still need. */
   #first = 0;
 
   constructor(hosted: HostedStream, streams: NodeStreams) {
@@ -36,7 +43,7 @@ export class QueueJournal {
     this.#streams = streams;
   }
 
-  /** False when the stream has another leader or definition, or a write has failed. */
+  /** False once the journal is closed, the stream has another leader or definition, or a write has failed. */
   get isOpen(): boolean {
     return !this.#isClosed && this.#streams.local?.findHosted(this.#hosted.leader.name) === this.#hosted;
   }
@@ -64,7 +71,10 @@ export class QueueJournal {
     for (let next = log.first; next < log.end; await nextTurn(clock)) next = await this.#read(next, scanBytes, replay);
   }
 
-  /** Resolves when all changes so far are confirmed. One write is under way at a time, and later changes share the next. */
+  /**
+   * Resolves when the stream has confirmed all changes so far. One write is in flight at a time, and later changes
+   * share the next one.
+   */
   stored(): Promise<void> {
     if (this.#isWritePlanned || !this.machine.hasChanges) return this.#written;
     this.#isWritePlanned = true;
@@ -72,12 +82,12 @@ export class QueueJournal {
     return this.#written;
   }
 
-  /** Like `stored`, and rejects if another leader may have newer changes. */
+  /** Like `stored`, but also rejects if another leader may have newer changes. */
   async confirmed(): Promise<void> {
     await Promise.all([this.stored(), this.#hosted.leader.copied?.checkLeader()]);
   }
 
-  /** Copies of the heads, with their records as bodies. */
+  /** Returns copies of the heads with their bodies loaded. */
   async load(runs: readonly RunHead[]): Promise<RunHead[]> {
     const loaded: RunHead[] = [];
     for (const run of runs) {
@@ -92,7 +102,10 @@ export class QueueJournal {
     return loaded;
   }
 
-  /** Deletes the oldest entries while most of the log is out of date. So a byte is written again about once, however long the queue is. */
+  /**
+   * Rewrites the live runs of the oldest entries and deletes those entries, while most of the log is obsolete. Each
+   * byte is thus rewritten about once, however long the queue is.
+   */
   async compact(): Promise<void> {
     const { log, name: stream } = this.#hosted.leader;
     const { machine } = this;
@@ -103,7 +116,7 @@ export class QueueJournal {
       const next = await this.#read(this.#first, scanBytes, (sequence, text) =>
         machine.rescue(sequence, readBodies(text)),
       );
-      // The newest state must outlive these entries.
+      // Force a new entry, so that the current state outlives the deleted ones.
       machine.update({});
       await this.stored();
       this.checkOpen();
@@ -167,7 +180,10 @@ export class QueueJournal {
     this.#cacheSize += text.length;
   }
 
-  /** Returns the sequence after the entries that were read. To go on behind a gap could repeat finished runs. */
+  /**
+   * Reads entries from `from`, and returns the next sequence. A gap is an error, because skipping it could repeat
+   * finished runs.
+   */
   async #read(from: number, bytes: number, see: (sequence: number, text: string) => void): Promise<number> {
     this.checkOpen();
     const { log, name } = this.#hosted.leader;

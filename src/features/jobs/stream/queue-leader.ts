@@ -21,46 +21,69 @@ import type { ChangeBatch, Poll, PollAnswer } from './queue-contract.js';
 import type { QueueJournal } from './queue-journal.js';
 import { WorkerPolls } from './worker-polls.js';
 
-/** Above this number of open runs, `start` is refused. A new leader reads them all before it answers. */
+/** Number of open runs at which `start` is rejected. A new leader must read them all before it responds. */
 const openRunsMax = 2_000_000;
-/** The same for their size. On a full disk no run could end, because that is a write too. */
+/**
+ * Size of the open runs above which `start` is rejected. On a full disk no run could end, because that is a write too.
+ */
 const openBytesMax = 2 * 1024 * 1024 * 1024;
-/** Above this number of ended runs, the oldest go early. */
+/** Number of ended runs above which the oldest are deleted early. */
 const endedRunsMax = 1_000_000;
-/** The same for their size. */
+/** Size of the ended runs above which the oldest are deleted early. */
 const endedBytesMax = 1024 * 1024 * 1024;
-/** A job keeps this many ended runs, also while other jobs fill the heap. */
+/** Number of ended runs that a job may retain even while other jobs fill the heap. */
 const endedRunsLeast = 10_000;
-/** Runs that become due or expire in one turn. */
+/** Maximum number of runs that become due, or expire, in one step. */
 const runsPerStep = 2000;
 const tickMs = 1000;
+/** Maximum duration of one `wait` call, which the client then repeats. */
 const waitMs = 3000;
+/** Timeout for the first snapshot of the registry watch. */
 const snapshotMs = 30_000;
+/** Interval at which the schedule and the number of replicas are checked. */
 const reviewMs = 30_000;
 
-/** What a leader needs of the other leaders of its node. */
+/** The functions that `QueueLeaders` provides to each of its leaders. */
 export interface LeaderHost {
-  /** How many more runs fit into the heap, if ended runs make room, and if they do not. */
+  /** How many more runs fit into this node's heap: `open` if ended runs make room, and `all` if they do not. */
   readonly measureRoom: () => { readonly open: number; readonly all: number };
-  /** Gives the stream the replicas that the cluster has room for by now. */
+  /** Adds replicas to the stream if the cluster now has room for more. */
   readonly reviewCopies: () => Promise<void>;
 }
 
-/** Serves one job on the node that leads its stream. No answer shows a change before the stream has confirmed it. */
+/**
+ * Serves one job on the node that leads its stream. It applies the changes of all nodes, assigns runs to polling
+ * workers, and deletes old runs. `QueueLeaders` creates it at the first call.
+ *
+ * Its states are:
+ * - Opening: `open` replays the stream, starts a watch of the registry, and imports the runs that are still there.
+ * - Serving: `#step` runs after each change, poll and registry event, and at least once per `tickMs`.
+ * - Closed: the stream has another leader, or a write or the watch has failed. This is final; a new instance replays
+ *   the stream.
+ *
+ * Invariants:
+ * - Changes are applied in memory immediately, but no response shows one before the stream has confirmed it. A read
+ *   also checks that there is no newer leader.
+ * - The leader takes a claim from a worker only when the worker's lease has disappeared from the registry. A failover
+ *   therefore repeats no run.
+ */
 export class QueueLeader {
   readonly journal: QueueJournal;
   readonly #job: string;
   readonly #deps: JobsDeps;
   readonly #host: LeaderHost;
   readonly #keys: RegistryRuns;
+  /** The job's registry keys: leases, claims from before the move, and runs that earlier releases add. */
   readonly #board: JobBoard;
   readonly #polls: WorkerPolls;
   readonly #alarm: Alarm;
   readonly #warnEarly: () => void;
+  /** The pending `wait` calls, by run key. */
   readonly #waiters = new Map<string, Listeners<void>>();
   readonly #age = new WaitingAge();
   #watch: Subscription | undefined;
   #isServing = false;
+  /** The earliest time for the next `#tend`. `Infinity` while one is running. */
   #tendAtMs = 0;
   #reviewAtMs = 0;
   #hasWarned = false;
@@ -80,7 +103,7 @@ export class QueueLeader {
   async open(): Promise<void> {
     const [journal, board] = [this.journal, this.#board];
     await journal.replay();
-    // The snapshot is newer than each claim in the stream, so a lease that it lacks has ended.
+    // The snapshot is newer than every claim in the stream, so a lease that is missing from it has ended.
     await within(this.#deps.clock, snapshotMs, this.#follow(), 'the registry does not answer');
     const { moved, rate, queue } = board;
     if (moved === undefined) throw new ClusterError('unavailable', `the registry has the runs of ${this.#job}`);
@@ -108,7 +131,7 @@ export class QueueLeader {
     const openMax = Math.min(openRunsMax, machine.queue.open.count + this.#host.measureRoom().open);
     const results = machine.change(id, changes, machine.queue.open.size > openBytesMax ? 0 : openMax);
     for (const [key, , , next] of changes) if (next === 'ended') this.#waiters.get(key)?.tell();
-    // The places of ended runs are filled in the same write.
+    // Reassign the slots that ended runs have freed, so that the new claims share this write.
     this.#step();
     await (machine.hasChanges ? this.journal.stored() : this.journal.confirmed());
     return results;
@@ -170,12 +193,13 @@ export class QueueLeader {
     return [{ kind: 'job', name: this.#job, waiting: queue.count().waiting, findOldestMs }];
   }
 
+  /** Loads the bodies of runs for a response, and waits until their state is confirmed. */
   async #show(heads: readonly RunHead[]): Promise<readonly RunHead[]> {
     const [loaded] = await Promise.all([this.journal.load(heads), this.journal.confirmed()]);
     return loaded;
   }
 
-  /** Resolves with the first snapshot. */
+  /** Starts the watch of the job's registry keys. Resolves with the first snapshot. */
   #follow(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#watch = this.#deps.registry.watch(this.#keys.paths.live).subscribe({
@@ -192,6 +216,7 @@ export class QueueLeader {
     });
   }
 
+  /** Makes runs wait again whose lease is gone. A claim that was made in the registry is its own lease. */
   #releaseLost(): void {
     const { machine } = this.journal;
     const { claims, leases } = this.#board;
@@ -223,11 +248,11 @@ export class QueueLeader {
       .finally(() => (this.#tendAtMs = clock.now() + tickMs));
   }
 
-  /** Returns true if more runs may have to go. */
+  /** Deletes a batch of old runs. Returns true if more may have to be deleted. */
   #expire(): boolean {
     const { machine } = this.journal;
     const fitting = Math.max(endedRunsLeast, machine.queue.ended.count + this.#host.measureRoom().all);
-    // Whole seconds, so that runs expire together and share a write.
+    // Round to whole seconds, so that runs expire together and share a write.
     const sinceMs = Math.floor(cautiousMs(this.#deps.clock) / 1000) * 1000 - this.#polls.keepMs;
     const retention = { sinceMs, countMax: Math.min(endedRunsMax, fitting), sizeMax: endedBytesMax };
     const { runs, isEarly } = machine.expire(retention, runsPerStep);
@@ -235,17 +260,17 @@ export class QueueLeader {
     return runs.length === runsPerStep;
   }
 
-  /** The work in the background. */
+  /** Background work: compacts the log, imports runs from the registry, and checks the schedule and the replicas. */
   async #tend(): Promise<void> {
     const [journal, keys] = [this.journal, this.#keys];
     const { registry, clock } = this.#deps;
     await journal.compact();
-    // The watch may still show runs that were taken, and have ended since.
+    // Read the registry again, because the watch may still show runs that were already imported and have ended since.
     if (this.#board.queue.open.count > 0) await importOpen(journal, keys, await keys.readBoard());
     const { hasLeftovers, schedule } = journal.machine.state;
     if (hasLeftovers === true) await deleteLeftovers(journal, keys);
     if (this.#board.schedule === undefined) {
-      // An operator has followed the advice of `checkSchedule`.
+      // An operator has deleted the schedule key, as `checkSchedule` advises, so the schedule is reset to now.
       if (schedule !== undefined) journal.machine.update({ schedule: { ...schedule, untilMs: clock.wallMs() } });
       await journal.stored();
       await registry.put(keys.paths.schedule, movedSchedule);

@@ -18,14 +18,17 @@ import { jobToStream } from './queue-calls.js';
 import { type LeaderHost, QueueLeader } from './queue-leader.js';
 import { QueueJournal } from './queue-journal.js';
 
-/** About what a run with a UUID takes, mostly outside the heap. */
+/** Approximate memory of a run with a UUID as its id. Most of it is outside the heap. */
 const bytesPerRun = 125;
-/** A queue is read again at most this often, as when each write fails. */
+/** Minimum time between two replays of a queue, for example when every write fails. */
 const reopenMs = 1000;
-/** A move waits this long for the followers of a new stream. Then a later one tries again. */
+/** How long a move waits for the followers of a new stream. After that, a later move tries again. */
 const followersMs = 2000;
 
-/** The jobs whose streams this node leads. Each is read at its first call. */
+/**
+ * Manages the `QueueLeader` of each job whose stream this node leads, and moves jobs to streams. A leader is opened at
+ * the first call for its job, and replaced at the next call once its journal has closed.
+ */
 export class QueueLeaders {
   readonly #host: FeatureHost;
   readonly #deps: JobsDeps;
@@ -33,8 +36,10 @@ export class QueueLeaders {
     string,
     { readonly leader: QueueLeader; readonly opened: Promise<void>; readonly atMs: number }
   >();
+  /** For each job whose queue could not be read, the function that clears its warning. */
   readonly #clearConcerns = new Map<string, () => void>();
   readonly #inTurn = createSerializer();
+  /** Number of runs that all leaders of this node together may keep in memory. */
   readonly #runsMax: number;
   #unlisten: (() => void) | undefined;
 
@@ -44,7 +49,7 @@ export class QueueLeaders {
     this.#runsMax = shareOfHeap('jobRuns', host.environment.readHeap?.().limitBytes ?? Infinity) / bytesPerRun;
   }
 
-  /** Rejects with `unavailable` unless this node leads the stream of the job. */
+  /** Returns the open leader of a job. Rejects with `unavailable` unless this node leads the job's stream. */
   async use(job: string): Promise<QueueLeader> {
     const { streams } = await this.#host.use(streamsFeature);
     this.#unlisten ??= streams.listen(() => this.#dropClosed());
@@ -60,13 +65,16 @@ export class QueueLeaders {
     return entry.leader;
   }
 
-  /** Gives a job its stream, if that is as safe as the registry, and all its nodes can follow. */
+  /**
+   * Moves a job to a stream, if that is as safe as the registry and all its workers support it. Resolves with whether
+   * the job has a stream.
+   */
   move(job: string): Promise<boolean> {
     const { calls, registry: keys } = this.#deps;
     return runOutside(async () => {
       const state = await this.#inTurn(() => this.#prepareMove(job));
       if (state !== 'prepared') return state === 'moved';
-      // Other moves get their turn meanwhile.
+      // Wait outside the serializer, so that other moves can proceed meanwhile.
       if (!(await this.#awaitFollowers(job))) return false;
       return this.#inTurn(async () => calls.isRunning && markMoved(job, keys, this.#listMembers()));
     });
@@ -89,7 +97,7 @@ export class QueueLeaders {
       throw new ClusterError('unavailable', `node ${this.#host.name} does not lead stream ${stream}`);
     }
     const { copies: present = 1, strict } = hosted.definition;
-    // Each side of a partition would hand out the same runs.
+    // Otherwise both sides of a partition would assign the same runs.
     if (present > 1 && strict !== true) {
       throw new ClusterError('incompatible', `stream ${stream} of a job has replicas, so it must be strict`);
     }
@@ -156,7 +164,10 @@ export class QueueLeaders {
     return isMoved ? 'moved' : 'prepared';
   }
 
-  /** Until they are in sync, none could take over, and the job would stop with the first leader. */
+  /**
+   * Waits until the followers of a new stream are in sync. Before that, none could take over, and the job would stop if
+   * its first leader failed.
+   */
   async #awaitFollowers(job: string): Promise<boolean> {
     const { directory, streams } = await this.#host.use(streamsFeature);
     const areInSync = (): boolean => {
@@ -180,16 +191,21 @@ export class QueueLeaders {
         logger.warn('the stream of a job was removed or lost, so the job continues without its runs', { job, stream });
       }
     }
-    // In a cluster that has shrunk to one voter, the registry goes on, but a strict stream would wait for a follower.
+    // In a cluster that has shrunk to one voter, the registry keeps working, but a strict stream would wait for a
+    // follower.
     if (copies === 1 && calls.listServers().length === 1 && streams.definitionOf(stream)?.strict === true) {
       await streams.update(stream, toSettings(copies));
     }
   }
 
-  /** As many replicas as the registry has voters, up to three. `undefined` if there are too few nodes, or this one cannot tell. */
+  /**
+   * The number of replicas for a job's stream: as many as the registry has voters, up to three. `undefined` if there
+   * are too few nodes, or this node cannot determine it.
+   */
   async #findCopies(): Promise<1 | 2 | 3 | undefined> {
     const { admin, voters } = await this.#host.use(registry);
-    // The folder of a pod may end with it. Beside an external registry, only the option `copies` says that folders last.
+    // The data directory of a pod may vanish with it. With an external registry, only the option `copies` shows that
+    // directories are durable.
     if (admin === undefined && copiesOf(this.#host) === undefined) return undefined;
     const wanted = admin === undefined ? 3 : Math.min(3, voters().length);
     const { calls } = this.#deps;

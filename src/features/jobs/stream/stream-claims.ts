@@ -9,37 +9,43 @@ import { idToKey } from '../job-records.js';
 import type { RunHead } from '../machine/job-queue.js';
 import type { RunChange } from '../machine/run-records.js';
 
-/** What the claims need of their worker. */
+/** The worker for which runs are claimed. */
 export interface ClaimTaker {
   readonly begin: (grant: Grant, isWanted: boolean) => JobAttempt;
+  /** The number of runs that the worker may hold from the stream, including those that it has already. */
   readonly countPlaces: () => number;
 }
 
-/** Keys of one commit, for etcd. */
+/** Maximum keys in one commit, to stay within etcd's limit. */
 const fencesPerCommit = 100;
-/** An idle worker has no more fences than this, whatever its concurrency. */
+/** Maximum number of fences that an idle worker creates, whatever its concurrency. */
 const firstFences = 16;
-/** About ten seconds. A failover takes fewer tries, and needs no person. */
+/**
+ * Number of failed tries before a warning, which is about ten seconds. A failover takes fewer, and needs no attention.
+ */
 const triesBeforeWarning = 40;
 
 /**
- * Takes runs from the leader of a stream, during one session of the registry. The claims last as long as the *lease*, an ephemeral key.
- * Each claim also has a *fence*, an ephemeral key for `run.condition`. A fence that no handler has seen serves the next claim too, so most
- * runs cost no write to the registry.
+ * Polls the leader of a job's stream for runs, during one registry session. The claims last as long as the *lease*, an
+ * ephemeral key. Each claim also has a *fence*, an ephemeral key that backs `run.condition`. A fence that no handler
+ * has seen is reused for the next claim, so most runs cost no registry write.
  */
 export class StreamClaims {
   readonly session: RegistrySession;
   readonly #job: JobContext;
   readonly #taker: ClaimTaker;
   readonly #worker: string;
-  /** By token. An attempt stays until the leader says that its claim has ended. */
+  /** The attempts by token. An attempt stays until the leader reports that its claim has ended. */
   readonly #attempts = new Map<number, JobAttempt>();
+  /** The attempts whose outcome has not been submitted yet. */
   readonly #unsettled = new Set<JobAttempt>();
-  /** The revisions of the unused fences, by their numbers. */
+  /** The revisions of the unused fences, by fence number. */
   readonly #fences = new Map<number, number>();
   readonly #ended: Promise<void>;
   #nextFence = 0;
-  /** The concurrency in the open poll. */
+  /**
+   * The concurrency that the open poll has offered. Undefined if no poll is open, or it is already being interrupted.
+   */
   #offered: number | undefined;
   #hasLease = false;
   #isLeaving = false;
@@ -52,7 +58,7 @@ export class StreamClaims {
     this.#ended = this.#run();
   }
 
-  /** Ends the open poll if it is out of date. */
+  /** Interrupts the open poll if its concurrency is out of date, or the worker has finished leaving. */
   refresh(): void {
     if (this.#offered === undefined || (this.#offered === this.#places && !this.#isDone)) return;
     this.#offered = undefined;
@@ -82,7 +88,8 @@ export class StreamClaims {
     const isWanted = (): boolean => !this.#isDone;
     while (this.session.isValid && isWanted()) {
       await this.#persist(() => this.#poll(), isWanted);
-      // The outcomes that were stored with these claims free their fences in this turn.
+      // Yield one turn, so that outcomes that were stored together with these claims free their fences before the next
+      // poll.
       await nextTurn(clock);
     }
     const keys = [
@@ -129,14 +136,17 @@ export class StreamClaims {
     if (this.session.isValid) for (const head of claimed) this.#take(head, probation.job === undefined);
   }
 
-  /** A busy worker needs fences for its next runs while the present ones still have theirs. */
+  /**
+   * Creates the lease, and tops up the unused fences. A busy worker needs fences for its next runs while the current
+   * ones still have theirs.
+   */
   async #addKeys(): Promise<void> {
     const { paths } = this.#job;
     const put = (path: string): RegistryWrite => ({ type: 'put', path, value: '', session: this.session.id });
     const wanted = Math.min(this.#places, Math.max(firstFences, 2 * this.#attempts.size));
     const length = Math.min(fencesPerCommit, wanted - this.#fences.size);
     if (this.#hasLease && length <= 0) return;
-    // A commit whose answer is lost may still arrive, so no number is used twice.
+    // A commit whose response is lost may still be applied, so no fence number is used twice.
     const fences = Array.from({ length }, () => (this.#nextFence += 1));
     const keys = fences.map((fence) => paths.fence(this.#worker, fence));
     const revision = await this.#commit((this.#hasLease ? keys : [paths.lease(this.#worker), ...keys]).map(put));
@@ -150,12 +160,12 @@ export class StreamClaims {
     const fence = head.claim?.fence ?? 0;
     const path = paths.fence(this.#worker, fence);
     const revision = this.#fences.get(fence) ?? 0;
-    // A poll that was given up may have reached the leader late, with fences that are in use by now.
+    // An abandoned poll may have reached the leader late, with fences that are in use by now.
     const hasFence = this.#fences.delete(fence);
     let [isSeen, isOver] = [false, false];
     const condition: Grant['condition'] = () => {
       isSeen ||= !isOver;
-      // No fence has the number 0.
+      // No fence has the number 0, so a condition that is first read after the attempt has ended always fails.
       return { path: isSeen ? path : paths.fence(this.#worker, 0), revision };
     };
     const settle = async (change: RunChange): Promise<boolean> => {
@@ -163,7 +173,8 @@ export class StreamClaims {
       if (isSeen) await registry.delete(path);
       const isStored = await store.change(change);
       if (hasFence && !isSeen) {
-        // The fence of a cancelled run is deleted by the node that has cancelled it, perhaps later.
+        // If the outcome was rejected, the run may have been cancelled. The cancelling node deletes its fence, perhaps
+        // later, so it must not be reused.
         if (isStored) this.#fences.set(fence, revision);
         else await registry.delete(path);
       }

@@ -9,14 +9,15 @@ import type { ChangeResult, SentChange } from '../machine/journaled-queue.js';
 import { isEndedRecord, recordToText, type RunChange } from '../machine/run-records.js';
 import { jobToStream, type QueueCall } from './queue-calls.js';
 
-/** Changes and characters of one call, which the leader applies in one turn. */
+/** Maximum number of changes and of characters in a batch. The leader applies a call synchronously. */
 const [batchChangesMax, batchSizeMax] = [1000, 512_000];
-/** Changes that may wait for their call. More are refused with `overloaded`. */
+/** Maximum number of queued changes. More are rejected with `overloaded`. */
 const unsentMax = 200_000;
 /** How long a call waits for a leader, which may have to read a long queue first. */
 const failoverMs = 30_000;
-/** The list of all jobs does not wait longer for one of them. */
+/** Timeout of `count`. It is short, so that one job's failover does not delay the list of all jobs. */
 const countMs = 3000;
+/** Minimum time between two requests for a move. */
 const moveAgainMs = 5000;
 
 interface Unsent {
@@ -25,13 +26,19 @@ interface Unsent {
   readonly reject: (error: unknown) => void;
 }
 
-/** The runs of one job at the leader of its stream. While one call with changes is on its way, the next ones are collected. */
+/**
+ * The client for the runs of one job at the leader of its stream. One call with changes is in flight at a time, and
+ * later changes are batched into the next.
+ */
 export class StreamRuns {
   readonly #job: string;
   readonly #stream: string;
   readonly #deps: JobsDeps;
   readonly #unsent: Unsent[] = [];
-  /** These go first, so that a node which starts many runs still works on them. */
+  /**
+   * Queued changes to claimed runs. They are sent before `#unsent`, so that a node that starts many runs still
+   * completes some.
+   */
   readonly #outcomes: Unsent[] = [];
   #isSending = false;
   #moveAtMs = -Infinity;
@@ -42,7 +49,7 @@ export class StreamRuns {
     this.#deps = deps;
   }
 
-  /** Lets the job get its stream in the background, if the cluster can keep one. */
+  /** Requests a stream for the job in the background. The request has no effect if the cluster cannot host one. */
   askToMove(): void {
     const { clock, calls, logger } = this.#deps;
     if (clock.now() < this.#moveAtMs || !calls.isRunning) return;
@@ -50,7 +57,10 @@ export class StreamRuns {
     calls.move(this.#job).catch((error: unknown) => logger.debug('a job has no stream yet', { job: this.#job, error }));
   }
 
-  /** Starts runs, and notes the keys of the new ones in `added`. Outcomes get their turn between two batches. */
+  /**
+   * Starts runs, and adds the keys of the new ones to `added`. It sends one batch at a time, so that outcomes can be
+   * sent in between.
+   */
   async add(runs: readonly RunChange[], added: Set<string>): Promise<void> {
     const add = async (run: RunChange): Promise<unknown> => (await this.change(run)) && added.add(run.key);
     for (let start = 0; start < runs.length; start += batchChangesMax) {
@@ -94,12 +104,12 @@ export class StreamRuns {
     }
   }
 
-  /** One try of a call. */
+  /** Calls the leader once, without retries. */
   async call<T>(call: QueueCall<T>): Promise<T> {
     try {
       return await this.#deps.calls.call(this.#stream, call);
     } catch (error) {
-      // An operator may have removed the stream, or its other nodes.
+      // An operator may have removed the stream or its other nodes, which a move repairs.
       if (isTransient(error)) this.askToMove();
       throw error;
     }
@@ -123,7 +133,8 @@ export class StreamRuns {
 
   async #sendBatch(batch: readonly Unsent[]): Promise<void> {
     const request = { job: this.#job, id: this.#deps.calls.createId(), changes: batch.map(({ change }) => change) };
-    // The last error speaks only for the last try.
+    // Remember an error with an unknown outcome: the last error describes only the last try, and an earlier one may
+    // have been applied.
     let doubt: unknown;
     const onRetry = (error: unknown): void => {
       if (classifyFailure({ code: readField(error, 'code') }) === 'unknown') doubt = error;
@@ -133,7 +144,7 @@ export class StreamRuns {
       for (const [index, { resolve }] of batch.entries()) resolve(results[index]);
     } catch (error) {
       for (const { reject } of batch) reject(doubt ?? error);
-      // The others would wait as long, and fail in the same way.
+      // Fail the queued changes too, because they would wait just as long and fail in the same way.
       for (const { reject } of this.#unsent.splice(0)) reject(error);
     }
   }

@@ -6,23 +6,27 @@ import type { JournaledQueue } from '../machine/journaled-queue.js';
 import { Trials } from '../machine/trials.js';
 import type { Poll, PollAnswer } from './queue-contract.js';
 
-/** An older poll gets an empty answer in place of claims. Its worker may be dead, and each claim would count as a loss. */
+/**
+ * Maximum age of a poll that gets new claims. An older one gets a response without them, because its worker may be
+ * dead, and each claim would count as a loss.
+ */
 const freshMs = 250;
-/** A poll is answered after this time, and a worker keeps its share of the runs for as long between two polls. */
+/** Maximum time that a poll stays open. A worker also keeps its share of the runs for this long between two polls. */
 const pollMs = 1000;
-/** Bytes of the runs in one answer. */
+/** Maximum bytes of the runs in one response. */
 const answerSizeMax = 1_000_000;
 const nothing: PollAnswer = { claimed: [], ended: [] };
 
 interface Worker {
   readonly poll: Poll;
   readonly schedule: JobSchedule | undefined;
-  /** When the poll came, or when it was answered. */
+  /** When the poll arrived or, once it has a response, when that was sent. */
   atMs: number;
+  /** Resolves the open poll. Undefined between two polls. */
   answer: ((answer: PollAnswer) => void) | undefined;
 }
 
-/** The workers that ask a leader for runs. */
+/** The workers that poll a leader for runs, each with its latest poll. */
 export class WorkerPolls {
   readonly #machine: JournaledQueue;
   readonly #clock: Clock;
@@ -34,12 +38,15 @@ export class WorkerPolls {
     this.#clock = clock;
   }
 
-  /** As in the registry, only workers know how long runs are kept. */
+  /**
+   * The shortest retention of any worker, or `Infinity` if there is none. As in the registry, only workers know that
+   * option.
+   */
   get keepMs(): number {
     return Math.min(...Array.from(this.#workers.values(), ({ poll }) => poll.keepMs));
   }
 
-  /** The answer may have changes that are not stored yet. */
+  /** Registers a poll, and ends the worker's previous one. The response may contain changes that are not stored yet. */
   add(poll: Poll): Promise<PollAnswer> {
     const known = this.#workers.get(poll.worker);
     known?.answer?.(nothing);
@@ -58,7 +65,10 @@ export class WorkerPolls {
     for (const worker of this.#workers.keys()) this.remove(worker);
   }
 
-  /** Starts scheduled runs, makes claims and answers polls. Returns the time of the wall clock at which there may be more to do. */
+  /**
+   * Starts scheduled runs, makes claims and responds to polls. Returns the wall-clock time at which there may be more
+   * to do.
+   */
   step(hasLease: (worker: string) => boolean): number {
     const machine = this.#machine;
     const nowMs = this.#clock.wallMs();
@@ -98,7 +108,8 @@ export class WorkerPolls {
 
   #serve(worker: Worker, claims: readonly RunHead[], assigned: readonly RunHead[]): void {
     const ended = new Set(worker.poll.tokens);
-    // An answer with these was lost, so the worker takes their fences for unused.
+    // Claims that the worker does not know, because a response was lost. It considers their fences unused, so they are
+    // resent before any new claim.
     const unheard = claims.filter(({ version }) => !ended.delete(version));
     const ageMs = this.#clock.now() - worker.atMs;
     if (unheard.length + ended.size + assigned.length === 0 && ageMs < pollMs) return;
