@@ -8,20 +8,23 @@ interface Alarm extends WheelEntry {
   isRinging: boolean;
 }
 
-/** What alarms need. */
 export interface AlarmsDeps {
   readonly clock: Clock;
-  /** The time that alarms are set in. */
+  /** The current time on the clock in which alarm times are given. */
   readonly nowMs: () => number;
-  /** Calls the object. Resolves with false if that failed, and never rejects. */
+  /** Runs the due timer or reminder of an object. Resolves with false if that failed, and never rejects. */
   readonly ring: (key: string) => Promise<boolean>;
 }
 
-/** For each object, the time of its next timer or its next reminder. An alarm rings again until it is set to another time. */
+/**
+ * Holds one alarm per object, for its next timer or its next reminder. An alarm keeps firing until it is cleared or set
+ * to a later time.
+ */
 export class Alarms {
   readonly #deps: AlarmsDeps;
   readonly #wheel: TimerWheel;
   readonly #slots = new Map<number, Map<string, Alarm>>();
+  /** Alarms that are due, and wait for the end of the turn or for `ringingMax`. */
   readonly #due = new Set<Alarm>();
   #ringing = 0;
   #isPlanned = false;
@@ -31,7 +34,7 @@ export class Alarms {
     this.#wheel = new TimerWheel(deps.clock);
   }
 
-  /** `undefined` clears the alarm. */
+  /** Sets the alarm of an object. `undefined` clears it. */
   set(slot: number, key: string, atMs: number | undefined): void {
     const alarms = this.#slots.get(slot) ?? new Map<string, Alarm>();
     const alarm = alarms.get(key) ?? this.#create(slot, key);
@@ -106,8 +109,8 @@ export class Alarms {
   }
 }
 
-/** After a restart, many reminders are due together. */
+/** Maximum number of alarms that fire concurrently. After a restart, many reminders are due together. */
 const ringingMax = 1024;
-/** The wall clock may jump, so a long wait reads it again after this time. */
+/** Maximum wait before the time is checked again, because the wall clock may jump. */
 const checkMs = 600_000;
 const retryMs = 1000;

@@ -2,7 +2,9 @@ import type { TypedSchema } from '../../cluster/bus/schema.js';
 import type { KeyPlacement } from '../../state/placement/api.js';
 import type { Duration } from '../../config/units.js';
 
-/** Keyed objects: for each type and key, one object in the cluster. Its state is kept on two nodes and moves with it. */
+/**
+ * Keyed objects: for each type and key, one object in the cluster. Its state is stored on two nodes and moves with it.
+ */
 export interface KeyedObjects {
   /** Lets this node own objects of a type. While versions of a program differ, each object follows the definition of its owner. Rejects with `invalid-options` or `in-use`. */
   define<
@@ -19,11 +21,11 @@ export interface KeyedObjects {
   ): Promise<ObjectType<State, Methods, Reads, Schemas>>;
   /** The methods of one object, wherever it is. It sends nothing, and this node need not define the type. A key has 1 to 4,000 bytes. */
   get<Type extends NamedType = NamedType>(type: Type | string, key: string): ObjectClient<Type>;
-  /** Who owns an object, as this node knows it, and why. */
+  /** Which node owns an object, as far as this node knows, and why. */
   explain(type: NamedType | string, key: string): Promise<KeyPlacement>;
 }
 
-/** What every type of objects has. */
+/** An object type, identified by its name alone. */
 export interface NamedType {
   readonly name: string;
 }
@@ -48,7 +50,10 @@ export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas
   readonly reads?: Reads & ObjectReads<State>;
   /** The schemas of methods and reads, by name. They check calls, but not timers and reminders. @defaultValue no check */
   readonly schemas?: Schemas;
-  /** Both halves of a partition changed an object: returns the state that stays. @defaultValue the first one, and an event with the other */
+  /**
+   * Resolves a conflict after both halves of a partition have changed an object, and returns the state to keep. @defaultValue
+   * the first state, and an event with the other
+   */
   readonly merge?: (newer: State, older: State) => State;
   /** After this time without a call, only the encoded state stays in memory. 10 ms to a day. @defaultValue '30s' */
   readonly idle?: Duration;
@@ -65,7 +70,7 @@ export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas
    * @defaultValue false; on a node with the option `copies` true, unless the type has `merge`, `copies: 1` or `stored: false`
    */
   readonly strict?: boolean;
-  /** Keeps the state in the data directory, on nodes that have one. @defaultValue true */
+  /** Stores the state in the data directory, on nodes that have one. @defaultValue true */
   readonly stored?: boolean;
   /** Objects move in groups, the slots. A power of two up to 16,384, which can never change. @defaultValue 4096 */
   readonly slots?: number;
@@ -107,7 +112,10 @@ type CheckedMethods<Self, Schemas> = {
 
 type Eventually<Value> = Value | PromiseLike<Value>;
 
-/** What the schema `Option` of a method takes (`input`) or returns (`output`), and `Otherwise` if there is none. */
+/**
+ * The type that the schema `Option` of a method accepts (`input`) or returns (`output`), or `Otherwise` if there is no
+ * such schema.
+ */
 type SchemaType<Schemas, Option extends string, Side extends 'input' | 'output', Otherwise> =
   Schemas extends Readonly<Record<Option, TypedSchema<infer In, infer Out>>>
     ? { input: In; output: Out }[Side]
@@ -135,7 +143,10 @@ export interface ObjectView<State> {
 /** An object as a method sees it. It is valid until the method ends. */
 export interface KeyedObject<State> extends ObjectView<State> {
   state: State;
-  /** Resolves when the changes so far are confirmed. They stay even if the method throws later. Await it before an action outside. */
+  /**
+   * Resolves when the changes so far are confirmed. They stay even if the method throws later. Await it before an
+   * external side effect.
+   */
   save(): Promise<void>;
   /** Deletes the state, the reminders and the timers when the method ends. */
   delete(): void;
@@ -147,7 +158,10 @@ export interface KeyedObject<State> extends ObjectView<State> {
   clearTimer(name: string): void;
 }
 
-/** What a method gets: a `KeyedObject` that also takes a method itself, such as `this.expire`, in place of its name. The compiler then checks the input. */
+/**
+ * The object that a method gets: a `KeyedObject` that also accepts a method itself, such as `this.expire`, in place of
+ * its name. The compiler then checks the input.
+ */
 export interface CheckedObject<State> extends KeyedObject<State> {
   /** Calls a method later. A reminder is stored with the state, and is repeated until the method succeeds. */
   setReminder<Input extends unknown[] = [unknown?]>(
@@ -163,7 +177,7 @@ export interface CheckedObject<State> extends KeyedObject<State> {
 
 type PlannedMethod<State, Input extends unknown[]> = (object: CheckedObject<State>, ...input: Input) => unknown;
 
-/** The input of a method, which is needed unless the method can do without. */
+/** The `input` of a schedule, which is required unless the method's parameter is optional. */
 type PlannedInput<Input extends unknown[]> = { readonly input?: NoInfer<Input[0]> } & Readonly<
   Record<[] extends Input ? never : 'input', unknown>
 >;
@@ -179,13 +193,16 @@ export interface ObjectSchedule {
   /** `every` in milliseconds. */
   readonly everyMs?: number;
   readonly input?: unknown;
-  /** It replaces an earlier timer or reminder of this name. @defaultValue the name of the method */
+  /**
+   * The name of the timer or reminder, which replaces an earlier one with the same name. @defaultValue the name of the
+   * method
+   */
   readonly name?: string;
 }
 
 /** Options of one call. */
 export interface ObjectCallOptions {
-  /** Includes the wait for a new owner. @defaultValue '10s' */
+  /** Timeout of the call, including the wait for a new owner. @defaultValue '10s' */
   readonly timeout?: Duration;
   /** `timeout` in milliseconds. */
   readonly timeoutMs?: number;

@@ -55,7 +55,7 @@ export function readTimes(
   return { idleMs, methodMsMax };
 }
 
-/** Throws `invalid-options`. */
+/** Throws `invalid-options` for an invalid type name. */
 export function checkTypeName(name: unknown): void {
   if (typeof name === 'string' && /^[\p{L}\p{N}][\p{L}\p{N}_.-]{0,99}$/u.test(name)) return;
   throw optionError(
@@ -65,12 +65,12 @@ export function checkTypeName(name: unknown): void {
   );
 }
 
-/** False for names that the language itself asks for, such as `then` when a client is awaited. */
+/** False for names that are too long, or that JavaScript itself reads, such as `then` when a client is awaited. */
 export function isMethodName(name: string): boolean {
   return name !== 'then' && name !== 'toJSON' && !(name in Object.prototype) && name.length <= methodLengthMax;
 }
 
-/** Most characters in the name of a method. */
+/** Maximum length of a method name. */
 export const methodLengthMax = 128;
 
 function checkMethods(option: string, methods: object, taken: object): void {

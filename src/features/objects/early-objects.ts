@@ -8,12 +8,16 @@ import type { KeyedObjects, NamedType, ObjectClient, ObjectType } from './api.js
 import type { KeyPlacement } from '../../state/placement/api.js';
 import { UntypedClient } from './object-client.js';
 
-/** `node.objects`. It starts the feature at its first use, and keeps the order of the calls that wait for that. */
+/**
+ * Implements `node.objects`. It starts the feature on first use, and preserves the order of the calls that wait for the
+ * start.
+ */
 export class EarlyObjects implements KeyedObjects {
   readonly #start: () => Promise<NodeObjects>;
   #starting: Promise<NodeObjects> | undefined;
+  /** The started feature. Set only once no call is waiting, so that later calls cannot overtake one. */
   #objects: NodeObjects | undefined;
-  /** Calls that wait for the module. Later calls must not overtake them. */
+  /** Number of calls that wait for the feature to start. */
   #early = 0;
   readonly #call: NodeObjects['call'] = (address, name, input, options) =>
     this.#objects?.call(address, name, input, options) ?? this.#callEarly(address, name, input, options);
@@ -25,7 +29,7 @@ export class EarlyObjects implements KeyedObjects {
   define<Type>(type: NamedType | string, definition?: unknown): Promise<Type>;
   async define(given: NamedType | string, definition?: unknown): Promise<ObjectType> {
     const parts = typeof given === 'string' ? [given, definition] : [nameOf(given), readField(given, 'definition')];
-    // `defineObject` checks what it gets.
+    // `defineObject` validates its arguments at run time.
     const type: ObjectType = Reflect.apply(defineObject, undefined, parts);
     const objects = await this.#load();
     if (this.#early === 0) this.#objects = objects;
@@ -47,7 +51,7 @@ export class EarlyObjects implements KeyedObjects {
   }
 
   async #callEarly(...[address, name, input, options]: Parameters<NodeObjects['call']>): Promise<unknown> {
-    // The caller may change its input before the module is there to encode it.
+    // Clone the input, because the caller may change it before the feature has loaded and encodes it.
     const kept = cloneData(toPackable(input));
     this.#early += 1;
     const objects = await this.#load();

@@ -20,7 +20,6 @@ import { callKinds, findReminderTime, nonePlanned, type ObjectRecord, type Objec
 import type { ObjectCounts, ObjectMethod, TypeContext } from './type-context.js';
 import { readTimes } from './define-object.js';
 
-/** What objects need of their node. */
 export interface ObjectsDeps {
   readonly placement: Placement;
   readonly bus: Pick<BusApi, 'publish'>;
@@ -29,19 +28,29 @@ export interface ObjectsDeps {
   readonly wire: ObjectWire;
   /** True on a node with replication. */
   readonly keepsAll?: boolean;
-  /** For a type without `slots`, in place of the default of placement. */
+  /** The number of slots for a type without `slots`. Overrides the default of placement. */
   readonly usualSlots?: number | undefined;
   readonly contexts?: NodeContexts | undefined;
-  /** False while a node of an earlier release may own an object. */
+  /** Whether calls may carry headers. False while a node of an earlier release may own an object. */
   readonly takesHeaders?: () => boolean;
 }
 
-/** The role of a type in placement. */
+/** The name of a type's placement role. */
 export function typeToRole(name: string): string {
   return `object:${name}`;
 }
 
-/** A type on a node that defined it. An idle object is only its record in placement. */
+/**
+ * An object type on a node that has defined it. It joins placement as a role, and placement delivers the calls for the
+ * slots that this node owns.
+ *
+ * An object is either *idle*, and exists only as its encoded record in placement, or *loaded* as a `LoadedObject`. A
+ * call loads it, and a periodic sweep unloads it when it is no longer used.
+ *
+ * When a slot arrives, the reminders in its records are scheduled without decoding any state. When a slot leaves, its
+ * loaded objects and alarms are dropped. Timers and reminders run as ordinary calls through placement, so they run only
+ * on the current owner.
+ */
 export class HostedType implements TypeContext {
   readonly name: string;
   readonly clock: Clock;
@@ -50,6 +59,7 @@ export class HostedType implements TypeContext {
   readonly role: PlacedRole;
   readonly timers: Alarms;
   readonly reminders: Alarms;
+  /** Enforces `methodMsMax` for asynchronous methods. */
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;
   readonly counts: ObjectCounts = { called: 0, failed: 0, refused: 0, expired: 0, merged: 0, conflict: 0 };
@@ -60,7 +70,7 @@ export class HostedType implements TypeContext {
   readonly #idleMs: number;
   readonly #methods = new Map<string, ObjectMethod>();
   readonly #createState: (key: string) => Uint8Array;
-  /** By slot and key. */
+  /** The loaded objects, by slot and key. */
   readonly #loaded = new Map<number, Map<string, LoadedObject>>();
   #cancelSweep: CancelTimer | undefined;
 
@@ -137,7 +147,7 @@ export class HostedType implements TypeContext {
     logHandlerBug(this.#logger, { type: this.name, key, method }, error);
   }
 
-  /** Resolves when the calls that run or wait now have ended. */
+  /** Resolves when the calls that are running or queued now have ended. */
   whenAnswered(): Promise<unknown> {
     const loaded = [...this.#loaded.values()].flatMap((objects) => Array.from(objects.values()));
     return Promise.allSettled(loaded.flatMap(({ lastCall }) => lastCall ?? []));
@@ -153,7 +163,7 @@ export class HostedType implements TypeContext {
 
   #handle({ slot, key, body, remainingMs }: OwnedCall): CallResult | Promise<CallResult> {
     const call = this.wire.readCall(body);
-    // Before the queue of the object, so that later calls of this caller cannot overtake one that is sent again.
+    // Reject an unknown method before queueing, so that the caller's later calls cannot overtake one that is resent.
     if (call.kind === callKinds.method) this.method(call.name);
     const object = this.#loaded.get(slot)?.get(key) ?? this.#add(slot, key);
     return object.call(call, remainingMs, findCaller(body));
@@ -171,7 +181,7 @@ export class HostedType implements TypeContext {
     this.#cancelSweep ??= this.clock.setTimer(after(this.clock.now(), this.#idleMs), () => this.#sweep());
   }
 
-  /** Unloads the objects that had no call since the last sweep. */
+  /** Unloads the objects that are not busy, and have had no call since the last sweep. */
   #sweep(): void {
     this.#cancelSweep = undefined;
     for (const [slot, objects] of this.#loaded) {
@@ -204,7 +214,7 @@ export class HostedType implements TypeContext {
     this.#cancelSweep = undefined;
   }
 
-  /** An alarm is an ordinary call, so it needs the lease and a handover waits for it. */
+  /** Fires an alarm as an ordinary call, so that it needs the owner's lease and a handover waits for it. */
   async #ring(key: string, kind: 'timer' | 'reminder'): Promise<boolean> {
     const body = this.wire.writeCall(callKinds[kind], '', undefined);
     try {
@@ -218,14 +228,17 @@ export class HostedType implements TypeContext {
   }
 }
 
-/** The state of a new object is encoded, so that two objects never share a part of it. */
+/** Returns a function that creates the initial state in encoded form, so that objects never share any part of it. */
 function stateFactory(state: unknown, wire: ObjectWire): (key: string) => Uint8Array {
   if (typeof state === 'function') return (key) => wire.writeValue(state(key));
   const bytes = wire.writeValue(state);
   return () => bytes;
 }
 
-/** A timer or reminder has the input that its method takes, which a schema that converts would refuse. */
+/**
+ * Wraps a method with its schemas. Timers and reminders bypass them: their input already has the method's type, which a
+ * converting schema would reject.
+ */
 function withSchemas(
   run: ObjectMethod['run'],
   name: string,

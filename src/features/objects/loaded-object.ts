@@ -22,7 +22,22 @@ interface QueuedCall {
   readonly reject: (error: unknown) => void;
 }
 
-/** An object with decoded state, on its owner. It runs one method at a time. */
+/**
+ * A keyed object with decoded state, on the node that owns it. `HostedType` passes it the calls that placement
+ * delivers, including timers and reminders.
+ *
+ * It runs one method at a time. A synchronous method runs immediately. While an asynchronous one runs, `#queue` exists
+ * and later calls wait in it.
+ *
+ * Each method gets a `MethodRun`, and ends in one of three ways:
+ * - It succeeds: `#commit` encodes the new record and returns it to placement, which stores it before the caller gets
+ *   the result.
+ * - It throws or times out: `#undo` marks the state as stale, because the method may have changed it in place. The next
+ *   call decodes the stored record again.
+ * - The object moves: `release` abandons the method, and rejects the queued calls so that they go to the next owner.
+ *
+ * Reminders are part of the record. Timers exist only here, so an object with timers stays loaded.
+ */
 export class LoadedObject implements RunOwner, ObjectRecord {
   readonly type: TypeContext;
   readonly slot: number;
@@ -30,14 +45,15 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   state: unknown = undefined;
   reminders: readonly PlannedCall[] = nonePlanned;
   timers: readonly PlannedCall[] = nonePlanned;
-  /** Set by each call, and cleared by the search for idle objects. */
+  /** Set by each call, and cleared by the sweep for idle objects. */
   isUsed = true;
-  /** The result of the newest call, while calls run or wait. */
+  /** The result of the newest call, while any call is running or queued. */
   lastCall: Promise<unknown> | undefined = undefined;
-  /** False if state and reminders must be read from the record. */
+  /** False if `state` and `reminders` must be decoded from the record before the next method. */
   #isCurrent = false;
-  /** Calls behind an asynchronous method; `undefined` while none runs. */
+  /** The calls that wait behind an asynchronous method. Undefined while none is running. */
   #queue: QueuedCall[] | undefined = undefined;
+  /** Fails the running asynchronous method because the object has moved. */
   #abandon: (() => void) | undefined = undefined;
 
   constructor(type: TypeContext, slot: number, key: string) {
@@ -59,7 +75,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return this.#thenNext(result);
   }
 
-  /** This node does not own the object any more. Calls that have not begun go to the next owner. */
+  /** Called when this node no longer owns the object. Calls that have not begun go to the next owner. */
   release(): void {
     this.#abandon?.();
     for (const { reject } of this.#queue?.splice(0) ?? []) {
@@ -80,7 +96,10 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return new Promise((resolve, reject) => void queue.push({ call, caller, deadlineAt, resolve, reject }));
   }
 
-  /** The next call begins one step after the result has settled. By then placement has taken the change, so no later one can overtake it. */
+  /**
+   * Starts the next call one microtask after the result has settled. By then placement has received the change, so no
+   * later change can overtake it.
+   */
   #thenNext(result: Promise<CallResult>): Promise<CallResult> {
     this.lastCall = result;
     void result.then(ignore, ignore).then(() => this.#next());
@@ -161,7 +180,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     try {
       const method = this.type.method(name);
       run.isRead = method.isRead;
-      // A call that has waited would begin in the context of the one before it, and an alarm in that of the call that has set it.
+      // Set the async context explicitly. Otherwise a queued call would inherit that of the previous call, and an alarm
+      // that of the call that set it.
       output = (caller ?? createEmptyContext()).runInAsyncScope(() => this.#callMethod(method, run, call, remainingMs));
     } catch (error) {
       this.type.reportBug(name, this.key, error);
@@ -181,7 +201,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       get signal() {
         return abort.signal;
       },
-      // A method that was given up may still run, and its calls must fail.
+      // An abandoned method may still be running, and its outgoing calls must fail.
       get isHandled() {
         return run.isOver && !abort.signal.aborted;
       },
@@ -247,7 +267,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       const conversions = countConversions();
       const value = run.isDeleted ? undefined : wire.writeRecord(run);
       if (value !== undefined) run.checkCapacity(value);
-      // The next method must find the same instances or plain data as after a move or a restart.
+      // If encoding has converted any value, decode the record, so that the next method sees the same types as it would
+      // after a move or a restart.
       this.state = value === undefined || countConversions() === conversions ? run.state : wire.readRecord(value).state;
       this.#isCurrent = !run.isDeleted;
       if (run.isDeleted) run.reminders = run.timers = nonePlanned;
@@ -259,7 +280,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     }
   }
 
-  /** Drops the changes of a run and throws its error. A reminder is planned again instead. */
+  /** Discards the changes of a run and throws its error. A failed reminder is rescheduled instead. */
   #undo(run: MethodRun, error: unknown): CallResult {
     const { type } = this;
     run.isOver = true;
@@ -283,14 +304,17 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   }
 }
 
-/** A method may throw the error of a call that it made. That error must not look like a reason to send this call again. */
+/**
+ * Converts what a method has thrown. It may be the error of a nested call, which must not look like a reason to resend
+ * this call.
+ */
 function toMethodError(thrown: unknown): ClusterError {
   const { code, message, cause, details } = ClusterError.from(thrown, 'remote');
   return new ClusterError(code === 'link-lost' ? 'remote' : code, withoutCode(message), { cause, details, ran: true });
 }
 
 function ignore(): void {
-  // Placement gives the outcome to the caller.
+  // Placement delivers the outcome to the caller.
 }
 
 const queueMax = 10_000;

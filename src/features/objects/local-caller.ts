@@ -3,16 +3,22 @@ import { type AsyncContext, captureContext } from '../../io/nodejs/async-context
 
 const callerKey = Symbol('caller');
 
-/** Placement gives a local owner the very bytes of the caller, also after a wait. A `WeakMap` would add 200 ns to each call. */
+/**
+ * The body of a call, tagged with its caller's async context. Placement passes the same array to a local owner, even
+ * after a wait. A `WeakMap` would add 200 ns to each call.
+ */
 type CallBody = Uint8Array & { [callerKey]?: AsyncContext };
 
-/** Attaches the stores of the running code to a call. Our own is left out, so that a local method inherits no more than a remote one. */
+/**
+ * Attaches the current async context to a call. The call context of scalebus is omitted, so that a local method
+ * inherits no more of it than a remote one.
+ */
 export function withCaller(body: CallBody): Uint8Array {
   body[callerKey] = beginOutsideCalls(captureContext);
   return body;
 }
 
-/** `undefined` for a call from another node, a reminder and a timer. */
+/** The async context of a local caller. `undefined` for a call from another node, a reminder or a timer. */
 export function findCaller(body: CallBody): AsyncContext | undefined {
   return body[callerKey];
 }

@@ -5,16 +5,18 @@ import type { BusApi } from '../../cluster/bus/api.js';
 import type { RecordSide } from '../../state/placement/api.js';
 import type { TypeContext } from './type-context.js';
 
-/** What a merge needs. */
 export interface MergeParts {
   readonly type: TypeContext;
   readonly bus: Pick<BusApi, 'publish'>;
   readonly merge: ((newer: unknown, older: unknown) => unknown) | undefined;
-  /** Tells placement that a state is given up. */
+  /** Notifies placement that a state is discarded. */
   readonly dropped: (() => void) | undefined;
 }
 
-/** Decides what stays of an object that several sides of a partition changed. State that is dropped goes out in an event. Never throws. */
+/**
+ * Resolves the conflict of an object that several sides of a partition have changed. Without a successful `merge`, the
+ * newest state wins, and the others are published as events. Never throws.
+ */
 export function mergeObject(parts: MergeParts, key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
   const { type } = parts;
   const [newest, ...others] = sides;
@@ -35,7 +37,7 @@ export function mergeObject(parts: MergeParts, key: string, sides: readonly Reco
       key,
       failure,
     );
-    // Subscribers may call objects, which is not allowed inside placement.
+    // Publish later, because subscribers may call objects, which is not allowed inside placement.
     const records = [new Uint8Array(newest.value), new Uint8Array(value)];
     type.clock.afterTurn(() => publishConflict(parts, key, records));
   }

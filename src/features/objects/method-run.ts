@@ -4,7 +4,7 @@ import type { ObjectRecord, PlannedCall } from './object-wire.js';
 import { planCall, withCall, withoutCall } from './planned-calls.js';
 import type { TypeContext } from './type-context.js';
 
-/** What a run needs of its object. */
+/** The object on which a method runs. */
 export interface RunOwner {
   readonly type: TypeContext;
   readonly slot: number;
@@ -12,7 +12,10 @@ export interface RunOwner {
   readonly timers: readonly PlannedCall[];
 }
 
-/** One run of a method. It collects the changes, which count only if the method succeeds. */
+/**
+ * One execution of a method, and the `KeyedObject` that the method receives. It collects the changes, which take effect
+ * only if the method succeeds or calls `save`.
+ */
 export class MethodRun implements KeyedObject<unknown> {
   state: unknown;
   reminders: readonly PlannedCall[];
@@ -20,11 +23,11 @@ export class MethodRun implements KeyedObject<unknown> {
   isRead = false;
   isDeleted = false;
   isOver = false;
-  /** A timer or a reminder began this run. */
+  /** True if a timer or a reminder started this run. */
   isPlanned = false;
-  /** Only a run with a context has it. It is aborted if the run is given up before its method has ended. */
+  /** Aborted if the run is abandoned before its method has ended. Only set for a run with a context. */
   abort: AbortController | undefined = undefined;
-  /** The reminder that began this run. */
+  /** The reminder that started this run, if any. */
   reminder: PlannedCall | undefined = undefined;
   readonly #owner: RunOwner;
 
@@ -51,7 +54,7 @@ export class MethodRun implements KeyedObject<unknown> {
 
   async save(): Promise<void> {
     const { wire, role, reminders: alarms } = this.#change();
-    // The reminder that runs now stays until its method has succeeded.
+    // The running reminder stays in the record until its method has succeeded.
     const reminders = this.reminder === undefined ? this.reminders : withCall(this.reminders, this.reminder);
     const record = wire.writeRecord({ state: this.state, reminders });
     this.checkCapacity(record);
@@ -59,7 +62,7 @@ export class MethodRun implements KeyedObject<unknown> {
     await role.write(this.key, record);
   }
 
-  /** Throws `disk-full` if the record would grow in a full state store. */
+  /** Throws `disk-full` if the record would grow while the state store is full. */
   checkCapacity(record: Uint8Array): void {
     const { role } = this.#owner.type;
     const fault = role.findRoomFault?.(this.#owner.slot);

@@ -13,7 +13,7 @@ import { withCaller } from './local-caller.js';
 import { callKinds } from './object-wire.js';
 import { findGivenMs } from '../../config/given-time.js';
 
-/** One object in the cluster. */
+/** Identifies one object in the cluster. */
 export interface ObjectAddress {
   readonly type: string;
   readonly key: string;
@@ -61,12 +61,15 @@ export class NodeObjects {
     return this.#deps.placement.explain(this.#roleOf(type), key);
   }
 
-  /** Resolves when the calls that the objects have now are answered. */
+  /** Resolves when the calls that are now running or queued on this node's objects have ended. */
   async drain(): Promise<void> {
     await Promise.all(Array.from(this.types.values(), (type) => type.whenAnswered()));
   }
 
-  /** Waits up to `drainMs` for running methods. A type stays if the other nodes could not go on with it, because this node may still call it. */
+  /**
+   * Hands the types over to other nodes, and waits up to `drainMs` for running methods. A type stays if the other nodes
+   * could not serve it, because this node may still call it.
+   */
   async handOver(drainMs: number): Promise<void> {
     const roles = Array.from(this.types.values(), ({ role }) => role);
     const canGoOn = ({ name, isStrict }: PlacedRole): boolean =>
@@ -118,12 +121,14 @@ function explainFailure(error: unknown, origin: ErrorOrigin): unknown {
   });
 }
 
-/** Like that of a service's call: the stack names the method and the functions that await it, in place of our frames. */
+/**
+ * Rejects like a service call: the stack names the method and the functions that await it, instead of internal frames.
+ */
 function rejectAtCaller(title: string, error: unknown): Promise<never> {
   if (!(error instanceof ClusterError)) throw error;
   return rejectAt(`${title} (call of an object)`, error);
 }
 
 const optionNames = new Set(['timeout', 'timeoutMs', 'repeat', 'signal']);
-/** Names of types may come from outside. */
+/** Maximum number of cached role names. Type names may come from untrusted input. */
 const rolesMax = 1024;

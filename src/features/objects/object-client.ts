@@ -3,8 +3,9 @@ import type { NodeObjects, ObjectAddress } from './node-objects.js';
 import type { ObjectCallOptions } from './api.js';
 
 /**
- * What `node.objects.get` returns. A caller may know only the name of a type, so every name is a method. A proxy behind the prototype sees the
- * first use of a name and adds a getter for it. Later calls do not pay for the proxy.
+ * The client that `node.objects.get` returns. A caller may know only the name of a type, so every property is treated
+ * as a method. A proxy at the end of the prototype chain intercepts the first use of a name, and defines a getter for
+ * it. Later calls bypass the proxy.
  */
 export class UntypedClient {
   static #getters = 0;
@@ -36,5 +37,5 @@ export class UntypedClient {
   }
 }
 
-/** Names of methods may come from outside. */
+/** Maximum number of getters on the prototype. Method names may come from untrusted input. */
 const gettersMax = 1000;

@@ -1,13 +1,13 @@
 import type { KeyPlacement, RoleInfo } from '../../state/placement/api.js';
 
-/** A type of objects on one node. */
+/** Statistics of an object type on one node. */
 export interface TypeInfo extends Omit<RoleInfo, 'kept' | 'waiting'> {
   readonly type: string;
-  /** Objects whose state is decoded. */
+  /** Number of objects whose state is decoded. */
   readonly loaded: number;
 }
 
-/** Where an object is. Only its owner gives `stored`, and only if the object has a record. */
+/** Where an object is. Only its owner reports `stored`, and only if the object has a record. */
 export interface ObjectInfo extends KeyPlacement {
   readonly stored?: {
     readonly bytes: number;

@@ -1,6 +1,5 @@
 import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
 
-/** The metrics of keyed objects. */
 export const objectMetrics = {
   loaded: declareGauge<'type'>('scalebus_objects_loaded', 'Keyed objects whose state is decoded on this node'),
   /**

@@ -1,14 +1,17 @@
 /**
- * What objects send and store.
+ * The binary formats of the calls and records of keyed objects.
  *
- *     call         u8 kind, text name, value
- *     with headers u8 3, an empty name, value: a list of the headers and the bytes of a call
- *     answer       value
- *     value        nothing: undefined; or u8 1 and a varint; or u8 0 and the bytes of the codec
- *     record       u8 format, varint number of reminders, the reminders, value: the state
- *     reminder     text name, text method, varints atMs, everyMs, failures, block value: the input
+ * ```text
+ * call         u8 kind, text name, value
+ * with headers u8 3, an empty name, value: a list of the headers and the bytes of a call
+ * response     value
+ * value        nothing: undefined; or u8 1 and a varint; or u8 0 and the bytes of the codec
+ * record       u8 format, varint number of reminders, the reminders, value: the state
+ * reminder     text name, text method, varints atMs, everyMs, failures, block value: the input
+ * ```
  *
- * The `meta` of all reminders is the input of one more reminder, which has no method and is never due. So earlier releases read the record, and keep it.
+ * The `meta` of all reminders is stored as the input of one extra reminder, which has no method and is never due.
+ * Earlier releases can therefore read the record, and preserve it.
  */
 import { BytePool } from '../../base/byte-pool.js';
 import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.js';
@@ -18,7 +21,7 @@ import { RepeatedText } from '../../base/repeated-text.js';
 import type { Codec } from '../../io/codec/api.js';
 import { methodLengthMax } from './define-object.js';
 
-/** `reminder` and `timer` run the earliest one if it is due. */
+/** The kinds of calls. `reminder` and `timer` run the object's earliest reminder or timer, if it is due. */
 export const callKinds = { method: 0, reminder: 1, timer: 2 } as const;
 
 /** A call to an object. */
@@ -33,27 +36,27 @@ export interface ObjectCall {
 export interface PlannedCall {
   readonly name: string;
   readonly method: string;
-  /** Wall time for a reminder, monotonic time for a timer. */
+  /** When the call is due: wall-clock time for a reminder, monotonic time for a timer. */
   readonly atMs: number;
-  /** 0: only once. */
+  /** The interval between calls, or 0 for a single call. */
   readonly everyMs: number;
   readonly failures: number;
   readonly input: Uint8Array;
-  /** That of the context in which it was set, unless it is empty. */
+  /** The `meta` of the context in which the timer or reminder was set. Omitted if empty. */
   readonly meta?: Texts;
 }
 
-/** What is stored of an object. */
+/** The stored data of an object. */
 export interface ObjectRecord {
   readonly state: unknown;
-  /** The earliest first. */
+  /** Sorted by time, earliest first. */
   readonly reminders: readonly PlannedCall[];
 }
 
-/** The list of an object without timers or reminders. */
+/** The shared empty list of timers or reminders. */
 export const nonePlanned: readonly PlannedCall[] = [];
 
-/** Writes and reads calls, answers and records. Its methods throw `invalid-value`. */
+/** Encodes and decodes calls, responses and records. Its methods throw `invalid-value`. */
 export class ObjectWire {
   readonly #codec: Codec;
   readonly #method = new RepeatedText();
@@ -71,7 +74,10 @@ export class ObjectWire {
     return this.#end(writer, input, encoded);
   }
 
-  /** Only nodes with `objectHeadersCapability` read it. Others find no method of that name. */
+  /**
+   * Wraps a call with headers. Only nodes with `objectHeadersCapability` can read the result; others report a missing
+   * method.
+   */
   addHeaders(call: Uint8Array, headers: Texts): Uint8Array {
     return this.writeCall(withHeadersKind, '', [headers, call]);
   }
@@ -97,7 +103,7 @@ export class ObjectWire {
 
   readonly readValue = (bytes: Uint8Array): unknown => this.#read(new ByteReader(bytes));
 
-  /** Also throws `too-large`. */
+  /** Encodes a record. Throws `too-large` as well as `invalid-value`. */
   writeRecord({ state, reminders: given }: ObjectRecord): Uint8Array {
     const reminders = given.some(hasMeta) ? [...given, this.#toMetaReminder(given)] : given;
     const encoded = this.#encode(state);
@@ -137,7 +143,10 @@ export class ObjectWire {
     return { name: metaHeader, method: '', atMs: neverMs, everyMs: 0, failures: 0, input };
   }
 
-  /** An earlier release may have replaced a reminder. Its time differs then, and it does not get the `meta` of the old one. */
+  /**
+   * Distributes the `meta` in the extra reminder to the real ones. If an earlier release has replaced a reminder, its
+   * time differs, and it does not get the old `meta`.
+   */
   #withMeta(stored: readonly PlannedCall[]): readonly PlannedCall[] {
     const last = stored.at(-1);
     if (last?.method !== '') return stored;
@@ -150,7 +159,7 @@ export class ObjectWire {
     });
   }
 
-  /** Runs before a message begins, because a getter in the value may make calls. */
+  /** Must be called before `#pool.begin`, because a getter in the value may make calls that use the pool too. */
   #encode(value: unknown): Uint8Array {
     return value === undefined || isCount(value) ? emptyBytes : this.#codec.encode(value);
   }
@@ -174,7 +183,7 @@ export class ObjectWire {
   }
 }
 
-/** The wall time of the earliest reminder in a record. It does not decode the state. */
+/** The wall-clock time of the earliest reminder in a record. It does not decode the state. */
 export function findReminderTime(record: Uint8Array): number | undefined {
   if (record[0] !== recordFormat || record[1] === 0) return undefined;
   const reader = new ByteReader(record, 1);
@@ -209,5 +218,5 @@ const recordBytesMax = 4 * 1024 * 1024;
 const codecTag = 0;
 const countTag = 1;
 const nameBytesMax = methodLengthMax * 3;
-/** Space for what usually comes before a value. */
+/** Bytes reserved for the fields that typically precede a value. */
 const spareBytes = 128;

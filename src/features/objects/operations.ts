@@ -19,7 +19,7 @@ const info = defineWire(service, 'info', call<ObjectAddress, ObjectInfo>(idempot
 const callObject = defineWire(service, 'call', call<ObjectCall, unknown>());
 const address = { type: required('the type'), key: required('the key of the object') };
 
-/** What people and tools can ask about keyed objects. */
+/** The operations on keyed objects, for the command line and the HTTP API. */
 export const operations = [
   defineGroup('objects', 'inspect and call keyed objects'),
   defineOperation({
@@ -83,13 +83,13 @@ export const operations = [
 /** The service of every node that uses keyed objects. */
 export const objectsContract = contractOf(service, operations);
 
-/** Only the owner knows what is stored. */
+/** Queries any node for the owner of an object, and then the owner, because only the owner knows what is stored. */
 async function askOwner(ask: (at: { readonly node?: string }) => Promise<ObjectInfo>): Promise<ObjectInfo> {
   const seen = await ask({});
   return seen.owner === undefined ? seen : ask({ node: seen.owner });
 }
 
-/** A node that does not answer is named, and the others are still shown. */
+/** Reads the types from all nodes. A node that does not respond is reported, and the others are still shown. */
 async function readRows({ ask, nodesOf, terminal }: GuestWork): Promise<readonly TypeRow[]> {
   const answers = (await nodesOf(service)).map((node) =>
     ask(types, undefined, { node }).then(

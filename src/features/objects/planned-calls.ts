@@ -1,4 +1,4 @@
-/** Lists of timers or reminders, the earliest first. A change makes a new list, so that it can be undone. */
+/** Immutable lists of timers or reminders, sorted by time. Each change creates a new list, so that it can be undone. */
 import { ClusterError } from '../../base/errors.js';
 import { checkNumber, checkOptionNames, optionError } from '../../base/option-checks.js';
 import { retryDelayMs } from '../../base/time/backoff.js';
@@ -7,7 +7,7 @@ import { methodLengthMax } from './define-object.js';
 import type { ObjectWire, PlannedCall } from './object-wire.js';
 import { findGivenMs } from '../../config/given-time.js';
 
-/** Throws `invalid-options` or `invalid-value`. */
+/** Validates a schedule, and creates its timer or reminder. Throws `invalid-options` or `invalid-value`. */
 export function planCall(method: string, schedule: ObjectSchedule, nowMs: number, wire: ObjectWire): PlannedCall {
   checkOptionNames(schedule, scheduleNames, 'a timer or reminder');
   const { name = method } = schedule;
@@ -15,7 +15,7 @@ export function planCall(method: string, schedule: ObjectSchedule, nowMs: number
   const afterMs = findGivenMs('after', schedule.after, schedule.afterMs) ?? everyMs;
   if (afterMs === undefined) throw optionError('afterMs', 'give after, every or both', afterMs);
   if (everyMs !== undefined) checkNumber('everyMs', everyMs, 10, centuryMs);
-  // A time in the past is due at once, so that a program may pass `deadline - Date.now()`.
+  // A negative delay is due immediately, so that a program may pass `deadline - Date.now()`.
   checkNumber('afterMs', afterMs, -centuryMs, centuryMs);
   if (typeof name !== 'string' || name.length > methodLengthMax) {
     throw optionError('name', `give a string of at most ${methodLengthMax} characters`, name);
@@ -31,7 +31,7 @@ export function planCall(method: string, schedule: ObjectSchedule, nowMs: number
   };
 }
 
-/** Adds a call, or replaces the call of its name. Throws `too-large`. */
+/** Adds a call, or replaces the one with the same name. Throws `too-large`. */
 export function withCall(calls: readonly PlannedCall[], call: PlannedCall): readonly PlannedCall[] {
   const others = withoutCall(calls, call.name);
   if (others.length >= plannedMax && others.length === calls.length) {
@@ -45,7 +45,7 @@ export function withoutCall(calls: readonly PlannedCall[], name: string): readon
   return calls.filter((call) => call.name !== name);
 }
 
-/** The list after a call has run. A period does not drift. */
+/** The list after a call has run. A periodic call is rescheduled without drift, and missed times are skipped. */
 export function afterRun(calls: readonly PlannedCall[], call: PlannedCall, nowMs: number): readonly PlannedCall[] {
   const { name, atMs, everyMs } = call;
   if (everyMs === 0) return withoutCall(calls, name);

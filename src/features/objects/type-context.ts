@@ -6,18 +6,18 @@ import type { PlacedRole } from '../../state/placement/api.js';
 import type { Alarms } from './alarms.js';
 import type { ObjectRecord, ObjectWire } from './object-wire.js';
 
-/** A method or a read of the program. */
+/** A user-defined method or read. */
 export interface ObjectMethod {
   readonly isRead: boolean;
-  /** The function as the program gave it. */
+  /** The original function, by which a timer or reminder can identify the method. */
   readonly given: unknown;
   readonly run: (object: KeyedObject<unknown> & { readonly isPlanned: boolean }, input: unknown) => unknown;
 }
 
-/** Events of a type on this node since its start. */
+/** Counts of the events of a type on this node since it was defined. */
 export type ObjectCounts = Record<'called' | 'failed' | 'refused' | 'expired' | 'merged' | 'conflict', number>;
 
-/** What the objects of one type share. */
+/** The state and services that all objects of one type share. */
 export interface TypeContext {
   readonly name: string;
   readonly clock: Clock;
@@ -29,14 +29,14 @@ export interface TypeContext {
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;
   readonly counts: ObjectCounts;
-  /** Throws `not-found`. */
+  /** Returns the method with this name. Throws `not-found`. */
   method(name: string): ObjectMethod;
   /** The name of a method that is given by its name or as its function. Throws `not-found` or `invalid-options`. */
   nameOf(method: unknown): string;
-  /** The stored record, or that of a new object. */
+  /** Decodes the stored record of an object, or creates that of a new one. */
   load(key: string): ObjectRecord;
-  /** Reports an error that no caller gets. */
+  /** Logs an error that no caller receives. */
   report(text: string, key: string, error: unknown): void;
-  /** Logs the stack of what a function of the program threw, if that is a bug. */
+  /** Logs the stack of an error that user code has thrown, if it indicates a bug. */
   reportBug(method: string, key: string, error: unknown): void;
 }

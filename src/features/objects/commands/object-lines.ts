@@ -5,7 +5,7 @@ import type { ObjectInfo, TypeInfo } from '../object-info.js';
 /** A type with the node that has reported it. */
 export type TypeRow = TypeInfo & { readonly node: string };
 
-/** A type on one node. */
+/** Formats a type on one node. */
 export function rowToLine(row: TypeRow): string {
   const { type, node, records, loaded, owned, slots, copies, moving, incomplete, partial } = row;
   const notes = Object.entries({ moving, 'without an in-sync replica': incomplete, partial })
@@ -14,7 +14,7 @@ export function rowToLine(row: TypeRow): string {
   return `${pc.cyan(type)} on ${node}: ${records} stored, ${loaded} loaded; owns ${owned} of ${slots} slots${notes.join('')}; copies ${copies}`;
 }
 
-/** Where an object is, and why. */
+/** Formats where an object is, and why. */
 export function objectToLines({ slot, owner, copy, ranked, state, stored }: ObjectInfo): readonly string[] {
   const reasons = {
     placed: 'the first one owns it',
