@@ -10,20 +10,23 @@ import { fileMode, folderMode } from '../../io/nodejs/private-folder.js';
 import { repeatWhileBlocked, toDiskPath } from '../../io/nodejs/windows-files.js';
 import { textToBytes } from '../../base/text.js';
 
-/** The file of a backup with the checksum of each other file, in the format of `sha256sum`. */
+/** The file of a backup that lists the checksums of all other files, in the format of `sha256sum`. */
 export const sumsFile = 'SHA256SUMS';
 /** The file with the `BackupFacts`. Backups of releases up to 0.2.0 have none. */
 export const factsFile = 'backup.json';
 
-/** What the data folders do not say about a backup. */
+/** Metadata of a backup that its data directories do not contain. */
 export interface BackupFacts {
-  /** All streams were recording until this time. */
+  /** A time up to which all streams were recording. Undefined if that is not certain. */
   readonly recordedMs: number | undefined;
-  /** See `NodeCondition.unserved`. */
+  /** What the backup is missing because nodes were down: voters, or the data in `NodeCondition.unserved`. */
   readonly lacks: readonly string[];
 }
 
-/** Writes a backup: a data folder for each node, and `SHA256SUMS`. The folder gets its name when it is complete. Resolves with the bytes of each node. */
+/**
+ * Writes a backup: a data directory for each node, and `SHA256SUMS`. The backup appears under `path` only when it is
+ * complete. Resolves with the bytes of each node.
+ */
 export async function writeBackup(
   path: string,
   source: Omit<ClusterCopy, 'id' | 'write'>,
@@ -69,12 +72,16 @@ export async function writeHashed(place: string, pieces: Pieces): Promise<{ sum:
   return { sum: hash.digest('hex'), bytes };
 }
 
-/** Makes a folder that gets its name only when `fill` has succeeded. Rejects with `invalid-options` if it exists. */
+/**
+ * Creates a directory under a temporary name, and renames it when `fill` has succeeded. Rejects with `invalid-options`
+ * if `path` exists.
+ */
 export async function writeNewFolder<Result>(path: string, fill: (draft: string) => Promise<Result>): Promise<Result> {
   const target = resolve(path);
   if (existsSync(target)) throw new ClusterError('invalid-options', `${path} exists; name a new directory`);
   await mkdir(dirname(target), { recursive: true });
-  // Only its owner can read such a folder. It holds the keys of accounts and devices.
+  // `mkdtemp` makes the directory readable only by its owner, which matters because it holds the keys of accounts and
+  // devices.
   const draft = await mkdtemp(`${target}.incomplete-`);
   try {
     const result = await fill(draft);
@@ -90,7 +97,7 @@ export async function writeNewFolder<Result>(path: string, fill: (draft: string)
   }
 }
 
-/** Without this, a power failure can take the names of files that are on the disk. Windows needs none. */
+/** Syncs a directory, so that a power failure cannot lose the entries of synced files. Windows does not need this. */
 async function syncFolder(path: string): Promise<void> {
   if (process.platform === 'win32') return;
   const folder = await open(path, 'r');

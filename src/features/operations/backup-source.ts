@@ -5,9 +5,9 @@ import { checkInteger } from '../../base/option-checks.js';
 import type { FolderPause } from '../../io/storage/snapshot-files.js';
 import type { BackupFile, BackupRead } from './operations-contract.js';
 
-/** Writes continue after this time, whatever has become of the command. The backup then fails. */
+/** Maximum pause of the writes. They then resume whatever has happened to the command, and the backup fails. */
 const pauseMaxMs = 3000;
-/** Open files keep deleted data on the disk, so a backup that nobody reads ends. */
+/** Time after which a backup that nobody reads is ended, because its open files keep deleted data on the disk. */
 const idleMaxMs = 120_000;
 const backupsMax = 4;
 const pieceBytes = 0x10_0000;
@@ -16,7 +16,7 @@ interface Backup extends FolderPause {
   cancelTimer: CancelTimer | undefined;
 }
 
-/** The side of a backup that runs on a node. */
+/** The node's side of a backup: it pauses the writes, keeps the files open, and serves them in chunks. */
 export class BackupSource {
   readonly #backups = new Map<string, Backup>();
   readonly #clock: Clock;
@@ -37,7 +37,7 @@ export class BackupSource {
     return files.map(({ path, bytes }) => ({ path, bytes }));
   }
 
-  /** Throws if the writes have continued before. */
+  /** Resumes the writes. Throws if the backup has already timed out. */
   resume(id: string): void {
     this.#keep(id, idleMaxMs).resume();
   }
@@ -69,6 +69,7 @@ export class BackupSource {
     await Promise.all(Array.from(this.#backups.keys(), (id) => this.end(id)));
   }
 
+  /** Restarts the timeout of a backup, and returns the backup. Throws if it has ended. */
   #keep(id: string, durationMs: number): Backup {
     const backup = this.#backups.get(id);
     if (backup === undefined) {

@@ -4,7 +4,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { drain } from './drain.js';
 import type { NodeCondition, OperationsMethods } from './operations-contract.js';
 
-/** The methods that need the registry or a data folder. */
+/** The methods that need the registry or a data directory. */
 type StateMethod =
   | 'voters'
   | 'addVoter'
@@ -16,7 +16,9 @@ type StateMethod =
   | 'readBackup'
   | 'endBackup';
 
-/** The handlers that need no feature. A node of `scalebus/core` has them too, so this file must import none. */
+/**
+ * The handlers that need no feature. A node of `scalebus/core` has them too, so this file must not import any feature.
+ */
 export function createCommonHandlers(
   node: FeatureHost,
   readCondition: () => NodeCondition | Promise<NodeCondition>,
@@ -38,7 +40,7 @@ export function createCommonHandlers(
   };
 }
 
-/** Says that the node does not run, and which of its parts still start. */
+/** Describes the node if it is not running, and each of its parts that is still starting. */
 export function findStarting(node: FeatureHost): readonly string[] {
   return [
     ...(node.state === 'running' ? [] : [`the node is ${node.state}`]),

@@ -1,19 +1,22 @@
 import { ClusterError } from '../../base/errors.js';
 import { type BackupFile, operate, type OperationsCaller } from './operations-contract.js';
 
-/** What is copied, and where to. */
+/** The nodes to copy, and where to write their files. */
 export interface ClusterCopy {
   readonly caller: OperationsCaller;
-  /** The nodes that have a data folder. */
+  /** The nodes that have a data directory. */
   readonly nodes: readonly string[];
-  /** Differs from that of any other backup. */
+  /** The unique id of this backup. */
   readonly id: string;
-  /** The deadline of each call. */
+  /** The timeout of each call. */
   readonly timeoutMs: number;
   readonly write: (node: string, path: string, pieces: AsyncIterable<Uint8Array>) => Promise<void>;
 }
 
-/** Copies the data folders of running nodes. All nodes pause their writes before the first one continues, so the copies show the same moment. */
+/**
+ * Copies the data directories of running nodes. All nodes pause their writes before the first one resumes, so the
+ * copies show the same moment.
+ */
 export async function copyCluster(copy: ClusterCopy): Promise<void> {
   const { caller, nodes, id, timeoutMs } = copy;
   const targets = nodes.map((node) => ({ node, timeoutMs }));
@@ -22,7 +25,7 @@ export async function copyCluster(copy: ClusterCopy): Promise<void> {
     await Promise.all(targets.map((target) => operate(caller, target, 'resumeWrites', id)));
     await Promise.all(nodes.map((node, at) => copyNode(copy, node, lists[at] ?? [])));
   } finally {
-    // A node that does not get this call ends its backup by itself.
+    // A node that misses this call ends its backup after a timeout.
     await Promise.allSettled(targets.map((target) => operate(caller, target, 'endBackup', id)));
   }
 }
@@ -52,7 +55,7 @@ async function* readPieces(
   }
 }
 
-/** True if a data folder can have a file of this path. No such path leaves its folder. */
+/** True if a data directory can contain a file with this path. No such path can escape the directory. */
 export function isDataPath(path: string): boolean {
   return path.split('/').every((name) => /^[\w%-][\w%.-]*$/.test(name));
 }

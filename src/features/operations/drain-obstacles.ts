@@ -2,19 +2,19 @@ import { ClusterError, withoutCode } from '../../base/errors.js';
 import { askCondition } from './legacy-condition.js';
 import type { NodeCondition, OperationsCaller } from './operations-contract.js';
 
-/** What a drain waits for. */
+/** The reasons why a drain has to wait. */
 export interface DrainObstacles {
   readonly unsettled: readonly string[];
   /** The other nodes that are being drained. */
   readonly rivals: readonly string[];
 }
 
-/** The first five obstacles for a person. Empty if there is none. */
+/** Formats the first five obstacles. Returns an empty string if there is none. */
 export function obstaclesToText({ unsettled, rivals }: DrainObstacles): string {
   return [...unsettled, ...rivals.map((name) => `${name} is being drained`)].slice(0, 5).join('; ');
 }
 
-/** Asks each of the `instances` of the operations what speaks against the stop of the node `drained`. */
+/** Queries each of the `instances` of the operations service for reasons why the node `drained` must not stop yet. */
 export async function findDrainObstacles(
   caller: OperationsCaller,
   drained: string,
@@ -38,7 +38,7 @@ export async function findDrainObstacles(
     }
   };
   await Promise.all(instances.map(({ node: name }) => ask(name)));
-  // These answer here, over a link that they have opened.
+  // Voters that respond to this query over a link that they opened, but cannot be reached at their own address.
   const cutOff = members.filter(({ name, address }) => name !== drained && votes.has(name) && unreached.has(address));
   if (isVoteNeeded(votes.get(drained) ?? [], [...votes.values()], cutOff.length)) {
     const causes = cutOff.map(({ address }) => `, as the voter ${address} does not answer at that address`);
@@ -47,7 +47,11 @@ export async function findDrainObstacles(
   return { unsettled, rivals };
 }
 
-/** A removed voter may not have learned of its removal, but its list differs. With fewer than three voters, waiting would not help. */
+/**
+ * Whether the registry would lose its majority without the drained voter, whose list of voters is `own`. Nodes with a
+ * different list do not count, since a removed voter may not know of its removal. With fewer than three voters, waiting
+ * would not help.
+ */
 function isVoteNeeded(own: readonly string[], lists: readonly NodeCondition['voters'][], unreached: number): boolean {
   const present = lists.filter((list = own) => list.join() === own.join()).length;
   const majority = Math.floor(own.length / 2) + 1;

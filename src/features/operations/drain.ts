@@ -8,20 +8,25 @@ import { type DrainRequest, operationsContract } from './operations-contract.js'
 import { perNode } from '../../host/host-of.js';
 import { evacuationsOf } from '../../host/node-modules.js';
 
-/** `claims` are the drains of a node that have found no reason to wait. */
+/**
+ * The drain state of a node. `claims` has an entry for each drain request that has announced that this node stops next.
+ */
 const drainsOf = perNode('drains', () => ({ isDrained: false, claims: new Set<object>() }));
 
-/** Says whether the drains of other nodes have to wait for this one. */
+/** Whether the drains of other nodes have to wait for this one. */
 export function isNextToStop(node: HostNode): boolean {
   return wasDrained(node) || drainsOf(node).claims.size > 0;
 }
 
-/** Says whether an operator has stopped this node. */
+/** Whether an operator has drained this node. */
 export function wasDrained(node: HostNode): boolean {
   return drainsOf(node).isDrained;
 }
 
-/** Waits until the cluster can do without this node, moves its clients in the rest of the time, and begins to stop it. Rejects with `unavailable`, and the node keeps running. */
+/**
+ * Waits until the cluster can do without this node, moves its clients in the remaining time, and begins to stop it. If
+ * the time runs out, it rejects with `unavailable`, and the node keeps running.
+ */
 export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: AbortSignal): Promise<void> {
   checkInteger('waitMs', waitMs, 0, 86_400_000);
   const { clock, logger } = node.parts;
@@ -41,13 +46,16 @@ export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: A
   node.stop().catch((error: unknown) => logger.error('the node stopped with an error', { error }));
 }
 
-/** The move can take minutes, in which another node may fail. So a quarter of the time is left for a second look at the cluster. */
+/**
+ * Moves the clients to other nodes. That can take minutes, in which another node may fail, so a quarter of the time is
+ * reserved for checking the cluster again.
+ */
 async function moveClients(node: HostNode, untilMs: number): Promise<void> {
   const { clock, logger } = node.parts;
   const moveMs = 0.75 * (untilMs - clock.now());
   const moving = moveMs > 0 ? [...evacuationsOf(node)].flatMap((evacuate) => evacuate(moveMs) ?? []) : [];
   if (moving.length === 0) return;
-  // The stop waits for the same work, and reports its failure.
+  // Failures are ignored here, because stopping the node waits for the same work and reports them.
   await endsInTime(clock, moveMs, Promise.allSettled(moving));
   try {
     await awaitTurn(node, Math.max(0, untilMs - clock.now()), () => undefined, undefined);
@@ -59,7 +67,10 @@ async function moveClients(node: HostNode, untilMs: number): Promise<void> {
   }
 }
 
-/** A node says that it is next, and then asks the others again. So of two nodes at least one sees the other, and the later name gives way. */
+/**
+ * Waits until this node may stop. It announces that it is next, and then queries the others again, so that of two
+ * concurrent drains at least one sees the other. The node with the higher name yields.
+ */
 async function awaitTurn(
   node: HostNode,
   waitMs: number,

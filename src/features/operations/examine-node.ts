@@ -7,10 +7,13 @@ import { type NodeCondition, operationsContract } from './operations-contract.js
 import { compareVersions, describeVersion } from './version-checks.js';
 import { type Concern, concernsOf } from '../../host/concerns.js';
 
-/** One wrong clock differs from all others, so a few comparisons find it. */
+/**
+ * Maximum number of peers whose clocks are compared. One wrong clock differs from all others, so a few comparisons find
+ * it.
+ */
 const clocksMax = 3;
 
-/** The checks of `scalebus doctor` that a running node can make of itself. They open no socket and write no file. */
+/** The checks of `scalebus doctor` that a running node can run on itself. They open no socket and write no file. */
 export async function examineNode(
   { name, rpc, parts }: HostNode,
   { unsettled }: NodeCondition,

@@ -17,7 +17,7 @@ const isolation: Concern = {
   remedy: 'To put this copy into service, stop its original, and restart the nodes without the option.',
 };
 
-/** What operators do with a node: drain, backup, doctor and bench. Every node serves it. */
+/** The operator tools of a node: drain, backup, doctor and bench. Every node serves them. */
 export const operations = defineFeature({
   name: 'operations',
   uses: [sinks, registry, placement, streams, files],

@@ -5,23 +5,23 @@ import type { WeakPoint } from '../../host/concerns.js';
 export interface Finding {
   readonly check: string;
   readonly result: 'ok' | 'warning' | 'failed';
-  /** What was seen. */
+  /** The observation. */
   readonly text: string;
-  /** What to do. */
+  /** The suggested fix. */
   readonly advice?: string;
 }
 
-/** `ok`, or a warning with the advice. */
+/** Creates a finding that is `ok` if `isGood`, and otherwise a warning with the advice. */
 export function warnUnless(isGood: boolean, check: string, text: string, advice: string): Finding {
   return isGood ? { check, result: 'ok', text } : { check, result: 'warning', text, advice };
 }
 
-/** A single point of failure has the level of a warning, because the node works. */
+/** Converts a single point of failure to a finding. It is only a warning, because the node works. */
 export function weakPointToFinding({ subject, message, remedy }: WeakPoint): Finding {
   return { check: subject, result: 'warning', text: message, advice: remedy };
 }
 
-/** A check that ended with an error. */
+/** Creates the finding of a check that ended with an error. */
 export function failure(check: string, error: unknown, advice: string): Finding {
   return { check, result: 'failed', text: withoutCode(ClusterError.from(error, 'internal').message), advice };
 }

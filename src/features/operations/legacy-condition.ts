@@ -1,4 +1,4 @@
-/** For nodes of release 0.2.0, which misjudge the replicas of partitions. */
+/** Compatibility with nodes of release 0.2.0, which misreport the replicas of partitioned streams. */
 import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.js';
 import type { StreamInfo } from '../../state/streams/api.js';
 import { type NodeCondition, operate, type OperationsCaller } from './operations-contract.js';
@@ -8,13 +8,14 @@ const timeoutMs = 3000;
 
 /** The condition of a node of any release. */
 export interface CheckedCondition extends NodeCondition {
-  /** The node misjudges partitions, and the cluster has some. */
+  /** True if the node misreports partitioned streams and the cluster has some, so that `unsettled` was corrected. */
   readonly isCorrected: boolean;
 }
 
 /**
- * Asks a node for its condition. Release 0.2.0 looks for a replica in the summary of a partitioned stream, which never names one. So the
- * leader of the first partition always reports a missing replica, and the other leaders never do. This checks their partitions for them.
+ * Fetches the condition of a node, and corrects it for release 0.2.0. That release expects a replica in the summary of
+ * a partitioned stream, which never names one. So the leader of the first partition always reports a missing replica,
+ * and the other leaders never do. This function checks their partitions instead.
  */
 export async function askCondition(
   caller: OperationsCaller,
@@ -29,7 +30,7 @@ export async function askCondition(
   return { ...condition, unsettled, isCorrected: partitioned.length > 0 };
 }
 
-/** It calls the service by name, because `scalebus/core` drains too and must not load the streams. */
+/** Calls the service by name, because `scalebus/core` supports draining too and must not load the streams feature. */
 function listStreams(caller: OperationsCaller, node: string): Promise<readonly StreamInfo[]>;
 function listStreams(caller: OperationsCaller, node: string): Promise<unknown> {
   return caller.invoke('scalebus.stream-access', 'list', undefined, { node, timeoutMs });

@@ -14,17 +14,21 @@ import { describeRole } from './weak-points.js';
 import { findGivenUpSlots } from '../../state/placement/api/given-up-slots.js';
 import { perNode } from '../../host/host-of.js';
 
-/** The nodes that are declared lost. Only a node with a data folder follows them. */
+/** The nodes that are declared lost. Only a node with a data directory tracks them. */
 const lossesOf = perNode('lost nodes for backups', (): { names: ReadonlySet<string> } => ({ names: new Set() }));
 
-/** Says what waits for a node that is away. If the request is confirmed, it declares the node lost for good, and the cluster stops waiting. */
+/**
+ * Reports which data waits for a node that is down. With `yes`, it also declares the node permanently lost, and the
+ * cluster stops waiting.
+ */
 export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): Promise<LossReport> {
   if (!isNodeName(node)) throw optionError('node', 'give the name of a node', node);
   refuseMember(host, node);
   const { answers, missing } = await askEach(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
   const keys = host.api(registry);
   const emptied = await findGivenUpSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
-  // A strict stream also waits for a replica, and after a restart of all nodes none of them may remember its leader.
+  // A strict stream also waits for a missing replica, and after a restart of all nodes, none of them may remember its
+  // leader.
   const stopped = (await findStrictStreams(keys, node))
     .filter((name) => host.find(streams)?.directory.find(name)?.present !== true)
     .map((name) => describeRecords(name, node));
@@ -40,7 +44,7 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   return { node, isLost: true, givesUp, unasked };
 }
 
-/** What this node would give up if the other one never came back. */
+/** Describes the data that this node would lose if `node` never came back. */
 export function findWaiting(host: FeatureHost, node: string): readonly string[] {
   const directory = host.find(streams)?.directory;
   const ofStreams = [...(directory?.names() ?? [])].flatMap((name) => {
@@ -53,7 +57,7 @@ export function findWaiting(host: FeatureHost, node: string): readonly string[] 
   return [...ofStreams, ...ofRoles];
 }
 
-/** See `NodeCondition.unserved`. */
+/** Describes the data that waits for absent nodes that are not declared lost. See `NodeCondition.unserved`. */
 export function findUnserved(host: FeatureHost): readonly string[] {
   if (host.storage === undefined) return [];
   const directory = host.find(streams)?.directory;
@@ -69,7 +73,10 @@ export function findUnserved(host: FeatureHost): readonly string[] {
   return [...ofStreams, ...ofRoles];
 }
 
-/** A name can be used again. If its key stayed, the next short absence of this node would give its data up. */
+/**
+ * Watches the lost nodes, and deletes the marker of this node if it has one. A name can be reused, and with the marker
+ * in place, the next short absence of this node would discard its data.
+ */
 export function withdrawOwnLoss(host: FeatureHost): void {
   if (host.storage === undefined) return;
   const { logger } = host.parts;

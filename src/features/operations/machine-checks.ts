@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { readFilesMax } from '../../io/transport/file-reserve.js';
 import { failure, type Finding, warnUnless } from './finding.js';
 
-/** What the system says about this process. `undefined`: it does not say. */
+/** Limits and measurements of this process. A field is `undefined` if the operating system does not report it. */
 export interface MachineFacts {
   readonly filesMax: number | undefined;
   readonly backlogMax: number | undefined;
@@ -15,7 +15,7 @@ export interface MachineFacts {
   readonly year: number;
 }
 
-/** Takes half a second. */
+/** Reads the limits of the process, and measures the delay of the event loop. Takes half a second. */
 export async function readMachineFacts(): Promise<MachineFacts> {
   let loopDelayMs = 0;
   for (let count = 0; count < 50; count += 1) {
@@ -34,7 +34,7 @@ function readNumbers(path: string, pattern: RegExp): readonly number[] {
   return (existsSync(path) ? pattern.exec(readFileSync(path, 'utf8'))?.slice(1).map(Number) : undefined) ?? [];
 }
 
-/** Compares the facts with what a node needs. */
+/** Compares the machine with what a node needs. */
 export function* judgeMachine({ filesMax, backlogMax, cpuLimit, loopDelayMs, year }: MachineFacts): Generator<Finding> {
   yield warnUnless(year >= 2026, 'clock', `the year is ${year}`, 'set the clock, and keep it right with NTP');
   yield warnUnless(
@@ -68,10 +68,10 @@ export function* judgeMachine({ filesMax, backlogMax, cpuLimit, loopDelayMs, yea
   }
 }
 
-/** The types of NFS, SMB, CIFS, SMB2 and 9P on Linux. */
+/** The `statfs` types of NFS, SMB, CIFS, SMB2 and 9P on Linux. */
 const networkFileSystems = new Set([0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x0102_1997]);
 
-/** Checks the disk of a data folder, which need not exist yet. It leaves nothing behind. */
+/** Checks the disk of a data directory, which need not exist yet. It leaves no files behind. */
 export async function checkDataFolder(path: string): Promise<readonly Finding[]> {
   let folder = resolve(path);
   while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);

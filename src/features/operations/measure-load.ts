@@ -1,19 +1,19 @@
 import type { Clock } from '../../base/clock.js';
 import type { LoadResult } from './operations-contract.js';
 
-/** Work that is repeated. */
+/** A benchmark that repeats one step. */
 export interface Load {
   readonly durationMs: number;
-  /** Steps that run at the same time. */
+  /** Number of steps that run concurrently. */
   readonly concurrency: number;
-  /** Messages of one step. */
+  /** Number of messages in one step. */
   readonly stepSize: number;
   readonly step: () => Promise<void>;
 }
 
 const samplesMax = 20_000;
 
-/** Repeats a step for a time, after a third of this time for the compiler. Rejects with the first error. */
+/** Repeats a step for `durationMs`, after a JIT warm-up of a third of that time. Rejects with the first error. */
 export async function measureLoad(clock: Clock, load: Load): Promise<LoadResult> {
   await repeat(clock, { ...load, durationMs: load.durationMs / 3 });
   return repeat(clock, load);

@@ -2,7 +2,10 @@ import { isFileStream } from '../../cluster/access/system-names.js';
 import { type Concern, listNames } from '../../host/concerns.js';
 import { describeRole, findDisagreement, type Keeping } from './weak-points.js';
 
-/** The data of one node that has fewer replicas than it should have. A node can have thousands of streams, so they share one warning. */
+/**
+ * Warns about the data of one node that has fewer replicas than it should. A node can have thousands of streams, so
+ * they share one warning.
+ */
 export function findMissingCopies(keeping: Keeping): readonly Concern[] {
   return [...judgeLeaders(keeping), ...judgeNodes(keeping), ...judgeValues(keeping), ...judgeData(keeping)];
 }
@@ -14,7 +17,10 @@ function judgeLeaders({ leaderless }: Keeping): readonly Concern[] {
   return [{ kind: 'stopped', subject: 'streams', message, remedy: `Start ${leaders}, or repair the network.` }];
 }
 
-/** Placement calls a slot complete when all running nodes have it, so only this shows that keys lack their third replica. */
+/**
+ * Checks that there are enough nodes and machines. Placement considers a slot complete when all running nodes have it,
+ * so only this check reveals a missing third replica.
+ */
 function judgeNodes({ copies, dataNodes, self }: Keeping): readonly Concern[] {
   const names = dataNodes.map(({ name }) => name);
   if (copies === undefined || !names.includes(self)) return [];
@@ -26,13 +32,16 @@ function judgeNodes({ copies, dataNodes, self }: Keeping): readonly Concern[] {
     const lack = `the only nodes that run with a data directory are: ${listNames(names)}`;
     return toConcern(lack, 'Start the missing node, or add one.');
   }
-  // A cluster on one machine is set up that way, so it is a single point of failure.
+  // A cluster on one machine is set up that way, so it is reported as a single point of failure instead.
   if (machines.length === 1 || machines.length >= copies) return [];
   const lack = `the nodes with a data directory run only on these machines: ${listNames(machines)}`;
   return toConcern(lack, 'Start the missing machine, or add one.');
 }
 
-/** Data gets its replicas only when the nodes agree. Until then its definition asks for none, so nothing seems to be missing. */
+/**
+ * Checks that the nodes agree on the option `copies`. Until they do, the definitions of data request no replicas, so
+ * none seems to be missing.
+ */
 function judgeValues({ copies, dataNodes }: Keeping): readonly Concern[] {
   const groups = copies === undefined ? undefined : findDisagreement(dataNodes);
   if (groups === undefined) return [];
@@ -42,7 +51,8 @@ function judgeValues({ copies, dataNodes }: Keeping): readonly Concern[] {
 }
 
 function judgeData({ streams, roles, dataNodes, copies: asked }: Keeping): readonly Concern[] {
-  // Like keys, a file takes a second replica if there is a node for it. Nobody has asked for one.
+  // Like keys, a file gets a second replica if there is a node for it. Nobody has requested that, so a single node gets
+  // no warning.
   const isAlone = asked === undefined && dataNodes.length === 1;
   const names = [
     ...streams.flatMap(({ name, replicas, definition: { copies = 1 } }) =>

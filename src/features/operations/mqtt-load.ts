@@ -15,7 +15,7 @@ import { createTlsDialer } from '../../io/transport/tls-connections.js';
 import { measureLoad } from './measure-load.js';
 import type { LoadRequest, LoadResult } from './operations-contract.js';
 
-/** Messages at QoS 1 from a client at one address to a client at another one. */
+/** A benchmark that sends messages at QoS 1 from a client at one address to a client at another. */
 export interface MqttLoad extends Omit<LoadRequest, 'kind'> {
   readonly from: string;
   readonly login: { readonly username?: string; readonly password?: string };
@@ -23,7 +23,7 @@ export interface MqttLoad extends Omit<LoadRequest, 'kind'> {
 
 const limits = { answerMs: 10_000, inFlightMax: 65_000, packetBytesMax: 2_000_000 };
 
-/** Measures until the subscriber has each message, and checks their order. */
+/** Measures the time until the subscriber receives each message, and checks their order. */
 export async function sendMqttLoad(clock: Clock, load: MqttLoad, signal: AbortSignal): Promise<LoadResult> {
   const { from, to, durationMs, bytes, inFlight } = load;
   checkInteger('the number of bytes', bytes, 1, 1_000_000);
@@ -41,7 +41,9 @@ export async function sendMqttLoad(clock: Clock, load: MqttLoad, signal: AbortSi
 
 type Client = ClientConnection<undefined>;
 
-/** The clients of one measurement. They wait for one answer at a time, and the first failure ends everything. */
+/**
+ * The MQTT clients of one benchmark. They wait for one response at a time, and the first failure ends the benchmark.
+ */
 class LoadClients {
   readonly #clock: Clock;
   readonly #load: MqttLoad;
@@ -91,7 +93,7 @@ class LoadClients {
     return this.#ask(client);
   }
 
-  /** Resolves when the subscriber has all messages. */
+  /** Publishes `inFlight` messages, and resolves when the subscriber has received them all. */
   publish(client: Client): Promise<void> {
     for (let count = 0; count < this.#load.inFlight; count += 1) {
       this.#sent += 1;
@@ -105,7 +107,10 @@ class LoadClients {
     for (const client of this.#clients) client.destroy();
   }
 
-  /** A broker may confirm a message and then drop it, so the silence of the subscriber has its own deadline. */
+  /**
+   * Flushes a client, and waits for the response. A broker may acknowledge a message and then drop it, so the wait
+   * fails if the subscriber makes no progress.
+   */
   async #ask(client: Client): Promise<void> {
     this.#answer = new Pending();
     const answered = unlessAborted(this.#answer.promise, this.#ended);

@@ -1,3 +1,8 @@
+/**
+ * The network checks of `scalebus doctor`. They run on a machine whose node need not have started, and connect to other
+ * nodes as a guest. They check the local ports and the advertised name, and then TCP, the cluster key, the clock and
+ * UDP with each seed. A problem is reported as a `Finding` with advice.
+ */
 import { SeedFinder } from '../../cluster/membership/seeds.js';
 import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';
 import { type Clock } from '../../base/clock.js';
@@ -16,7 +21,7 @@ import { byMethod, findCapable } from '../../host/capabilities.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
 import { mergeWeakPoints } from '../../host/concerns.js';
 
-/** What the checks need of a guest of a node. */
+/** The guest connection to a node that the checks use. */
 export interface CheckingGuest extends OperationsCaller {
   readonly host: { readonly name: string; readonly address: string };
   instances(service: string): Promise<readonly Pick<ServiceInstance, 'node' | 'service' | 'tags'>[]>;
@@ -31,7 +36,10 @@ export interface NetworkDeps extends Pick<
   readonly connect: (address: string) => Promise<CheckingGuest>;
 }
 
-/** Tries to listen on an address. `running` names the node that is checked, if it runs already. */
+/**
+ * Tries to listen on an address. `running` is the name of the checked node if it is already running, in which case the
+ * port is expected to be in use.
+ */
 export async function checkPort(
   deps: NetworkDeps,
   kind: 'TCP' | 'UDP',
@@ -58,27 +66,30 @@ export async function checkPort(
   }
 }
 
-/** The name of the node that listens on this address of this machine, and accepts the key. */
+/** The name of the node that listens on this local address and accepts the cluster key, if there is one. */
 export async function findRunningNode(deps: NetworkDeps, { host, port }: Address): Promise<string | undefined> {
   if ((await checkPort(deps, 'TCP', { host, port })).result !== 'warning') return undefined;
   const loopback = host === '::' ? '::1' : '127.0.0.1';
   const address = addressToText({ host: host === '::' || host === '0.0.0.0' ? loopback : host, port });
-  // Whatever else holds the port is reported by the check of that port.
+  // If something else holds the port, `checkPort` reports it.
   const guest = await deps.connect(address).catch(() => undefined);
   await guest?.stop();
   return guest?.host.name;
 }
 
-/** Where a node is to be found. */
+/** The addresses under which this node can be reached. */
 export interface OwnAddress {
   readonly advertise: string | undefined;
-  /** The host that it listens on. */
+  /** The host on which the node listens. */
   readonly host: string;
   /** The IP addresses of this machine. */
   readonly machineHosts: readonly string[];
 }
 
-/** Checks that the host name which the node advertises leads to it. It only warns, because other machines may resolve the name differently. */
+/**
+ * Checks that the host name that the node advertises resolves to an address on which it listens. It only warns, because
+ * other machines may resolve the name differently.
+ */
 export async function checkAdvertised(
   resolver: Pick<HostResolver, 'resolveHost'> | undefined,
   own: OwnAddress,
@@ -109,7 +120,10 @@ async function listListenedHosts(
   return findIp(host) === undefined ? resolver.resolveHost(host) : [host];
 }
 
-/** Looks up the seeds, and checks TCP, key, clock and UDP with each of them. `isUnstarted` knows the addresses of a node that has yet to start here. */
+/**
+ * Resolves the seeds, and checks TCP, the cluster key, the clock and UDP with each. `isUnstarted` recognizes the
+ * addresses of the local node that has not started yet.
+ */
 export async function checkSeeds(
   deps: NetworkDeps,
   seeds: readonly string[],
@@ -126,7 +140,7 @@ export async function checkSeeds(
     failed: (fault) => void failures.push(failure('seeds', fault, 'check the name, and the DNS of this machine')),
   });
   if (checks.length + failures.length > 0) {
-    // Each seed tells the versions and single points of failure of the whole cluster.
+    // Remove duplicates, because each seed reports the versions and single points of failure of the whole cluster.
     const found = [...failures, ...(await Promise.all(checks)).flat()];
     return [...new Map(found.map((one) => [JSON.stringify(one), one])).values()];
   }
@@ -152,7 +166,7 @@ async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly F
   }
 }
 
-/** Only silence can be the work of a firewall. */
+/** Advice for a failed connection. A firewall is suggested only if the node did not respond at all. */
 function adviseOnConnect(code: unknown): string {
   if (code === 'unauthorized') return 'give the key of the cluster as SCALEBUS_KEY';
   const isSilent = code === 'unavailable' || code === 'deadline-exceeded';
@@ -179,7 +193,7 @@ async function checkReachedSeed(deps: NetworkDeps, guest: CheckingGuest, address
   ];
 }
 
-/** An error after the connect fails only the check that has met it. */
+/** Converts an error to a finding, so that it fails only this check. */
 async function orFailure(check: string, findings: Promise<Finding | readonly Finding[]>): Promise<readonly Finding[]> {
   try {
     return [await findings].flat();
@@ -188,7 +202,7 @@ async function orFailure(check: string, findings: Promise<Finding | readonly Fin
   }
 }
 
-/** Asks each member what one failure can lose. */
+/** Queries each member for its single points of failure. */
 async function checkKeeping(guest: CheckingGuest): Promise<readonly Finding[]> {
   const able = findCapable(await guest.instances(operationsContract.name), byMethod('weakPoints'));
   const silent: Finding[] = [];
@@ -208,7 +222,7 @@ export async function checkClock(clock: Clock, caller: OperationsCaller, target:
   const { node } = target;
   const before = readMachineMs(clock);
   const { wallMs } = await operate(caller, target, 'condition', undefined);
-  // Its clock was read at some moment of the call.
+  // The remote clock was read at some moment during the call, so this is a lower bound.
   const apartMs = Math.round(Math.max(0, before - wallMs, wallMs - readMachineMs(clock)));
   const text = apartMs === 0 ? 'agrees with this one' : `differs by at least ${apartMs} ms`;
   return warnUnless(
@@ -219,7 +233,10 @@ export async function checkClock(clock: Clock, caller: OperationsCaller, target:
   );
 }
 
-/** A node joins by the address of a seed, but then gossips with the address that this seed advertises. */
+/**
+ * Checks UDP to the seed address and to the address that the seed advertises. A node joins through the first, but then
+ * gossips with the second.
+ */
 async function checkGossip(deps: NetworkDeps, guest: CheckingGuest, seed: string): Promise<readonly Finding[]> {
   const { name, address } = guest.host;
   const joining = await checkUdp(deps, guest, { address: seed, host: anyHost(seed) });
@@ -230,7 +247,7 @@ async function checkGossip(deps: NetworkDeps, guest: CheckingGuest, seed: string
   return [joining, warnUnless(result === 'ok', check, text, advice)];
 }
 
-/** The host of a socket that reaches all of these addresses. */
+/** The wildcard host to bind a socket to, so that it can reach all of these addresses. */
 function anyHost(...addresses: readonly string[]): string {
   return addresses.some((address) => address.startsWith('[')) ? '::' : '0.0.0.0';
 }

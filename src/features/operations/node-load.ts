@@ -6,13 +6,13 @@ import type { HostNode } from '../../host/host-node.js';
 import { measureLoad } from './measure-load.js';
 import { type LoadRequest, type LoadResult, operate, operationsContract } from './operations-contract.js';
 
-/** Sends events or calls to another node, and checks that all arrive. */
+/** Runs a benchmark of events or calls to another node, and checks that all arrive. */
 export function sendLoad(node: HostNode, request: LoadRequest, signal: AbortSignal): Promise<LoadResult> {
   const { kind, to, durationMs, bytes, inFlight } = request;
   checkInteger('the duration in milliseconds', durationMs, 1, 60_000);
   checkInteger('the number of bytes', bytes, 1, 0x10_0000);
   checkInteger('the number in flight', inFlight, 1, Math.min(4096, Math.floor(0x40_0000 / bytes)));
-  // Work within one process never waits, so the node would not answer its peers.
+  // Local work never yields to I/O, so the node would stop responding to its peers.
   if (to === node.name) throw new ClusterError('invalid-options', 'events and calls are measured between two nodes');
   if (kind === 'events') return sendEvents(node, request, signal);
   const [payload, target] = [new Uint8Array(bytes), { node: to, timeoutMs: 10_000 }];
@@ -53,7 +53,10 @@ async function sendEvents(
   }
 }
 
-/** The other side of `sendLoad`. */
+/**
+ * The receiving side of an event benchmark. Yields 0 when it has subscribed, and the number of events when the value
+ * `true` arrives.
+ */
 export async function* countEvents({ bus }: HostNode, topic: string, signal: AbortSignal): AsyncGenerator<number> {
   let count = 0;
   const ended = new Pending();

@@ -8,7 +8,9 @@ export type VoterRow = { readonly address: string } & (
   | { readonly role: 'down'; readonly error: string }
 );
 
-/** Shows and changes the voters for consoles. It connects only to members and to voters. */
+/**
+ * Lists and changes the voters for the console. It connects only to members and voters, never to an arbitrary address.
+ */
 export class NodeVoters {
   readonly #node: HostNode;
   readonly #registry: NodeRegistry;
@@ -18,7 +20,7 @@ export class NodeVoters {
     this.#registry = registry;
   }
 
-  /** Empty without an embedded registry. */
+  /** Lists the voters. Empty without an embedded registry. */
   async list(): Promise<readonly VoterRow[]> {
     const statuses = await (await this.#registry.load()).admin?.voters();
     return Array.from(statuses ?? [], ([address, status]) =>

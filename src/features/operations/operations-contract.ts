@@ -5,71 +5,74 @@ import type { VoterRow } from './node-voters.js';
 import { concernsWire, noticesWire } from '../../host/concerns-wire.js';
 import type { WeakPoint } from '../../host/concerns.js';
 
-/** What an operator needs to know about a node before a change. */
+/** The state of a node that an operator must know before a change such as a drain or a backup. */
 export interface NodeCondition {
-  /** What the clock of its machine shows. */
+  /** The wall-clock time of the node's machine. */
   readonly wallMs: number;
-  /** `other`: the option `storage`. */
+  /** Where the node stores data: `folder` is a data directory, and `other` is the option `storage`. */
   readonly storage: 'folder' | 'other' | 'none';
-  /** Slots of placement that this node owns. */
+  /** Number of placement slots that this node owns. */
   readonly slots: number;
-  /** What has no complete replica, or is moving. */
+  /** Descriptions of everything that is still starting, is moving, or has no complete replica. */
   readonly unsettled: readonly string[];
-  /** What speaks against the stop of certain nodes only. Releases up to 0.2.0 leave it out. */
+  /** Reasons why specific nodes must not stop. Releases up to 0.2.0 omit it. */
   readonly needed?: readonly { readonly node: string; readonly reason: string }[];
-  /** `unsettled` covers each partition of a stream. Releases up to 0.2.0 and nodes of `scalebus/core` leave it out. */
+  /**
+   * True if `unsettled` covers each partition of a stream. Releases up to 0.2.0 and nodes of `scalebus/core` omit it.
+   */
   readonly checksPartitions?: boolean;
-  /** It is being drained, and other nodes have to wait. */
+  /** True if the node is being drained, so that other drains have to wait. */
   readonly isNextToStop: boolean;
-  /** The addresses of all voters, if this node is one. Earlier builds leave it out. */
+  /** The addresses of all voters, if this node is one. Earlier builds omit it. */
   readonly voters?: readonly string[];
-  /** The node uses the embedded registry. Releases up to 0.2.0 leave out this field and the next two. */
+  /** True if the node uses the embedded registry. Releases up to 0.2.0 omit this field, `unserved` and `isWorking`. */
   readonly needsVoters?: boolean;
-  /** The data that waits for nodes that are away, such as `stream orders (on c)`. */
+  /** The data that waits for absent nodes, such as `stream orders (on c)`. */
   readonly unserved?: readonly string[];
-  /** No warning says that work has stopped, such as the recording of a stream. */
+  /** False if a warning reports that work has stopped, such as the recording of a stream. */
   readonly isWorking?: boolean;
-  /** The voters that do not answer this node at their address. Only a leader or a candidate knows any. Earlier builds leave it out. */
+  /**
+   * The voters that this node cannot reach at their addresses. Only a Raft leader or candidate knows any. Earlier
+   * builds omit it.
+   */
   readonly unreached?: readonly string[];
 }
 
-/** How a node is drained. */
 export interface DrainRequest {
-  /** The longest wait for complete replicas. With 0 the node does not look at them. */
+  /** Maximum wait for complete replicas. With 0, the node does not check them. */
   readonly waitMs: number;
 }
 
-/** Asks what the loss of a node gives up. */
+/** A request to report what would be lost with a node, and optionally to declare it lost. */
 export interface LossRequest {
   readonly node: string;
-  /** Declares it lost. Otherwise nothing changes. */
+  /** Whether to declare the node lost. If false, nothing changes. */
   readonly yes: boolean;
 }
 
-/** What the loss of a node gives up. */
+/** The data that is lost with a node. */
 export interface LossReport {
   readonly node: string;
-  /** This request has declared it lost. */
+  /** True if this request has declared the node lost. */
   readonly isLost: boolean;
   readonly givesUp: readonly string[];
-  /** Members that did not answer. They may wait for more. */
+  /** Members that did not respond. They may have more data that waits for the node. */
   readonly unasked: readonly string[];
 }
 
-/** A file of a backup. */
 export interface BackupFile {
   readonly path: string;
   readonly bytes: number;
 }
 
-/** A part of the file with this place in the list. */
+/** A request for one chunk of a backup. `file` is an index into the list of files, and `at` is a byte offset. */
 export interface BackupRead {
   readonly id: string;
   readonly file: number;
   readonly at: number;
 }
 
-/** Work that one node sends to another one. */
+/** A benchmark that one node runs against another. */
 export interface LoadRequest {
   readonly kind: 'events' | 'calls';
   readonly to: string;
@@ -78,7 +81,7 @@ export interface LoadRequest {
   readonly inFlight: number;
 }
 
-/** The times are those until the answer or the confirmation. */
+/** The result of a benchmark. Latencies are measured up to the response or the confirmation. */
 export interface LoadResult {
   readonly perSecond: number;
   readonly medianMs: number;
@@ -88,7 +91,7 @@ export interface LoadResult {
 /** The methods behind `scalebus drain`, `backup`, `doctor` and `bench`. */
 export type OperationsMethods = typeof operationsContract.methods;
 
-/** Every node has this service. */
+/** The service behind the operator commands, which every node offers. */
 export const operationsContract = defineService('scalebus.operations', {
   version: '1.0.0',
   methods: {
@@ -100,10 +103,10 @@ export const operationsContract = defineService('scalebus.operations', {
     addVoter: call<string, readonly VoterRow[]>(),
     /** Takes the address of a voter. */
     removeVoter: call<string, readonly VoterRow[]>(),
-    /** Answers when the node begins to stop. */
+    /** Responds when the node begins to stop. */
     drain: call<DrainRequest>(),
     lose: call<LossRequest, LossReport>({ idempotent: true }),
-    /** Takes the name of a node that is away, and answers what waits for it here. */
+    /** Takes the name of an absent node, and returns the data on this node that waits for it. */
     waitsFor: call<string, readonly string[]>({ idempotent: true }),
     weakPoints: call<void, readonly WeakPoint[]>({ idempotent: true }),
     concerns: concernsWire.method,
@@ -112,16 +115,19 @@ export const operationsContract = defineService('scalebus.operations', {
     resumeWrites: call<string>(),
     readBackup: call<BackupRead, Uint8Array>({ idempotent: true }),
     endBackup: call<string>({ idempotent: true }),
-    /** The gossip port will send these bytes back when they arrive. */
+    /** Makes the gossip port echo these bytes when they arrive. */
     expectDatagram: call<Uint8Array>(),
     sendLoad: call<LoadRequest, LoadResult>(),
     echo: call<Uint8Array, Uint8Array>(),
-    /** Yields 0 when it listens on the topic, and the number of events after an event with the value `true`. */
+    /**
+     * Yields 0 when it has subscribed to the topic, and the number of events once an event with the value `true`
+     * arrives.
+     */
     countEvents: stream<string, number>(),
   },
 });
 
-/** A guest, or the `rpc` of a node. */
+/** Anything that can call the operations service: a guest, or the `rpc` of a node. */
 export interface OperationsCaller {
   invoke(service: string, method: string, input: unknown, options: OperationsTarget): Promise<unknown>;
 }
@@ -132,7 +138,7 @@ export interface OperationsTarget {
   readonly timeoutMs: number;
 }
 
-/** Calls a method of one node. */
+/** Calls a method of the operations service on one node. */
 export function operate<Name extends keyof OperationsMethods>(
   caller: OperationsCaller,
   target: OperationsTarget,

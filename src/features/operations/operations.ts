@@ -23,7 +23,10 @@ import type { VoterRow } from './node-voters.js';
 const wires = wiresOf(operationsContract);
 const manage = { right: ['manage', 'cluster'] } as const;
 
-/** What people and tools can ask to run a cluster. The addresses take names of members, and never the address of a server. */
+/**
+ * The operations for running a cluster, for the command line and the HTTP API. The HTTP routes take the names of
+ * members, and never connect to an arbitrary address.
+ */
 export const operations = [
   defineOperation({
     summary: 'check the machine, the clock and the replicas of a running node, and suggest fixes',
@@ -63,7 +66,7 @@ export const operations = [
       force: flag('--force', 'do not wait for replicas', toggle),
     }),
     run: async (work, { name, waitMs, force }) => {
-      // To the node, 0 means that it skips the check of the replicas.
+      // The node treats 0 as a request to skip the check of the replicas.
       if (waitMs === 0 && !force) throw new ClusterError('invalid-options', '--wait: give a time above 0, or --force');
       await (await import('./commands/drain-node.js')).drainNode(work, name, force ? 0 : waitMs);
     },
@@ -76,7 +79,7 @@ export const operations = [
       yes: flag('--yes', 'declare it lost; without this nothing changes', toggle),
     }),
     wire: wires.lose,
-    // The audit log takes only `true` as a yes.
+    // Accept only `true` as a yes, as the audit log does.
     relay: (asked, { call }) => call({ node: asked.node, yes: readField(asked, 'yes') === true }),
     http: 'POST /api/lose',
     audit: ['node', ['yes', 'declared lost', 'only asked']],
@@ -200,7 +203,10 @@ function lossToLines({ node, isLost, givesUp, unasked }: LossReport): readonly s
   ];
 }
 
-/** A backup has all data and all secrets. A user who manages resources can give itself the right to those anyway. */
+/**
+ * Authorizes a backup, which contains all data and all secrets. These permissions suffice, because a user who manages
+ * resources could grant themselves access to both anyway.
+ */
 function requireBackup(_input: object, caller: RightHolder): void {
   caller.require('manage', 'cluster');
   caller.require('manage', 'resources');
@@ -212,7 +218,7 @@ function requireBackup(_input: object, caller: RightHolder): void {
 
 const votersMs = 35_000;
 
-/** A change is not cancelled with its request, so that the audit log gets the result. */
+/** Adds or removes a voter. The change is not cancelled with its request, so that the audit log gets the result. */
 function changeVoters(
   { node }: OperationRequest,
   wire: (typeof wires)['addVoter' | 'removeVoter'],

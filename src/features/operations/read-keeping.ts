@@ -11,19 +11,25 @@ import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
 import { findMissingCopies } from './missing-copies.js';
 import { findDisagreement, findWeakPoints, type Keeping } from './weak-points.js';
 
-/** Nodes that start together have found each other after this time. */
+/** Time within which nodes that start together are expected to have found each other. */
 const settleMs = 30_000;
-/** The voters may only be away. A node that gets the option then could begin a second registry. */
+/**
+ * Logged if no registry is found. The voters may only be down, and giving a node the option `registry` could then start
+ * a second registry.
+ */
 const noRegistryText =
   'the option copies needs a registry, and this node has found none: start the voters, and check the seeds. Give the option registry only if the cluster has never had one';
 
-/** Lets `status` list the single points of failure of this node, and the replicas that its data lacks. */
+/** Lets `status` list the single points of failure of this node, and the replicas that its data is missing. */
 export function watchKeeping(node: FeatureHost): void {
   concernsOf(node).watch(() => findWeakPoints(readKeeping(node)));
   concernsOf(node).addCheck(() => findMissingCopies(readKeeping(node)), 'replicas');
 }
 
-/** Logs a wrong option `copies`, because `status` needs a registry. The node MUST run: before that it does not know its registry. */
+/**
+ * Logs a misconfigured option `copies`, because `status` cannot report it without a registry. The node MUST be running:
+ * before that, it does not know its registry.
+ */
 export function logWrongReplication(node: FeatureHost): void {
   if (copiesOptionOf(node) === undefined) return;
   const { clock, logger } = node.parts;

@@ -84,7 +84,10 @@ function listHealthyPeers(node: FeatureHost): readonly string[] {
   return peers.flatMap(({ name, isLeaving }) => (isLeaving || degraded.includes(name) ? [] : name));
 }
 
-/** A node that has started while all voters are away knows of none, but `copies` needs a registry. */
+/**
+ * Whether the node uses the embedded registry. A node that started while all voters were down knows of none, but the
+ * option `copies` implies a registry.
+ */
 function usesEmbeddedRegistry(node: FeatureHost): boolean {
   if (readField(readField(node.options, 'registry'), 'backend') !== undefined) return false;
   return node.api(registry).isPresent || copiesOptionOf(node) !== undefined;

@@ -9,14 +9,18 @@ export function findUnreplicated(leader: string, streams: readonly StreamInfo[])
     .map(describeUnreplicated);
 }
 
-/** Nodes of 0.2.0 send the same string, and `askCondition` recognizes their false reports by it. */
+/**
+ * Describes a stream without an in-sync replica. The wording must not change: nodes of 0.2.0 send the same string, and
+ * `askCondition` recognizes their false reports by it.
+ */
 export function describeUnreplicated({ name }: StreamInfo): string {
   return `stream ${name} lacks an in-sync replica`;
 }
 
 /**
- * The two in-sync replicas of each stream whose third one can still be made on one of the `healthy` nodes. Without one of the two, a single disk
- * would have the records, and a strict stream would give no receipts. The node that lags may stop, because that may be the way to repair it.
+ * The nodes that must not stop, because they are the only two in-sync replicas of a stream whose third can still be
+ * created on a `healthy` node. Without either, a single disk would have the records, and a strict stream would give no
+ * receipts. The lagging node may stop, because that may be the way to repair it.
  */
 export function findNeededReplicas(
   leader: string,

@@ -6,7 +6,7 @@ export const versionsCheck = 'versions in the cluster';
 
 const namesShown = 5;
 
-/** Names the version of this process. */
+/** Reports the version of this process. */
 export function describeVersion(): Finding {
   return {
     check: 'version',
@@ -15,14 +15,17 @@ export function describeVersion(): Finding {
   };
 }
 
-/** Warns if the nodes of a cluster run several versions, or several commits of one. It takes the instances of `nodeServiceName`. */
+/**
+ * Warns if the nodes of a cluster run several versions, or several commits of one version. `instances` are those of the
+ * service `nodeServiceName`.
+ */
 export function compareVersions(instances: readonly Pick<VersionSource, 'node' | 'tags'>[]): Finding {
   const groups = new Map<string, string[]>();
   for (const instance of instances) {
     const version = versionToText(readVersion(instance));
     groups.set(version, [...(groups.get(version) ?? []), instance.node]);
   }
-  // Sorted, so that all seeds give the same text, which is then printed once.
+  // Sorted, so that all seeds produce the same finding, which is then printed only once.
   const parts = [...groups].map(([version, names]) => `${version} on ${namesToText(names.toSorted())}`).toSorted();
   return warnUnless(
     groups.size <= 1,

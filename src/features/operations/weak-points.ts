@@ -6,52 +6,58 @@ import { awaitsStrict } from '../../state/streams/api/first-copy.js';
 import { hubCopyStreamStart } from '../files/api/hub-copy-streams.js';
 import type { RoleInfo } from '../../state/placement/api.js';
 
-/** A member with a data folder. */
+/** A member with a data directory. */
 export interface DataNode {
   readonly name: string;
-  /** The host of its address. */
+  /** The host in the member's address. */
   readonly machine: string;
   readonly zone?: string | undefined;
-  /** Its option `copies`. */
+  /** The member's option `copies`. */
   readonly copies: CopiesOption | undefined;
 }
 
 interface KeptStream {
   readonly name: string;
   readonly definition: StreamDefinition;
-  /** The nodes that have every confirmed record, with the leader. */
+  /** Number of nodes that have every confirmed record, including the leader. */
   readonly replicas: number;
-  /** Set if they are all in one zone. */
+  /** The zone of the replicas, if they are all in the same one. */
   readonly zone?: string | undefined;
 }
 
 type KeptRole = Pick<RoleInfo, 'role' | 'kept' | 'incomplete' | 'zone'>;
 
-/** How one node keeps its data. */
+/**
+ * How the data of one node is stored and replicated. The checks for single points of failure and for missing replicas
+ * read this snapshot.
+ */
 export interface Keeping {
   readonly self: string;
   readonly copies: CopiesOption | undefined;
-  /** This node too, if it has a folder. */
+  /** The members with a data directory, including this node if it has one. */
   readonly dataNodes: readonly DataNode[];
   readonly hasRegistry: boolean;
   /** All voters, if this node is one. */
   readonly voters: readonly string[];
-  /** The zone of each of them. */
+  /** The zone of each voter. */
   readonly voterZones?: readonly (string | undefined)[];
-  /** The streams whose leader this node is. */
+  /** The streams that this node leads. */
   readonly streams: readonly KeptStream[];
-  /** The streams whose last leader is no member. */
+  /** The streams whose last leader (`home`) is not a member. */
   readonly leaderless: readonly { readonly name: string; readonly home: string }[];
   readonly roles: readonly KeptRole[];
-  /** The rules and bridges of this node for which no acknowledgement waits, such as `rule cool`. */
+  /** The rules and bridges on this node that acknowledgements do not wait for, such as `rule cool`. */
   readonly unlisted: readonly string[];
 }
 
 const enableReplication = 'set `copies: 3` on three nodes';
-/** A queue keeps its one replica when `copies: 1` is only removed. */
+/** The remedy for the queue of a bridge. Merely removing `copies: 1` would leave the queue with its one replica. */
 const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: one`';
 
-/** What one failure can lose. Nodes that see the same thing give the same words, so that a reader can list it once. */
+/**
+ * Finds the single points of failure. Nodes that see the same problem use the same words, so that duplicates can be
+ * merged.
+ */
 export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
   return [
     ...judgeReplication(keeping),
@@ -65,7 +71,7 @@ export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
   ];
 }
 
-/** Names the nodes by their option `copies` if they disagree, as in `3 on a, b; not set on c`. */
+/** If the nodes disagree on the option `copies`, lists them by its value, as in `3 on a, b; not set on c`. */
 export function findDisagreement(nodes: readonly Pick<DataNode, 'name' | 'copies'>[]): string | undefined {
   const groups = ([3, 2, 1, undefined] as const).flatMap((value) => {
     const names = nodes.filter(({ copies }) => copies === value).map(({ name }) => name);
@@ -103,7 +109,10 @@ function judgeMachines({ dataNodes, streams, roles, copies }: Keeping): readonly
   return [{ subject, message: `the nodes with a data folder (${names}) run on one machine`, remedy }];
 }
 
-/** Data with one replica, and a cluster on one machine, are named for that already. */
+/**
+ * Finds data whose replicas are all in one zone. It skips data with one replica and a cluster on one machine, which
+ * other checks report.
+ */
 function judgeZones({ dataNodes, streams, roles, voterZones = [] }: Keeping): readonly WeakPoint[] {
   if (new Set(dataNodes.map(({ machine }) => machine)).size < 2) return [];
   const remedy = 'run nodes that can keep it in three zones, each with the tag `zone`';
@@ -201,7 +210,7 @@ const roleWords: ReadonlyMap<string, string> = new Map([
   ['$later', 'events of publishAt'],
 ]);
 
-/** What a person calls the keys of a role. */
+/** A user-facing description of the keys of a placement role. */
 export function describeRole(role: string): string {
   return (
     roleWords.get(role) ??

@@ -7,19 +7,25 @@ export interface Rollouts {
   /** All rollouts, sorted by name. */
   list(): Promise<readonly RolloutStatus[]>;
   status(name: string): Promise<RolloutStatus>;
-  /** One page of its devices, sorted by name across all pages. */
+  /** One page of a rollout's devices, sorted by name across all pages. */
   devices(name: string, query?: RolloutDeviceQuery): Promise<RolloutDevicePage>;
-  /** No order leaves after this has resolved. Devices that have one continue. Rejects with `conflict` if it has ended. */
+  /**
+   * Pauses a rollout: no order is sent after this has resolved. Devices that already have one continue. Rejects with
+   * `conflict` if the rollout has ended.
+   */
   pause(name: string): Promise<RolloutStatus>;
-  /** Goes on after a pause or a halt. A rollout that is done looks for new devices. Rejects with `conflict` if it was cancelled. */
+  /**
+   * Continues after a pause or a halt. A rollout that is done checks for new devices. Rejects with `conflict` if it was
+   * cancelled.
+   */
   resume(name: string): Promise<RolloutStatus>;
-  /** Like `pause`, but for good. */
+  /** Like `pause`, but permanent. */
   cancel(name: string): Promise<RolloutStatus>;
   /** Lets all failed devices, or one of them, wait for a new order. It does not end a pause or a halt. */
   retry(
     name: string,
     options?: {
-      /** Only this device. @defaultValue all failed devices */
+      /** Retries only this device. @defaultValue all failed devices */
       readonly device?: string;
     },
   ): Promise<RolloutStatus>;
@@ -33,34 +39,37 @@ export interface Rollouts {
   ): AsyncIterable<RolloutStatus>;
 }
 
-/** How far a rollout is. */
+/** The progress of a rollout. */
 export interface RolloutStatus {
   readonly name: string;
   readonly product: string;
   readonly file: string;
   readonly version: string;
   readonly state: RolloutState;
-  /** Why it has halted, or what it waits for. */
+  /** Why the rollout has halted, or what it is waiting for. */
   readonly reason?: string;
-  /** The present wave, from 1. */
+  /** The current wave, counted from 1. */
   readonly wave: number;
   readonly waves: number;
-  /** For each wave: the orders that it has capacity for with the present devices, and those that have left. A leader of an earlier release does not give it. */
+  /**
+   * For each wave, how many orders it allows with the current devices, and how many were sent. A leader of an earlier
+   * release omits it.
+   */
   readonly byWave?: readonly { readonly size: number; readonly ordered: number }[];
   readonly total: number;
   /** How many devices are in each state. */
   readonly devices: Readonly<Record<RolloutDeviceState, number>>;
   readonly startedMs: number;
-  /** The node that leads it. */
+  /** The node that leads the rollout. */
   readonly node: string;
 }
 
-/** Asks for one page of the devices of a rollout. */
+/** A query for one page of the devices of a rollout. */
 export interface RolloutDeviceQuery {
   readonly state?: RolloutDeviceState;
   /** From 1 to 500. @defaultValue 100 */
   readonly limit?: number;
-  /** `next` of the page before. */
+  /** The cursor `next` of the previous page. */
   readonly after?: string;
 }
 
@@ -69,11 +78,11 @@ export interface RolloutDevice {
   /** `product/id`. */
   readonly device: string;
   readonly state: RolloutDeviceState;
-  /** What it has reported last about its present state. */
+  /** The progress that the device last reported for its current state. */
   readonly percent?: number;
-  /** Why it has failed, or was skipped. */
+  /** Why the device has failed, or was skipped. */
   readonly reason?: string;
-  /** When it got its order, in milliseconds since 1970. */
+  /** When the device got its order, in milliseconds since 1970. */
   readonly orderedMs?: number;
 }
 

@@ -16,21 +16,21 @@ import type { DeviceFacts, SendOutcome, Sign } from './machine/device-signs.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 import { memberWires } from './wires.js';
 
-/** What the contact with the devices of a rollout needs. */
 export interface ContactDeps {
   readonly host: FeatureHost;
   readonly heard: HeardSigns;
   readonly count: (event: string) => void;
   readonly settings: () => RolloutSettings;
+  /** The name of a newer rollout that selects the device, if there is one. */
   readonly findSelecting: (info: DeviceInfo) => string | undefined;
   readonly onSign: (row: DeviceRow, sign: Sign) => void;
 }
 
 const [orderMs, questionMs] = [10_000, 3000];
-/** The clock of another node may be behind by this much. */
+/** How far the clock of another node may be behind. */
 const clockSlackMs = 5000;
 
-/** Says whether the filter of a rollout selects a device of its product. Labels count as they do in rights. */
+/** Whether the filter of a rollout selects a device of its product. Labels are matched as in permissions. */
 export function isSelected(
   { labels, devices }: RolloutSettings,
   info: Pick<DeviceInfo, 'device' | 'labels' | 'disabled'>,
@@ -44,7 +44,10 @@ export class DeviceContact {
   readonly dialect: FirmwareDialect;
   readonly #deps: ContactDeps;
   readonly #devices: Devices;
-  /** Only the reports of devices that have their turn come to this node. */
+  /**
+   * The subscriptions to the reports of the devices that are being checked or updated. Reports of other devices are not
+   * sent to this node.
+   */
   readonly #reports = new Map<DeviceRow, BusSubscription>();
 
   constructor(deps: ContactDeps) {
@@ -58,7 +61,7 @@ export class DeviceContact {
     return reported !== undefined && (reported === version || this.dialect.shortenVersion?.(reported) === version);
   }
 
-  /** Rejects if the directory does not answer. */
+  /** Collects the current state of a device. Rejects if the device directory does not respond. */
   async look(row: DeviceRow): Promise<DeviceFacts> {
     const settings = this.#deps.settings();
     const [info, values] = await Promise.all([this.#devices.get(row.device), this.#devices.read(row.device)]);
@@ -87,7 +90,7 @@ export class DeviceContact {
     };
   }
 
-  /** Never rejects. `mayGo` is asked again before each command. */
+  /** Sends an order to a device. `mayGo` is checked again before each command. Never rejects. */
   async send(device: string, order: FirmwareOrder, mayGo: () => boolean): Promise<SendOutcome> {
     const send = this.sender(device, orderMs);
     let isOrdered = false;
@@ -108,7 +111,7 @@ export class DeviceContact {
     return async (name, input) => readField(await this.#devices.command(device, name, input, { timeoutMs }), 'output');
   }
 
-  /** Stops following the devices whose turn is over. */
+  /** Unsubscribes from the devices that are no longer being checked or updated, or from all if `isEnd`. */
   sweep(isEnd = false): void {
     for (const [row, subscription] of this.#reports) {
       if (!isEnd && (isOpen(row) || row.work !== undefined)) continue;
@@ -117,7 +120,10 @@ export class DeviceContact {
     }
   }
 
-  /** A record without an entry may have been lost with a node, so only an entry or a removal is a proof. */
+  /**
+   * Why a device no longer belongs to the rollout, if that is certain. A record without a directory entry may have been
+   * lost with a node, so only an entry or a recorded removal counts as proof.
+   */
   async #findWhyLeft({ device, registered, disabled }: DeviceInfo, isOurs: boolean): Promise<string | undefined> {
     if (disabled === true) return 'it is disabled';
     if (!isOurs && (registered || this.#deps.settings().devices?.includes(device) === false)) {
@@ -143,7 +149,10 @@ export class DeviceContact {
     this.#reports.set(row, subscription);
   }
 
-  /** Many devices do not know the question, so a failure is no fault. The hub can lack the latest values of the devices of an edge. */
+  /**
+   * Requests the firmware version from a device. Many devices do not support the request, so a failure is not an error.
+   * A device of an edge is read directly, because the hub may not have its latest values.
+   */
   async #askVersion({ device, edge }: DeviceInfo): Promise<string | undefined> {
     const { protocol, property } = this.#deps.settings();
     const send = this.sender(device);
@@ -158,7 +167,10 @@ export class DeviceContact {
     }
   }
 
-  /** What this node has heard comes first. All nodes are asked about a device with an open order. */
+  /**
+   * Collects what nodes have received from a device, starting with this node. The other nodes are queried only if the
+   * device has an open order.
+   */
   async #recall(row: DeviceRow): Promise<{ readonly all: readonly Heard[]; readonly isPartial: boolean }> {
     const { host, heard } = this.#deps;
     const { device } = row;

@@ -8,7 +8,7 @@ import { files } from '../files/feature.js';
 import { createRolloutClient } from './rollout-client.js';
 import { rolloutsRef } from './rollouts-ref.js';
 
-/** Updates of firmware. It starts with the first document of the kind `rollout`. */
+/** Firmware updates. The feature starts with the first document of the kind `rollout`. */
 export const rollouts = defineFeature({
   ...rolloutsRef,
   uses: [registry, resources, devices, files],

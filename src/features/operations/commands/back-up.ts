@@ -7,13 +7,13 @@ import type { GuestWork } from '../../../host/commands/command.js';
 import { listNames } from '../../../host/concerns.js';
 
 const lookEveryMs = 250;
-/** Events of this time before the backup may still have been on their way to a stream. */
+/** Time before the backup in which events may still have been in flight to a stream. */
 const inFlightMs = 1000;
 
-/** The answers of the members by name. */
+/** The condition of each member, by name. */
 type Conditions = ReadonlyMap<string, NodeCondition>;
 
-/** `scalebus backup`. */
+/** Implements `scalebus backup`. */
 export async function backUp(work: GuestWork, folder: string): Promise<void> {
   const { guest, print, timeoutMs } = work;
   const conditions = await waitForMembers(work);
@@ -25,7 +25,7 @@ export async function backUp(work: GuestWork, folder: string): Promise<void> {
   for (const [node, bytes] of await writeBackup(folder, { caller: guest, nodes, timeoutMs }, facts)) {
     print({ node, bytes }, `copied ${node}: ${bytes} bytes`);
   }
-  // The folder stays, because a copy of what is left is most needed during an outage.
+  // The incomplete backup is not deleted, because a copy of what is left is most needed during an outage.
   if (lacks.length > 0) {
     const todo =
       majority === undefined
@@ -36,16 +36,19 @@ export async function backUp(work: GuestWork, folder: string): Promise<void> {
   }
 }
 
-/** Names the voters that are down. Without their majority, the backup may lack committed writes, and its registry would elect no leader. */
+/**
+ * Describes the voters that are down, if the rest are no majority. The backup may then be missing committed writes, and
+ * its registry could not elect a leader. A missing minority only causes a note.
+ */
 async function findMissingMajority(
   { guest, terminal }: GuestWork,
   conditions: Conditions,
 ): Promise<string | undefined> {
   const all = [...conditions.values()];
-  // Such a release does not say whether it votes.
+  // An earlier release does not report whether it is a voter.
   if (all.some(({ storage, voters }) => storage !== 'none' && voters === undefined)) return undefined;
   const lists = all.map(({ voters = [] }) => voters).filter((list) => list.length > 0);
-  // A removed voter may still have an earlier list.
+  // A removed voter may still report an outdated list, so use the list on which the largest share of its voters agrees.
   const count = (list: readonly string[]): number => lists.filter((other) => other.join() === list.join()).length;
   const [voters] = lists.toSorted((left, right) => count(right) / right.length - count(left) / left.length);
   if (voters === undefined) {
@@ -54,7 +57,7 @@ async function findMissingMajority(
   const missing = voters.length - count(voters);
   if (missing <= 0) return undefined;
   const voting = (await guest.members()).filter(({ name }) => conditions.get(name)?.voters?.join() === voters.join());
-  // The list may have host names, which say nothing about the addresses of the members.
+  // The list may contain host names, which cannot be matched with the addresses of the members.
   const unseen = voters.filter((voter) => !voting.some(({ address }) => address === voter));
   const lack = `${missing} of ${voters.length} voters (${unseen.length > missing ? 'among ' : ''}${unseen.join(', ')})`;
   if (2 * missing >= voters.length) return lack;
@@ -83,11 +86,14 @@ function findNodesWithData(work: GuestWork, conditions: Conditions): readonly st
   return nodes.toSorted();
 }
 
-/** Gossip names a new member before there is a link to it, a busy member can be suspect for a moment, and a failover takes some seconds. */
+/**
+ * Polls until all members respond and no data waits for an absent node, or until the timeout. Gossip announces a new
+ * member before there is a link to it, a busy member can be suspect briefly, and a failover takes some seconds.
+ */
 async function waitForMembers(work: GuestWork): Promise<Conditions> {
   const { guest, terminal, pause, timeoutMs } = work;
   const untilMs = terminal.clock.now() + timeoutMs;
-  // A member that goes during the wait stays in here, so that the backup does not silently lack it.
+  // A member that leaves during the wait stays in this map, so that the backup does not silently omit it.
   const statuses = new Map<string, string>();
   for (;;) {
     for (const name of statuses.keys()) statuses.set(name, 'gone');
@@ -119,7 +125,7 @@ async function askMembers(
       conditions.set(node, await operate(guest, { node, timeoutMs, ...singleAttempt }, 'condition', undefined));
     } catch (error) {
       const { code, message } = ClusterError.from(error, 'internal');
-      // The services of a node that stops, hangs or starts again stay known for a while.
+      // The services of a node that is stopping, hanging or restarting stay listed for a while.
       if (!isTransient(error) && code !== 'not-found') throw error;
       return lackError(node, `it does not answer: ${withoutCode(message)}`, error);
     }

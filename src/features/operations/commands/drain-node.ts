@@ -14,7 +14,7 @@ const askEveryMs = 100;
 const checkEveryMs = 500;
 const settleMs = 5000;
 
-/** `scalebus drain`: ends when the node has left the cluster. */
+/** Implements `scalebus drain`. Resolves when the node has left the cluster. */
 export async function drainNode(work: GuestWork, name: string, waitMs: number): Promise<void> {
   const { guest, print } = work;
   const member = (await guest.members()).find((one) => one.name === name);
@@ -33,7 +33,10 @@ export async function drainNode(work: GuestWork, name: string, waitMs: number): 
   if (guest.host.name !== name) await warnIfUnsettled(work, name);
 }
 
-/** A node also stops if its handover has not ended in time. Only the others can tell afterwards. */
+/**
+ * Warns if the drain has left data without replicas. A node stops even if its handover has timed out, and only the
+ * other nodes can show that afterwards.
+ */
 async function warnIfUnsettled({ guest, pause, terminal }: GuestWork, name: string): Promise<void> {
   const advice = 'keep its data directory, and stop no other node until you have checked scalebus status';
   try {
@@ -45,7 +48,7 @@ async function warnIfUnsettled({ guest, pause, terminal }: GuestWork, name: stri
     if (unsettled.length === 0) return;
     terminal.note(`${name} has stopped, but ${obstaclesToText({ unsettled, rivals: [] })}: ${advice}`);
   } catch (error) {
-    // For a node of 0.2.0 the check lists streams, which not every login may do.
+    // For a node of 0.2.0, the check lists the streams, which not every login is allowed to do.
     if (readField(error, 'code') === 'unauthorized') return;
     terminal.note(`${name} has stopped, but the other nodes could not be checked (${errorText(error)}): ${advice}`);
   }
@@ -53,19 +56,22 @@ async function warnIfUnsettled({ guest, pause, terminal }: GuestWork, name: stri
 
 async function findUnsettled(guest: GuestNode, drained: string): Promise<readonly string[]> {
   const [members, instances] = await Promise.all([guest.members(), guest.instances(operationsContract.name)]);
-  // It has been started again, so slots are moving back to it.
+  // The node has been started again, so slots are moving back to it.
   if (members.some(({ name }) => name === drained)) return [];
   const others = instances.filter(({ node }) => node !== drained);
   const conditions = await Promise.all(
     others.map(async ({ node }) => [node, await askCondition(guest, node)] as const),
   );
   const storing = conditions.filter(([, { storage }]) => storage !== 'none');
-  // A single node lacks replicas after the best handover.
+  // A single remaining node has no replicas, however well the handover went.
   if (storing.length < 2) return [];
   return storing.flatMap(([node, { unsettled }]) => unsettled.map((text) => `on ${node} ${text}`));
 }
 
-/** Gossip tells of a new member before its link has brought its services. */
+/**
+ * Waits until the node offers the operations service. Gossip announces a new member before its link has delivered its
+ * services.
+ */
 async function awaitService({ guest, pause, timeoutMs }: GuestWork, name: string): Promise<void> {
   for (let waitedMs = 0; ; waitedMs += askEveryMs) {
     if ((await guest.instances(operationsContract.name)).some(({ node }) => node === name)) return;
@@ -86,7 +92,7 @@ async function requestDrain(work: GuestWork, name: string, waitMs: number): Prom
   await operate(work.guest, { node: name, timeoutMs: request.waitMs + work.timeoutMs }, 'drain', request);
 }
 
-/** Settles like `drained`. Until then it says what the node waits for, whenever that changes. */
+/** Settles like `drained`. Until then, it prints what the node is waiting for whenever that changes. */
 async function explainWait({ guest, terminal }: GuestWork, name: string, drained: Promise<void>): Promise<void> {
   const clock = new NodeClock();
   let said = '';
@@ -103,7 +109,7 @@ async function explainWait({ guest, terminal }: GuestWork, name: string, drained
 async function describeWait(guest: GuestNode, name: string): Promise<string> {
   const [members, instances] = await Promise.all([guest.members(), guest.instances(operationsContract.name)]);
   const { unsettled, rivals } = await findDrainObstacles(guest, name, members, instances);
-  // The nodes answer in any order.
+  // Sort the reasons, because the nodes respond in any order.
   const reasons = obstaclesToText({ unsettled: unsettled.toSorted(), rivals: rivals.toSorted() });
   return reasons === '' ? '' : `because ${reasons}`;
 }
@@ -112,7 +118,7 @@ async function isMember(guest: GuestNode, { name, epoch }: MemberView): Promise<
   try {
     return (await guest.members()).some((one) => one.name === name && one.epoch === epoch);
   } catch (error) {
-    // A node refuses its own guests when it has handed everything over.
+    // A node rejects its own guests once it has handed everything over.
     if (guest.host.name === name && readField(error, 'code') !== 'deadline-exceeded') return false;
     throw error;
   }

@@ -1,4 +1,4 @@
-/** For nodes of release 0.2.0, whose own checks for a drain never pass in a cluster with partitions. */
+/** Drains nodes of release 0.2.0, whose own checks never pass in a cluster with partitioned streams. */
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { askCondition } from '../legacy-condition.js';
@@ -6,7 +6,10 @@ import type { GuestWork } from '../../../host/commands/command.js';
 
 const checkEveryMs = 500;
 
-/** A busy node is asked again. With a login that may not list streams, the node makes its own checks. */
+/**
+ * Whether this command has to run the checks of the drain for the node. A busy node is retried. If the login may not
+ * list streams, the node runs its own checks.
+ */
 export async function misjudgesPartitions(
   { guest, pause }: GuestWork,
   name: string,
@@ -23,14 +26,14 @@ export async function misjudgesPartitions(
   }
 }
 
-/** Makes the checks of a drain in place of the node. `describeWait` gives an empty string when it may stop. */
+/** Runs the checks of a drain on behalf of the node. `describeWait` returns an empty string when the node may stop. */
 export async function awaitSafeStop(
   { pause, terminal }: GuestWork,
   name: string,
   leftMs: () => number,
   describeWait: () => Promise<string>,
 ): Promise<void> {
-  // Only a node can claim the next turn, so two such commands could pass their checks at the same moment.
+  // Only a node can announce that it stops next, so two such commands could pass their checks at the same moment.
   terminal.note(`${name} runs 0.2.0, so this command checks the partitions for it: start no other drain meanwhile`);
   for (let reasons = await describeWait(); reasons !== ''; reasons = await describeWait()) {
     if (leftMs() <= 0) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);

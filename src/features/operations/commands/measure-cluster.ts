@@ -5,7 +5,7 @@ import { type LoadRequest, type LoadResult, operate, operationsContract } from '
 import type { GuestWork } from '../../../host/commands/command.js';
 import { readSecretPairs } from '../../../host/commands/read-pairs.js';
 
-/** `scalebus bench`: measures each kind of work with one message at a time, and with many. */
+/** Implements `scalebus bench`. It measures each kind of work with one message in flight, and with many. */
 export async function measureCluster(
   work: GuestWork,
   targets: { readonly to?: string; readonly mqtt?: string },

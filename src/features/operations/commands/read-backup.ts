@@ -6,7 +6,7 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { type BackupFacts, factsFile, sumsFile, writeHashed } from '../backup-folder.js';
 import { isDataPath } from '../copy-cluster.js';
 
-/** A file of a data folder in a backup. */
+/** A file of a node's data directory in a backup. */
 export interface SavedFile {
   readonly node: string;
   readonly path: string;
@@ -14,13 +14,15 @@ export interface SavedFile {
 
 /** A backup whose list of files is complete. */
 export interface Backup extends BackupFacts {
-  /** Sorted. */
+  /** The names of the nodes, sorted. */
   readonly nodes: readonly string[];
-  /** Checks each file against its checksum, and copies those that get a place. Rejects with `damaged`. */
+  /**
+   * Verifies the checksum of each file, and copies those for which `findPlace` returns a path. Rejects with `damaged`.
+   */
   copy(findPlace: (file: SavedFile) => string | undefined): Promise<void>;
 }
 
-/** Opens a backup of any release, and never changes it. Rejects with `invalid-options`, `damaged` or `incompatible`. */
+/** Opens a backup of any release read-only. Rejects with `invalid-options`, `damaged` or `incompatible`. */
 export async function readBackup(root: string, signal: AbortSignal): Promise<Backup> {
   const sums = await readSums(root);
   async function* read(name: string): AsyncGenerator<Uint8Array> {
@@ -45,7 +47,7 @@ export async function readBackup(root: string, signal: AbortSignal): Promise<Bac
   };
 }
 
-/** Only paths that the folder really has are accepted, so none leads out of it. */
+/** Reads the checksums by path. Only paths of files that exist in the backup are accepted, so none can escape it. */
 async function readSums(root: string): Promise<ReadonlyMap<string, string>> {
   if (!existsSync(join(root, sumsFile))) {
     throw new ClusterError(
@@ -61,7 +63,7 @@ async function readSums(root: string): Promise<ReadonlyMap<string, string>> {
   );
   const missing = [...sums.keys()].find((name) => !names.has(name));
   if (missing !== undefined) throw damage(`${JSON.stringify(missing)} is missing`);
-  // The list may have lost its end, or a node has run in the backup itself.
+  // An unlisted segment means that the list is truncated, or that a node has been run on the backup itself.
   const unlisted = [...names].find((name) => name.endsWith('.segment') && isDataPath(name) && !sums.has(name));
   if (unlisted !== undefined) throw damage(`${unlisted} has no checksum`);
   return sums;

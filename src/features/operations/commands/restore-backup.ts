@@ -36,12 +36,18 @@ interface Prepared {
 
 type Folders = ReadonlyMap<string, DataFolder>;
 
-/** Not the default port, so that the copy can run beside a node of its original, and no command reaches it by accident. */
+/**
+ * The address of a `--single` restore. It is not the default port, so that the copy can run next to an original node,
+ * and no command reaches it by accident.
+ */
 const singleAddress = '127.0.0.1:7900';
-/** Opening a folder writes to it, so a check opens a copy of these files. */
+/**
+ * The files that the check of a backup opens. It works on a copy of them, because opening a data directory writes to
+ * it.
+ */
 const checkedFiles = /^(?:scalebus\.json$|logs\/(?:%24state|registry-\d+)\/)/;
 
-/** `scalebus restore`. */
+/** Implements `scalebus restore`. */
 export async function restoreBackup(work: Work, request: RestoreRequest): Promise<void> {
   const { folder, voter = [], single } = request;
   if (single && voter.length > 0) throw new ClusterError('invalid-options', 'give only one of --single and --voter');
@@ -87,7 +93,10 @@ async function restoreCluster(
   ]);
 }
 
-/** Strict data needs two replicas, and no folder of a larger cluster has everything. So each folder gets a process, and none is converted. */
+/**
+ * Restores a backup as an isolated cluster on this machine. Strict data needs two replicas, and no single directory of
+ * a larger cluster has all data. So each directory gets its own process, and none is converted.
+ */
 async function restoreSingle({ print, terminal }: Work, backup: Backup, folder: string): Promise<void> {
   const { nodes } = backup;
   const label = await writeNewFolder(folder, async (draft) => {
@@ -107,7 +116,8 @@ async function restoreSingle({ print, terminal }: Work, backup: Backup, folder: 
       'data: data',
       `processes: ${nodes.length}`,
       ...(prepared.hasSinks ? [`copies: ${Math.min(nodes.length, 3)}`] : []),
-      // Only a broker reads sessions and retained messages. Without a login, every user of the machine could.
+      // Only a broker can read sessions and retained messages. It requires a login, or every user of the machine could
+      // read them.
       ...(prepared.brokerSlots === undefined
         ? []
         : [
@@ -128,7 +138,10 @@ async function restoreSingle({ print, terminal }: Work, backup: Backup, folder: 
   ]);
 }
 
-/** Copies the folders, and makes them another cluster. Without `wanted`, the voters keep their addresses. */
+/**
+ * Copies the data directories, and turns them into a separate cluster. If `wanted` is empty, the voters keep their
+ * addresses.
+ */
 async function prepare(
   backup: Backup,
   placeOf: (node: string) => string,
