@@ -6,34 +6,45 @@ import type { FirmwareProtocol } from './machine/rollout-head.js';
 /** Sends a command to one device, and resolves with its output. */
 export type SendCommand = (name: string, input?: unknown) => Promise<unknown>;
 
-/** An update in the commands, events and properties that a protocol has. */
+/** Maps a firmware update to the commands, events and properties of one device protocol. */
 export interface FirmwareDialect {
-  /** Its devices fetch the file only by HTTP. Longer addresses do not fit. */
+  /**
+   * Maximum length of the download URL. It is set only for protocols whose devices can download the file only over
+   * HTTP.
+   */
   readonly urlLengthMax?: number;
-  /** Commands that come before the order and start nothing. */
+  /** Sends the commands that must precede the update order. They do not start the update. */
   prepare?(send: SendCommand, order: FirmwareOrder): Promise<void>;
   order(send: SendCommand, order: FirmwareOrder): Promise<unknown>;
-  /** What the data of each event means, by its name. */
+  /** Parsers for the data of firmware events, by event name. */
   readonly events: Readonly<Record<string, (data: unknown) => Sign>>;
-  /** For devices that tell their progress in a property. */
+  /**
+   * The reported property that carries the update progress, and its parser. Only some protocols report progress this
+   * way.
+   */
   readonly progress?: { readonly property: string; read(properties: unknown): Progress | undefined };
-  /** For devices whose version is not among their latest values. */
+  /** Queries a device for its firmware version, in protocols where the version is not among the latest values. */
   askVersion?(send: SendCommand): Promise<unknown>;
-  /** A device asks for its order by this event. */
+  /** The event with which a device requests its order, and the function that sends the reply. */
   readonly pull?: {
     readonly event: string;
     answer(send: SendCommand, data: unknown, order: FirmwareOrder): Promise<unknown>;
   };
-  /** Its devices forget their order at each write, so desired values wait for the end of an update. */
+  /**
+   * True if a property write makes the device discard its order. Desired values are then held back until the update
+   * ends.
+   */
   readonly forgetsOrderAtWrite?: boolean;
   readonly habits?: DeviceHabits;
-  /** The reported version in the form in which people write it. */
+  /** Reduces a reported version to the form that users write in the rollout document. */
   shortenVersion?(reported: string): string;
 }
 
 const textLengthMax = 200;
 
-/** A text or a number of a device, as a short text. */
+/**
+ * Converts a non-empty string or a number from a device to a string of limited length. Other values give `undefined`.
+ */
 export function findText(value: unknown): string | undefined {
   if (typeof value === 'number') return String(value);
   return typeof value === 'string' && value !== '' ? value.slice(0, textLengthMax) : undefined;
@@ -87,7 +98,7 @@ const jetlinks: FirmwareDialect = {
   },
 };
 
-/** Devices write a boolean with or without quotes. */
+/** Like `textAt`, but also accepts a boolean, because devices send booleans with or without quotes. */
 function textOf(data: unknown, name: string): string | undefined {
   const value = readField(data, name);
   return typeof value === 'boolean' ? String(value) : findText(value);
@@ -127,7 +138,7 @@ const tasmota: FirmwareDialect = {
   urlLengthMax: 150,
   prepare: async (send, { url }) => {
     if (readField(await send('OtaUrl', url), 'OtaUrl') === url) return;
-    // `Upgrade` would install what the earlier address has.
+    // Without this error, `Upgrade` would install the file at the previous URL.
     throw new ClusterError('rejected', 'it has not kept the address of the file', { details: { reason: 'refused' } });
   },
   order: (send) => send('Upgrade', 1),
@@ -142,7 +153,8 @@ const tasmota: FirmwareDialect = {
     },
   },
   askVersion: async (send) => readField(readField(await send('Status', 2), 'StatusFWR'), 'Version'),
-  // The builds `minimal` and `safeboot` run only in the middle of an update.
+  // The builds `minimal` and `safeboot` run only in the middle of an update. Their suffix stays, so they never match
+  // the target version.
   shortenVersion: (reported) => (/minimal|safeboot/.test(reported) ? reported : reported.replace(/\(.*$/s, '')),
 };
 
@@ -158,7 +170,7 @@ const shelly: FirmwareDialect = {
   askVersion: async (send) => readField(await send('Shelly.GetDeviceInfo', {}), 'ver'),
 };
 
-/** The dialect of each value of the field `protocol`. */
+/** The implementation for each value of the rollout's `protocol` field. */
 export const dialects: Readonly<Record<FirmwareProtocol, FirmwareDialect>> = {
   json,
   jetlinks,

@@ -5,7 +5,10 @@ import type { DeviceServices } from '../devices/api/device-services.js';
 import { rolloutsRef } from './rollouts-ref.js';
 import { leaderWaitMs, memberWires } from './wires.js';
 
-/** Answers devices on any node. The leader is asked only about products that have a rollout. */
+/**
+ * Lets any node serve a device's request for its update order. The leader is called only for products that have a
+ * rollout.
+ */
 export function extend(host: FeatureHost): Pick<DeviceServices, 'firmware'> {
   return {
     firmware: async (device) => {

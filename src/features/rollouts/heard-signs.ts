@@ -11,17 +11,20 @@ import { dialects, findText } from './firmware-dialects.js';
 import type { NotedProgress, Progress, Sign } from './machine/device-signs.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 
-/** The last things that a device has said. */
+/** The latest firmware version and progress that this node has received from one device. */
 export interface Heard {
   readonly version?: string | undefined;
   readonly progress?: NotedProgress | undefined;
-  /** The last progress that was acknowledged. It is apart from `progress`, because it can arrive after a later event. */
+  /**
+   * The last progress that another node stored here before acknowledging it. It is separate from `progress`, because it
+   * can arrive after a later event.
+   */
   readonly kept?: NotedProgress | undefined;
-  /** The last report of a wanted version that has arrived at this node. */
+  /** The last property report with the target version of a rollout that this node has received. */
   readonly reported?: { readonly version: string; readonly atMs: number } | undefined;
 }
 
-/** An event of a device about its firmware. */
+/** A firmware event of a device, with its parsed status. */
 export interface SignEvent {
   readonly device: string;
   readonly name: string;
@@ -37,13 +40,16 @@ interface Source {
 const [devicesMax, tenantDevicesMax] = [20_000, 2000];
 
 /**
- * Every node notes the firmware events of all devices, so the next leader knows what they have said while nobody led. It also notes the new version in
- * the reports of its own devices, because the directory can lose latest values with a node.
+ * Caches the latest firmware status of each device.
+ *
+ * Every node records the firmware events of all devices, so that the next leader learns what they reported while there
+ * was no leader. A node also records when one of its own devices reports the target version, because the directory can
+ * lose latest values when a node fails.
  */
 export class HeardSigns {
   readonly #node: HostNode;
   readonly #sources = new Map<string, Source>();
-  /** By tenant, so that none pushes out the devices of another. */
+  /** One bounded cache per tenant, so that a tenant cannot evict the devices of another. */
   readonly #heard = new Map<string | undefined, BoundedMap<string, Heard>>();
 
   constructor(node: HostNode) {
@@ -54,12 +60,12 @@ export class HeardSigns {
     return this.#heard.get(findTenant(device))?.get(device) ?? {};
   }
 
-  /** See `ProgressTracker`. */
+  /** Stores progress for the `ProgressTracker` of another node, which is about to acknowledge it. */
   keep(device: string, progress: Progress): void {
     this.#note(device, { kept: structuredClone({ ...progress, atMs: this.#node.parts.clock.wallMs() }) });
   }
 
-  /** Notes the events of a product until all its listeners have gone. */
+  /** Records the firmware events of the rollout's product until its last listener is removed. */
   listen(settings: RolloutSettings, listener: (event: SignEvent) => void = () => undefined): Unlisten {
     const key = JSON.stringify([settings.protocol, settings.product, settings.property, settings.version]);
     const source = this.#sources.get(key) ?? this.#open(settings);
@@ -84,7 +90,7 @@ export class HeardSigns {
         const data = readField(event.value, 'data');
         const sign = read(data);
         const progress = sign.progress && { ...sign.progress, atMs: parts.clock.wallMs() };
-        // A part of a long text would keep all of it alive.
+        // Clone the strings, because in V8 a substring retains the whole original string.
         this.#note(device, structuredClone(withoutUndefined({ version: sign.version, progress })));
         listeners.tell({ device, name, data, sign });
       }),
@@ -106,7 +112,10 @@ export class HeardSigns {
   }
 }
 
-/** The devices of an edge with a prefix have it before their topics and their ids. */
+/**
+ * Topic patterns for one message type of a product. If an edge has a prefix, the topics and ids of its devices begin
+ * with it.
+ */
 function toPatterns(product: string, message: string): readonly string[] {
   const tenant = findTenant(product);
   const roots = tenant === undefined ? ['', '/{edge}'] : [busRootOf(tenant)];

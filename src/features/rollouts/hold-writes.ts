@@ -8,7 +8,10 @@ import { memberWires } from './wires.js';
 
 const timeoutMs = 5000;
 
-/** Takes all rollouts of the cluster, and lets desired values wait during the updates that a write would break. */
+/**
+ * Holds back the desired values of a device while it runs an update that a write would abort. `documents` are all
+ * rollouts of the cluster.
+ */
 export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSettings>): void {
   const concerned = [...documents].filter(({ protocol }) => dialects[protocol].forgetsOrderAtWrite === true);
   const products = new Set(concerned.map(({ product }) => product));
@@ -17,7 +20,7 @@ export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSetting
     try {
       return await ask(host.rpc, memberWires.isUpdating, { device }, { node: host.name, timeoutMs });
     } catch (error) {
-      // Desired state must work without a leader of the rollouts, and a leader of release 98126cf8 lacks the method.
+      // Desired state must work without a rollout leader, and a leader of release 98126cf8 does not have this method.
       host.parts.logger.debug('it is unknown whether a device updates, so it gets its desired values', {
         device,
         error,

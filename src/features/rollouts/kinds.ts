@@ -4,11 +4,12 @@ import { rolloutResource } from './options.js';
 import { documentToSettings } from './rollout-settings.js';
 import { rolloutsRef } from './rollouts-ref.js';
 
-/** The kind `rollout`. Every node takes the document, and the leader runs it. */
+/** The resource kind `rollout`. Every node loads the document, and the leader runs it. */
 export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
   const rollout: ResourceKind = {
     check: (document) => void documentToSettings(document),
-    // The devices report their versions, so a restored rollout finds out again which of them are done.
+    // Only the progress is lost. Devices report their versions, so a restored rollout rediscovers which of them are
+    // done.
     findLoss: ({ after }) => (after === undefined ? { texts: ['its progress'] } : undefined),
     start: async (first) => {
       const rollouts = await host.use(rolloutsRef);
@@ -17,7 +18,7 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
       update(first);
       return {
         update,
-        // A tenant sees no warnings, so its rollout tells as a resource.
+        // Tenants cannot see health warnings, so their rollouts report problems in the resource status.
         trouble: () => (first.tenant === undefined ? undefined : rollouts.findTrouble(first.name)),
         stop: (reason) => (reason === 'node-stops' ? undefined : rollouts.setDocument(first.name, undefined)),
       };
@@ -26,7 +27,7 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
   return { rollout };
 }
 
-/** What is known about the kind `rollout` without a node. */
+/** The fields and validation of the kind `rollout`, for use without a node. */
 export const documentKinds: Record<string, DocumentKind> = {
   rollout: { fields: rolloutResource, check: (document) => void documentToSettings(document) },
 };

@@ -12,11 +12,17 @@ import { countWaves, type RolloutSettings } from './machine/rollout-head.js';
 import type { RolloutLeader } from './rollout-leader.js';
 import type { AboutRollout, InScope } from './wires.js';
 
-/** What the leader answers to people and tools. A caller gets only the rollouts whose whole filter lies within its devices. */
+/**
+ * Handles the queries and control requests of users on the leader. A caller sees a rollout only if its whole filter is
+ * within the caller's device scope.
+ */
 export class LeaderAnswers {
   readonly #host: FeatureHost;
   readonly #leader: RolloutLeader;
-  /** Each visit of all rows takes its slices of a turn, so many of them must not run side by side. */
+  /**
+   * Serializes the scans of all rows. Each scan takes its own time slices, so concurrent scans would add up and block
+   * the event loop.
+   */
   readonly #inTurn = createSerializer();
 
   constructor(host: FeatureHost, leader: RolloutLeader) {
@@ -87,7 +93,10 @@ export class LeaderAnswers {
     return this.#inTurn(() => visitInTurns(this.#host.parts.clock, machine.rows.all, visit));
   }
 
-  /** A row stays when its device gets other labels, or the document another filter. */
+  /**
+   * Removes the rows outside the caller's scope. Such rows exist because a row stays when the labels of its device or
+   * the filter of the rollout change.
+   */
   async #keepInScope(rows: readonly DeviceRow[], { scope }: InScope): Promise<readonly DeviceRow[]> {
     const isNamed = ({ device }: DeviceRow): boolean =>
       scope?.some((selector) => selects(selector, device, {})) ?? true;
@@ -133,7 +142,7 @@ export class LeaderAnswers {
 }
 
 function covers(scope: InScope['scope'], { product, labels, devices }: RolloutSettings): boolean {
-  // No device has an empty id, so only a selector for many devices can name it.
+  // No device has an empty id, so only a selector for many devices can match `product/`.
   const names = devices ?? [`${product}/`];
   return (
     scope === undefined ||

@@ -24,43 +24,61 @@ import type { RolloutChanges } from './rollout-store.js';
 import { SignedFirmware } from './signed-firmware.js';
 import type { TenantPhase } from '../../cluster/access/tenant.js';
 
-/** What a rollout gets from the leader. */
+/** The services of the `RolloutLeader` that the driver of one rollout uses. */
 export interface LedDeps {
   readonly host: FeatureHost;
   readonly files: Pick<Files, 'sign'>;
   readonly heard: HeardSigns;
   readonly count: (event: string) => void;
   readonly isLeading: () => boolean;
-  /** Asks for the next step. */
+  /** Makes the leader run its next step soon. */
   readonly wake: () => void;
   /** Calls the listener after each step. */
   readonly onStep: (listener: () => void) => Unlisten;
-  /** Resolves when all that is decided now is stored. */
+  /** Resolves when all decisions made so far are stored in the registry. */
   readonly stored: () => Promise<void>;
   readonly findNewer: (rollout: LedRollout, device: string) => string | undefined;
-  /** The name of a newer rollout whose filter has the device. One that is done has no row for a new device. */
+  /**
+   * Returns the name of a newer rollout whose filter selects the device. `findNewer` is not enough, because a finished
+   * rollout has no row for a new device.
+   */
   readonly findSelecting: (rollout: LedRollout, info: DeviceInfo) => string | undefined;
   readonly isBusy: (rollout: LedRollout, device: string) => boolean;
   readonly countEarlier: (rollout: LedRollout) => number;
 }
 
-/** The longest time that a question of a device waits for a look or an order that is on its way. */
+/** Maximum time that a device's request for its order waits for a check or an order that is in flight. */
 const askWaitMs = 2000;
 
-/** Drives the machine of one rollout on the leading node. */
+/**
+ * Drives the `RolloutMachine` of one rollout on the leader node, and does all of its I/O.
+ *
+ * `RolloutLeader` creates one instance per rollout, restores the stored rows, and calls `start`. In each of its steps
+ * it calls `step`, stores the result of `takeChanges`, and only then calls `send` for each order. Between steps it
+ * calls `list` when `isListDue`, to reconcile the rows with the device directory. Connection changes and firmware
+ * events arrive from the bus and go directly to the machine.
+ *
+ * The state of the rollout is in the machine. Every check that the machine requests ends with `onLook`, and every order
+ * with `onSent`, also after a failure. An order is sent only while this node is the leader. While the rollout's tenant
+ * is suspended or being removed, `step` starts no checks and extends the deadlines.
+ */
 export class LedRollout {
   readonly machine: RolloutMachine;
-  /** What its rows count for the limit of all rollouts. */
+  /** Sum of `weightOf` over the rows. It counts against `rolloutLimits`. */
   weight = 0;
-  /** The last list had no capacity for all devices. */
+  /** True if the last listing omitted devices because the capacity limit was reached. */
   isFull = false;
   readonly #deps: LedDeps;
   readonly #contact: DeviceContact;
   readonly #firmware: SignedFirmware;
   readonly #stops: Unlisten[] = [];
+  /** The head that was last loaded or passed on for storing. Heads are immutable, so another object means a change. */
   #storedHead: RolloutHead | undefined;
+  /** Returns the UTC offset of the rollout's time zone at a given time. */
   #offsets: (timeMs: number) => number;
+  /** Monotonic time at which the last listing ended, or `-Infinity` if the current settings have not been listed. */
   #listedAt = -Infinity;
+  /** True if the selected devices may have changed since the last listing began. */
   #isListStale = false;
   #isStopped = false;
 
@@ -90,7 +108,7 @@ export class LedRollout {
     return this.machine.head.settings;
   }
 
-  /** It may still give orders. */
+  /** True while the rollout may still issue orders, now or after a resume. */
   get isAlive(): boolean {
     return ['running', 'paused', 'halted'].includes(this.machine.head.state);
   }
@@ -100,7 +118,9 @@ export class LedRollout {
     return tenant === undefined ? undefined : this.#deps.host.parts.access.findTenant(tenant)?.phase;
   }
 
-  /** A list of many devices is costly, so it is read less often. */
+  /**
+   * True if the devices should be listed again. Listing is expensive, so the interval grows with the number of devices.
+   */
   get isListDue(): boolean {
     const { rows, isThrough } = this.machine;
     const isSoon = this.#isListStale || isThrough;
@@ -147,7 +167,7 @@ export class LedRollout {
     this.#contact.sweep();
   }
 
-  /** What must be stored, and the orders that may leave after that. */
+  /** Returns the changes to store, and the orders that may be sent once they are stored. */
   takeChanges(): RolloutChanges & { readonly orders: readonly DeviceRow[] } {
     const { head, rows } = this.machine;
     const changed = head === this.#storedHead ? undefined : head;
@@ -165,13 +185,16 @@ export class LedRollout {
     wake();
   }
 
-  /** Answers a device that asks for its order. It gets its turn now if there is capacity, because commands may never reach it. */
+  /**
+   * Handles a device's request for its order. If there is capacity, a waiting device gets its order now, because
+   * commands may never reach it.
+   */
   async answer(device: string): Promise<FirmwareOrder | undefined> {
     const { host, onStep, stored } = this.#deps;
     const row = this.machine.rows.find(device);
     if (row === undefined) return undefined;
     if (this.machine.onAsk(row)) void this.#look(row);
-    // An order that is on its way must not arrive after the progress that this answer causes.
+    // Wait for an order in flight. It must not arrive after the progress that this reply causes.
     const isSettled = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
     await waitUntil(host.parts.clock, askWaitMs, isSettled, onStep);
     if (row.state === 'ordered' && row.has !== 'yes') await stored();
@@ -179,7 +202,10 @@ export class LedRollout {
     return this.machine.mayAnswer(row) ? order : undefined;
   }
 
-  /** Compares the rows with the directory. New devices may weigh `capacity`. Returns true if there were some. */
+  /**
+   * Reconciles the rows with the device directory. New devices are added up to a total weight of `capacity`. Returns
+   * true if any were added.
+   */
   async list(capacity: number): Promise<boolean> {
     const { clock } = this.#deps.host.parts;
     const { machine, settings } = this;
@@ -280,7 +306,10 @@ export class LedRollout {
   }
 }
 
-/** The first wave should have devices of all places, and names often say the place. To shuffle a whole fleet at once would hold the node. */
+/**
+ * Inserts the item at a random position. The first wave should sample all sites, but sorted names often group devices
+ * by site. Shuffling a whole fleet in one go would block the event loop.
+ */
 function addAtRandom<Item>(random: Random, items: Item[], item: Item): void {
   const place = random.below(items.length + 1);
   items.push(items[place] ?? item);

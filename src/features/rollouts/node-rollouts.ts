@@ -15,16 +15,19 @@ import { ProgressTracker } from './progress-tracker.js';
 import { RolloutLeader } from './rollout-leader.js';
 import { rolloutMetrics } from './rollout-metrics.js';
 
-/** The name of the election. */
+/** Name of the registry election that chooses the leader of all rollouts. */
 export const election = 'scalebus.rollouts';
 
 const pauses = { backoffMs: 200, backoffMaxMs: 10_000 };
 
-/** The part of one node in the rollouts: it has their documents, notes what devices say, and leads when its turn comes. */
+/**
+ * The rollout state of one node. It holds the rollout documents, caches the firmware status of devices, and runs the
+ * `RolloutLeader` while this node has won the election.
+ */
 export class NodeRollouts {
   readonly heard: HeardSigns;
   readonly documents = new Map<string, RolloutSettings>();
-  /** The name of the leading node, as far as this one knows. */
+  /** Name of the leader node, as last seen by this node. */
   leaderName: string | undefined;
   readonly #host: FeatureHost;
   readonly #events: Record<string, number> = {};
@@ -32,6 +35,7 @@ export class NodeRollouts {
   readonly #ends = new Listeners<void>();
   readonly #unlistens = new Map<string, Unlisten>();
   readonly #tracker: ProgressTracker;
+  /** The election loop, which ends after `stop`. */
   readonly #standing: Promise<void>;
   #term: { readonly leader: RolloutLeader; readonly answers: LeaderAnswers } | undefined;
 
@@ -61,12 +65,12 @@ export class NodeRollouts {
     this.#standing = this.#stand();
   }
 
-  /** Set while this node leads and can answer. */
+  /** The leader and its request handlers. Defined only while this node is the leader and is ready. */
   get term(): { readonly leader: RolloutLeader; readonly answers: LeaderAnswers } | undefined {
     return this.#term?.leader.isReady === true ? this.#term : undefined;
   }
 
-  /** Without settings, the document is gone. */
+  /** Adds or updates a rollout document, or removes it if `settings` is undefined. */
   setDocument(name: string, settings: RolloutSettings | undefined): void {
     const unlisten = this.#unlistens.get(name);
     if (settings === undefined) {
@@ -82,7 +86,7 @@ export class NodeRollouts {
     this.#term?.leader.syncSoon();
   }
 
-  /** Why a rollout cannot go on without a person. Only the leader knows it. */
+  /** Returns the problem that blocks a rollout until a user intervenes. Only the leader knows it. */
   findTrouble(name: string): string | undefined {
     const machines = this.term?.leader.rollouts.map(({ machine }) => machine);
     return machines?.find(({ head }) => head.settings.name === name)?.trouble;

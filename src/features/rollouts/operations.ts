@@ -23,7 +23,7 @@ const aboutOne = {
 } as const;
 const change = { ...aboutOne, right: ['manage', 'devices'], hasStrictQuery: true, audit: ['name'] } as const;
 
-/** What people and tools can ask about rollouts. */
+/** The rollout operations of the command line, the HTTP API and the built-in service. */
 export const operations = [
   defineGroup('rollout', 'monitor and control firmware updates'),
   defineOperation({
@@ -148,7 +148,7 @@ export const operations = [
   }),
 ];
 
-/** A scope that the input brings does not count. */
+/** Sets the caller's device scope on the input. A scope that the input already has is overwritten. */
 function inScope<Input>(input: Input, { deviceScope }: Asker): Input {
   return { ...input, scope: deviceScope };
 }
@@ -170,7 +170,7 @@ function askInScope<W extends Wire>(request: OperationRequest, wire: W, input: W
   return request.ask(wire, inScope(input, request.caller), { timeoutMs: leaderWaitMs });
 }
 
-/** Ends when the caller loses the right, or gets other devices. */
+/** Streams the status of a rollout. Fails when the caller loses the permission, or its device scope changes. */
 function watchInScope(given: AboutRollout, request: OperationRequest): Live<RolloutStatus> {
   requireServed(request);
   const { node, clock, caller } = request;

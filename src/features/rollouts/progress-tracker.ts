@@ -13,7 +13,6 @@ import type { RolloutSettings } from './machine/rollout-head.js';
 import type { RolloutLeader } from './rollout-leader.js';
 import { memberWires, rolloutService } from './wires.js';
 
-/** What the tracker gets from its node. */
 export interface TrackerDeps {
   readonly host: FeatureHost;
   readonly count: (event: string) => void;
@@ -23,11 +22,13 @@ export interface TrackerDeps {
 }
 
 const [waitMs, callMs, againMs] = [20_000, 2000, 500];
+/** Number of other nodes to which each attempt sends the progress. */
 const nodesAsked = 2;
 
 /**
- * Holds back the acknowledgement of progress until it survives this node: another node has noted it, or else the registry has it.
- * Otherwise a device would not send it again, and the next leader would take the device for one that never got its order.
+ * Delays the acknowledgement of a progress message until the progress would survive a failure of this node: another
+ * node has cached it, or it is in the registry. A device does not resend an acknowledged message, so the next leader
+ * would otherwise assume that the device never got its order.
  */
 export class ProgressTracker {
   readonly #deps: TrackerDeps;
@@ -37,7 +38,7 @@ export class ProgressTracker {
     this.#deps = deps;
   }
 
-  /** Takes all rollouts of the cluster. Without any, the gateways do not call it. */
+  /** `documents` are all rollouts of the cluster. If there are none, the hook is removed from the gateways. */
   configure(documents: Iterable<RolloutSettings>): void {
     const all = this.#dialects;
     all.clear();
@@ -70,7 +71,10 @@ export class ProgressTracker {
     return false;
   }
 
-  /** Rejects if no node keeps it, also if there is none to ask. */
+  /**
+   * Resolves when any other node, or the leader on this node, has stored the progress. Rejects if all fail or there is
+   * none.
+   */
   async #tryToKeep(device: string, progress: Progress): Promise<true> {
     const { host, findLeader } = this.#deps;
     const others = nodesOf(host.rpc, rolloutService).filter((node) => node !== host.name);

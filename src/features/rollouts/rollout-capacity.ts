@@ -1,15 +1,18 @@
 import { findTenant } from '../../base/tenant-names.js';
 import { storedBytesOf } from './machine/device-rows.js';
 
-/** The devices that rollouts can have together, because the leader and the registry keep them in memory. */
+/**
+ * Maximum number of devices in all rollouts of an owner. The limit exists because the leader and the registry hold the
+ * rows in memory.
+ */
 export const rolloutLimits = { ofOperator: 200_000, ofTenant: 20_000, ofAllTenants: 100_000 } as const;
 
-/** A long name counts as several devices. */
+/** How much a device counts against `rolloutLimits`: one for each 100 bytes of its name, rounded up. */
 export function weightOf(device: string): number {
   return Math.ceil(storedBytesOf(device) / 100);
 }
 
-/** The weight that the rollout of this name may add. */
+/** Returns the weight that the rollout with this name may still add. */
 export function countCapacity(
   name: string,
   rollouts: Iterable<{ readonly weight: number; readonly settings: { readonly name: string } }>,

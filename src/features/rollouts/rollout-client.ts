@@ -11,7 +11,7 @@ import type { Rollouts } from './api.js';
 import { rolloutsRef } from './rollouts-ref.js';
 import { leaderWaitMs, rolloutService, wires } from './wires.js';
 
-/** `node.rollouts`. It starts nothing in a cluster without rollouts. */
+/** Implements `node.rollouts`. It does not start the feature in a cluster without rollouts. */
 export function createRolloutClient(host: FeatureHost): Rollouts {
   const isUsed = async (): Promise<boolean> => {
     checkUsable(host);

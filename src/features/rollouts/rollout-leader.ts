@@ -18,17 +18,30 @@ import { countCapacity } from './rollout-capacity.js';
 import { readHeads, RolloutStore } from './rollout-store.js';
 import { leaderWaitMs } from './wires.js';
 
-/** What the leader gets from its node. */
 export interface LeaderDeps extends Pick<LedDeps, 'host' | 'files' | 'heard' | 'count'> {
-  /** The documents that run on this node, by name. They can be behind the registry. */
+  /** The rollout documents that this node has loaded, by name. They can lag behind the registry. */
   readonly documents: ReadonlyMap<string, RolloutSettings>;
 }
 
-/** Changes of this time share a commit. */
+/** Minimum pause between steps, so that nearby changes share one commit. */
 const gatherMs = 10;
 const [tickMs, idleMs] = [1000, 3_600_000];
 
-/** Leads all rollouts of the cluster while it has the lock. One node has them all, so no two of them update a device at once. */
+/**
+ * Runs all rollouts of the cluster while this node holds the election lock. With a single leader, two rollouts never
+ * update the same device concurrently.
+ *
+ * `NodeRollouts` creates one instance per term and calls `run`. The leader first loads the stored rollouts, becomes
+ * ready (`isReady`) after its first stored step, and stops for good when the lock is lost, a step fails or `stop` is
+ * called. Each step:
+ * 1. starts, reconfigures or retires rollouts to match the documents;
+ * 2. steps every `LedRollout`;
+ * 3. commits their changes to the registry;
+ * 4. sends the new orders, and starts listing devices in the background.
+ *
+ * Steps never overlap. An order is stored before it is sent, and each commit is conditional on the lock, so the next
+ * leader knows every order that a device may have. A retired rollout stays until its open orders have ended.
+ */
 export class RolloutLeader {
   readonly #deps: LeaderDeps;
   readonly #ledDeps: LedDeps;
@@ -36,14 +49,19 @@ export class RolloutLeader {
   readonly #store: RolloutStore;
   readonly #faults: FaultLog;
   readonly #all = new Set<LedRollout>();
-  /** Only rollouts of one product can meet at a device. */
+  /** The rollouts by product. Only rollouts of the same product can compete for a device. */
   readonly #byProduct = new Map<string, readonly LedRollout[]>();
+  /** For each halted rollout, the function that clears its health warning. */
   readonly #halts = new Map<LedRollout, () => void>();
   readonly #wakes = new Listeners<void>();
   readonly #steps = new Listeners<void>();
+  /** Number of steps that have begun. */
   #begunSteps = 0;
+  /** Number of the last step whose changes are committed. It is never above `#begunSteps`. */
   #storedSteps = 0;
+  /** True if `wake` was called since the last step began, so that the next step does not wait for the tick. */
   #isWoken = true;
+  /** True if the next step must compare the rollouts with the documents. */
   #isSyncDue = true;
   #isListing = false;
   #isOver = false;
@@ -86,17 +104,17 @@ export class RolloutLeader {
     return !this.#isOver && this.#lock.isHeld;
   }
 
-  /** It has read the registry, and can answer. */
+  /** True once the leader has loaded the rollouts and stored its first step, so that it can serve requests. */
   get isReady(): boolean {
     return this.isLeading && this.#storedSteps > 0;
   }
 
-  /** The rollouts that have a document. */
+  /** The rollouts that have a document, which excludes retired ones. */
   get rollouts(): readonly LedRollout[] {
     return [...this.#all].filter(({ machine }) => machine.head.state !== 'retired');
   }
 
-  /** Ends when the lock is lost or `stop` is called. After an error the caller MUST give up the lock. */
+  /** Runs until the lock is lost or `stop` is called. After an error the caller MUST release the lock. */
   async run(): Promise<void> {
     const { clock } = this.#deps.host.parts;
     this.#lock.lost.addEventListener('abort', () => this.stop());
@@ -132,23 +150,23 @@ export class RolloutLeader {
     this.#wakes.tell();
   }
 
-  /** Calls the listener after each step, and at the end. */
+  /** Calls the listener after each stored step, and when the leader stops. */
   onStep(listener: () => void): Unlisten {
     return this.#steps.add(listener);
   }
 
-  /** The documents may have changed. */
+  /** Schedules a comparison with the rollout documents, which may have changed. */
   syncSoon(): void {
     this.#isSyncDue = true;
     this.wake();
   }
 
-  /** Events about devices may have been lost with a node. */
+  /** Schedules a new listing for every rollout, because device events may have been lost with a node. */
   onMembersChanged(): void {
     for (const rollout of this.#all) rollout.listSoon();
   }
 
-  /** Resolves when all that is decided now is stored. Rejects with `link-lost` if that is unknown. */
+  /** Resolves when all decisions made so far are stored. Rejects with `link-lost` if that cannot be confirmed. */
   async stored(): Promise<void> {
     const step = this.#begunSteps + 1;
     const isStored = (): boolean => this.#storedSteps >= step;
@@ -162,7 +180,7 @@ export class RolloutLeader {
     if (!isStored()) throw new ClusterError('link-lost', 'the leader of the rollouts has lost the registry: ask again');
   }
 
-  /** The open order of a device, or a new one if its turn has come. */
+  /** Returns the open order of a device, or a new one if the device can be updated now. */
   async answer(device: string): Promise<FirmwareOrder | undefined> {
     for (const rollout of this.#all) {
       const order = rollout.machine.rows.find(device) && (await rollout.answer(device));
@@ -175,7 +193,10 @@ export class RolloutLeader {
     return hasOpenOrder([...this.#all], device);
   }
 
-  /** Resolves when the registry has what the progress of a device changes. Rejects like `stored`. */
+  /**
+   * Applies the progress of a device, and resolves when the resulting changes are in the registry. Rejects like
+   * `stored`.
+   */
   async keep(device: string, progress: Progress): Promise<void> {
     let isNeeded = false;
     for (const { machine } of this.#all) {
@@ -226,7 +247,10 @@ export class RolloutLeader {
     if (!this.#isListing) void this.#listDevices();
   }
 
-  /** The copy of this node can be old, so the registry says which documents exist, and an older document never replaces a newer one. */
+  /**
+   * Starts, reconfigures and retires rollouts to match the documents. The local documents can be stale, so the registry
+   * decides which exist, and an older document never replaces a newer one.
+   */
   async #sync(pause: () => Promise<void>): Promise<void> {
     const { host, documents } = this.#deps;
     this.#isSyncDue = false;
@@ -296,7 +320,7 @@ export class RolloutLeader {
     }
   }
 
-  /** One list at a time, however many rollouts there are. */
+  /** Lists the devices of the rollouts that are due, one rollout at a time. */
   async #listDevices(): Promise<void> {
     this.#isListing = true;
     for (const rollout of this.rollouts) if (rollout.isListDue && this.isLeading) await this.#list(rollout);
@@ -307,7 +331,7 @@ export class RolloutLeader {
     const { name, product } = rollout.settings;
     try {
       const hasMore = await rollout.list(countCapacity(name, this.#all));
-      // Older rollouts may have to give up the new devices.
+      // Older rollouts may have to cede the new devices to this one.
       const others = hasMore ? (this.#byProduct.get(product) ?? []) : [];
       for (const other of others) if (other !== rollout) other.listSoon();
     } catch (error) {

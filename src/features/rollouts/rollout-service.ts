@@ -28,12 +28,12 @@ import {
 type Term = NonNullable<NodeRollouts['term']>;
 type Call = Pick<CallContext, 'headers' | 'signal'>;
 
-/** Marks a call that another node has passed on, so that it is never passed on again. */
+/** Marks a call that another node has forwarded, so that it is not forwarded again. */
 const passedHeader = 'scalebus-passed';
 const [askAgainMs, watchMs] = [100, 500];
-/** A device must not wait long for its answer. */
+/** How long a device's request for its order waits for a leader. It is short, because the device is waiting. */
 const orderWaitMs = 5000;
-/** The time that the leader may need to start a document which the registry has. */
+/** Maximum wait for the leader to start a document that is already in the registry. */
 const startMs = 3000;
 
 const scoped = { scope: list(text({ least: 0 }), { most: 1000 }) };
@@ -46,7 +46,7 @@ const inputs = {
   retry: fields({ ...named, device: text({ most: 1000 }) }),
 };
 
-/** Serves the rollouts on any node. It passes each call on to the leader, and waits while there is none. */
+/** The handlers of the rollout service on any node. They forward calls to the leader, and wait while there is none. */
 export function rolloutHandlers(
   host: FeatureHost,
   node: NodeRollouts,
@@ -99,9 +99,11 @@ function check<Input extends (typeof inputs)[keyof typeof inputs]>(field: Input,
 
 type Local<W extends Wire> = (term: Term, input: WireInput<W>) => WireOutput<W> | Promise<WireOutput<W>>;
 
+/** Runs a call locally if this node is the leader. Otherwise forwards it, and retries through a failover. */
 class LeaderRoute {
   readonly #host: FeatureHost;
   readonly #node: NodeRollouts;
+  /** For each rollout name, the last document revision that a call has waited for. */
   readonly #awaited = new BoundedMap<string, number>(1000);
 
   constructor(host: FeatureHost, node: NodeRollouts) {
@@ -109,7 +111,10 @@ class LeaderRoute {
     this.#node = node;
   }
 
-  /** A call directly after `apply` must get the rollout of that document. */
+  /**
+   * Like `run`, for a call about one rollout. It first waits for the leader to load the current document, so that a
+   * call directly after `apply` sees it.
+   */
   about<W extends Wire>(
     wire: W,
     input: WireInput<W> & AboutRollout,
@@ -158,7 +163,7 @@ class LeaderRoute {
     const [info] = await this.#host.api(resources).get(`rollout/${name}`);
     const hasIt = (): boolean =>
       leader.rollouts.find(({ settings }) => settings.name === name)?.settings.revision === info?.revision;
-    // A change of only a comment gives a new revision that never reaches the leader, so each is waited for only once.
+    // Changing only a comment creates a revision that never reaches the leader, so wait only once for each revision.
     if (hasIt() || (info !== undefined && this.#awaited.get(name) === info.revision)) return;
     await waitUntil(clock, startMs, hasIt, (look) => leader.onStep(look));
     if (info !== undefined) this.#awaited.set(name, info.revision);

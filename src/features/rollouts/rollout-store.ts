@@ -4,7 +4,7 @@ import type { RegistryWrite } from '../../state/registry/api/registry-backend.js
 import type { DeviceRows, StoredRow } from './machine/device-rows.js';
 import type { RolloutHead } from './machine/rollout-head.js';
 
-/** What has changed of one rollout. */
+/** The unstored changes of one rollout. `head` is undefined if it has not changed. */
 export interface RolloutChanges {
   readonly id: string;
   readonly head: RolloutHead | undefined;
@@ -16,12 +16,15 @@ const root = '/rollouts';
 const ledPath = `${root}/led`;
 const ledPeriodMs = 60_000;
 const format = 1;
-/** Pages of one read. */
+/** Number of pages under one registry prefix, which one request reads. */
 const pagesPerGroup = 32;
-/** etcd takes 128 writes and 1.5 MiB. */
+/** Limits of one commit. etcd accepts at most 128 writes and 1.5 MiB. */
 const [commitWritesMax, commitLengthMax] = [64, 300_000];
 
-/** The rollouts in the registry. Each commit has the lock of the leader as its condition, so a replaced leader writes nothing. */
+/**
+ * Stores the rollouts in the registry. Each commit is conditional on the leader's lock, so a replaced leader cannot
+ * write.
+ */
 export class RolloutStore {
   readonly #registry: Registry;
   readonly #lock: RegistryLock;
@@ -32,14 +35,17 @@ export class RolloutStore {
     this.#lock = lock;
   }
 
-  /** The time of the last `markLed`, to a minute. */
+  /** Returns the time of the last `markLed`, accurate to one minute. */
   async readLed(): Promise<number | undefined> {
     const entry = await this.#registry.get(ledPath);
     this.#ledMs = entry && Number(entry.value);
     return this.#ledMs;
   }
 
-  /** Notes that a rollout runs now, or that none does. A halt MUST be stored before, because this removes its cause. */
+  /**
+   * Stores the heartbeat of the leader: the current time while a rollout is running, or `undefined` while none is. A
+   * halt caused by an old heartbeat MUST be stored first, because this call overwrites the evidence.
+   */
   async markLed(nowMs: number | undefined): Promise<void> {
     const ledMs = this.#ledMs;
     const isFresh = nowMs !== undefined && ledMs !== undefined && Math.abs(nowMs - ledMs) < ledPeriodMs;
@@ -50,7 +56,7 @@ export class RolloutStore {
     this.#ledMs = nowMs;
   }
 
-  /** The rows of a rollout in their order, a page at a time. */
+  /** Reads the rows of a rollout in order, one page at a time. */
   async *readPages(id: string): AsyncGenerator<readonly StoredRow[]> {
     for (let group = 0; ; group += 1) {
       const { entries } = await this.#registry.list(`${root}/devices/${id}/${group}`);
@@ -59,12 +65,15 @@ export class RolloutStore {
     }
   }
 
-  /** After an error the caller MUST give up the lock, because a late commit could undo a newer one. */
+  /**
+   * Stores the changes. After an error the caller MUST release the lock, because a delayed commit could overwrite a
+   * newer one.
+   */
   write(changes: readonly RolloutChanges[]): Promise<void> {
     return this.#commit(toWrites(changes));
   }
 
-  /** The head goes last, so the next leader finishes a removal that was cut off. */
+  /** Deletes a rollout. The head is deleted last, so that the next leader finishes an interrupted removal. */
   remove(id: string, pageCount: number): Promise<void> {
     const pages = Array.from({ length: pageCount }, (_, page) => pagePath(id, page)).toReversed();
     return this.#commit([...pages, `${root}/heads/${id}`].map((path) => ({ type: 'delete', path })));
@@ -86,7 +95,7 @@ export class RolloutStore {
   }
 }
 
-/** The heads of all rollouts. Rejects with `incompatible` if a later release has written one. */
+/** Reads the heads of all rollouts. Rejects with `incompatible` if one has the format of a later release. */
 export async function readHeads(registry: Registry): Promise<readonly RolloutHead[]> {
   const { entries } = await registry.list(`${root}/heads`);
   return entries.map(({ path, value }) => {
@@ -107,7 +116,7 @@ function* toWrites(changes: readonly RolloutChanges[]): Generator<RegistryWrite>
   }
 }
 
-/** The registry sorts paths as texts. */
+/** The page number is zero-padded, because the registry sorts paths as strings. */
 function pagePath(id: string, page: number): string {
   return `${root}/devices/${id}/${Math.floor(page / pagesPerGroup)}/${String(page % pagesPerGroup).padStart(2, '0')}`;
 }

@@ -7,12 +7,15 @@ import { dialects } from './firmware-dialects.js';
 import type { DeviceRow } from './machine/device-rows.js';
 import type { RolloutMachine } from './machine/rollout-machine.js';
 
-/** A ticket serves the orders of this time. */
+/** How long the result of one signing is reused for further orders. */
 const reuseMs = 5000;
-/** A ticket outlasts the deadline of its order by about this time. */
+/** A signed URL stays valid for about this long after the deadline of its order. */
 const spareMs = 60_000;
 
-/** The file of a rollout. It is signed when an order leaves, so a device that returns after weeks gets a fresh ticket. */
+/**
+ * Signs the URL of a rollout's firmware file. The URL is signed when an order is sent, so a device that returns after
+ * weeks gets a valid one.
+ */
 export class SignedFirmware {
   readonly #files: Pick<Files, 'sign'>;
   readonly #clock: Clock;
@@ -26,7 +29,10 @@ export class SignedFirmware {
     this.#machine = machine;
   }
 
-  /** Never rejects. `undefined` if the file cannot be used; the machine then has the reason. */
+  /**
+   * Returns the signed file, or `undefined` if it cannot be used. The reason is then in the machine's `fileFault`.
+   * Never rejects.
+   */
   check(): Promise<SignedFile | undefined> {
     if (this.#signing === undefined || this.#clock.now() >= this.#signedAt + reuseMs) {
       this.#signedAt = Infinity;

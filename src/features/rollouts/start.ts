@@ -3,7 +3,7 @@ import { NodeRollouts } from './node-rollouts.js';
 import { rolloutHandlers } from './rollout-service.js';
 import { rolloutContract } from './wires.js';
 
-/** Lets a node answer for rollouts, and lead them. */
+/** Registers the rollout service on this node, and enters the node in the leader election. */
 export function start(host: FeatureHost): NodeRollouts {
   const rollouts = new NodeRollouts(host);
   host.rpc.register(rolloutContract, rolloutHandlers(host, rollouts), { id: 'node' });

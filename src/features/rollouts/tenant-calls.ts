@@ -3,12 +3,12 @@ import { readName } from '../../host/operations/tenant-call.js';
 import type { RolloutDevicePage, RolloutStatus } from './api.js';
 import type { AboutRollout, InScope } from './wires.js';
 
-/** The devices of a caller of a tenant. */
+/** Translates the device scope of a tenant's caller to cluster names. The default is all devices of the tenant. */
 export function toClusterScope(given: InScope | undefined, tenant: string): InScope {
   return { scope: (given?.scope ?? ['*']).map((selector) => readName(tenant, selector)) };
 }
 
-/** The input of a method about one rollout, for a tenant. */
+/** Translates the names in a tenant's request about one rollout to cluster names. */
 export function toClusterInput<Input extends AboutRollout<{ readonly device?: string; readonly after?: string }>>(
   given: Input,
   tenant: string,
@@ -23,7 +23,7 @@ export function toClusterInput<Input extends AboutRollout<{ readonly device?: st
   };
 }
 
-/** A status with the tenant's names; `undefined` if the rollout is not the tenant's. */
+/** Translates a status to the tenant's names. Returns `undefined` if the rollout does not belong to the tenant. */
 export function findOwnStatus(status: RolloutStatus, tenant: string): RolloutStatus | undefined {
   const { product, file, reason } = status;
   const name = findOwnName(tenant, status.name);
@@ -36,7 +36,7 @@ export function findOwnStatus(status: RolloutStatus, tenant: string): RolloutSta
   return { ...status, ...texts, name };
 }
 
-/** A page of devices for a tenant. */
+/** Translates a page of devices to the tenant's names, and omits the devices of others. */
 export function toOwnPage({ devices, next }: RolloutDevicePage, tenant: string): RolloutDevicePage {
   const own = devices.flatMap((row) => {
     const device = findOwnName(tenant, row.device);

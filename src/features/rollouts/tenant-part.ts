@@ -5,9 +5,12 @@ import { registry } from '../../state/registry/feature.js';
 import { readHeads } from './rollout-store.js';
 import { rolloutsRef } from './rollouts-ref.js';
 
-/** The progress of the rollouts of tenants. Only the leader writes it, and it removes that of a rollout without a document. */
+/**
+ * Reports the stored rollout progress of tenants for cleanup. Only the leader writes it, and the leader deletes the
+ * progress of a rollout that has no document.
+ */
 export function extend(host: FeatureHost): TenantPart {
-  // After a restart, no node leads unless a document is left.
+  // Start the feature here: after a restart, there is no leader unless a document still exists.
   const lead = async (): Promise<void> => (await host.use(rolloutsRef)).term?.leader.syncSoon();
   return async (search) => {
     for (const { settings } of await readHeads(host.api(registry))) {

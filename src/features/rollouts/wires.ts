@@ -5,15 +5,15 @@ import type { RolloutDevicePage, RolloutDeviceQuery, RolloutStatus } from './api
 import type { Heard } from './heard-signs.js';
 import type { Progress } from './machine/device-signs.js';
 
-/** A caller that acts for a user adds the user's devices. */
+/** The device scope of the user on whose behalf a call is made. Without it, all devices are allowed. */
 export interface InScope {
   readonly scope?: readonly string[] | undefined;
 }
 
-/** A call about one rollout. */
+/** The input of a call about one rollout. */
 export type AboutRollout<More = unknown> = InScope & { readonly name: string } & More;
 
-/** The service of every node that knows a rollout. Each passes a call on to the leader. */
+/** The service of every node that has loaded a rollout. Each instance forwards calls to the leader. */
 export const rolloutService = {
   name: 'scalebus.rollouts',
   version: '1.0.0',
@@ -32,10 +32,10 @@ export const deviceStates = [
   'skipped',
 ] as const;
 
-/** The time that a call may take. It outlasts the change to a new leader. */
+/** Timeout of a call. It is long enough to span a leader failover. */
 export const leaderWaitMs = 30_000;
 
-/** The methods for people and tools. `retry` must not run twice, because a device may have failed again in between. */
+/** The methods for users and tools. `retry` is not idempotent, because a device may have failed again in between. */
 export const wires = {
   list: defineWire(rolloutService, 'list', call<InScope | undefined, readonly RolloutStatus[]>(idempotent)),
   status: defineWire(rolloutService, 'status', call<AboutRollout, RolloutStatus>(idempotent)),
@@ -59,7 +59,6 @@ export const memberWires = {
   ),
 };
 
-/** See `rolloutService`. */
 export const rolloutContract = contractOf(
   rolloutService,
   Object.values({ ...wires, ...memberWires }).map((wire) => ({ wire })),

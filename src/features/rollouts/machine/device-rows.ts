@@ -1,45 +1,53 @@
 import { utf8Length } from '../../../base/text.js';
 import type { RolloutDeviceState } from '../api/rollout-states.js';
 
-/** `replaced`: a newer rollout has the device. Unlike `skipped`, that is final. */
+/**
+ * The internal state of a row. `replaced` means that a newer rollout has taken over the device. Unlike `skipped`, it is
+ * final.
+ */
 export type RowState = Exclude<RolloutDeviceState, 'absent'> | 'replaced';
 
-/** One device of a rollout. Only `DeviceRows.change` writes the fields that are read-only. */
+/** The state of one device in a rollout. Only `DeviceRows.change` writes the read-only fields. */
 export interface DeviceRow {
   readonly device: string;
   readonly index: number;
   readonly state: RowState;
-  /** Counts the retries. It is a part of the id of the order. */
+  /** Number of manual retries. It is part of the order id. */
   readonly attempt: number;
-  /** The round in which it got its order; 0 without one. */
+  /** The round (`RolloutHead.round`) in which the device got its order, or 0 if it has none. */
   readonly round: number;
   readonly orderedMs: number;
-  /** From `orderedMs` to the last repetition of the order. */
+  /** Time from `orderedMs` to the last resend of the order. */
   readonly delayMs: number;
-  /** Whether the device has its order. Only `yes` is stored, so a new leader takes all others for `maybe`. */
+  /** Whether the device has received its order. Only `yes` is stored, so a new leader treats all others as `maybe`. */
   readonly has: 'no' | 'maybe' | 'yes';
   readonly reason: string | undefined;
   readonly isOnline: boolean;
-  /** What the driver does for it now. */
+  /** The I/O that the driver has in flight for this device: a check (`look`) or an order (`send`). */
   readonly work: 'look' | 'send' | undefined;
-  /** The time of the next look; 0 if none is planned. A waiting device gets no order before it. */
+  /** Time of the next check, or 0 if none is scheduled. A waiting device gets no order before this time. */
   readonly dueMs: number;
   percent: number | undefined;
+  /** Time at which an open order fails unless the device has reported the target version. */
   deadlineMs: number;
-  /** Since when the device could have told us that it has its order. */
+  /** Start of the period in which the device could have confirmed its order, but has been silent. */
   quietSinceMs: number;
-  /** Looks or tries without a result, for the exponential backoff. */
+  /** Number of consecutive checks or attempts without a result, for the exponential backoff. */
   pauses: number;
+  /** Number of times that the current order was sent. */
   sends: number;
-  /** It has come online since the last look began. */
+  /** True if the device has come online since the last check began. */
   hasReturned: boolean;
-  /** It has connected, or the leader has changed, since it last got its order or asked for a chunk. */
+  /**
+   * True if the device has reconnected, or the leader has changed, since the device last received or requested its
+   * order, or requested a chunk.
+   */
   isInterrupted: boolean;
-  /** It waits for the order as an answer, so none is sent. */
+  /** True while the device waits for the order as the reply to its own request, so no command is sent. */
   isAsking: boolean;
 }
 
-/** See docs/reference/formats.md. */
+/** The stored form of a row. See docs/reference/formats.md. */
 export type StoredRow = readonly [
   device: string,
   state: RowState,
@@ -51,17 +59,23 @@ export type StoredRow = readonly [
   reason?: string,
 ];
 
-/** Devices get their turn in the order of their rows, so those that change together are on few pages. */
+/**
+ * Rows per registry entry. Devices get their orders roughly in row order, so rows that change together are on few
+ * pages.
+ */
 export const rowsPerPage = 64;
 
 const reasonBytesMax = 100;
 
-/** The bytes of a text in a stored row. */
+/** Size of a string in a stored row, as JSON without the quotes. */
 export function storedBytesOf(text: string): number {
   return utf8Length(JSON.stringify(text)) - 2;
 }
 
-/** The part of a text that a row keeps. Devices choose such texts, and all rows together must fit into the registry. */
+/**
+ * Truncates a failure reason and replaces its control characters. Devices choose these strings, and all rows together
+ * must fit into the registry.
+ */
 export function toReason(text: string): string {
   const kept: string[] = [];
   let left = reasonBytesMax;
@@ -72,18 +86,18 @@ export function toReason(text: string): string {
   return kept.join('');
 }
 
-/** Says whether the device has an open order. */
+/** True if the device has an order that has not ended yet. */
 export function isOpen({ state }: DeviceRow): boolean {
   return state === 'ordered' || state === 'downloading' || state === 'installing';
 }
 
-/** The state that people see. */
+/** The state that users see. */
 export function shownStateOf({ state, isOnline }: DeviceRow): RolloutDeviceState {
   if (state === 'replaced') return 'skipped';
   return state === 'waiting' && !isOnline ? 'absent' : state;
 }
 
-/** The devices of a rollout, with all sets and counts that follow from their rows. So nothing is stored twice. */
+/** The rows of a rollout, with the sets and counts that are derived from them. Only the rows are stored. */
 export class DeviceRows {
   readonly all: DeviceRow[] = [];
   readonly counts = {
@@ -97,14 +111,17 @@ export class DeviceRows {
     skipped: 0,
   };
   readonly open = new Set<DeviceRow>();
-  /** Waiting and online, in the order of their turn. */
+  /**
+   * Waiting devices that are online and have no check scheduled or running, in the order in which they will be updated.
+   */
   readonly ready = new Set<DeviceRow>();
-  /** They have no open order, and a look is planned. */
+  /** Rows without an open order for which a check is scheduled. */
   readonly resting = new Set<DeviceRow>();
-  /** Devices that got an order. */
+  /** Number of devices that have been given an order. */
   ordered = 0;
-  /** Looks that run, and those of them that may lead to an order. */
+  /** Number of checks in flight. */
   looks = 0;
+  /** Number of checks in flight that may lead to an order. */
   candidates = 0;
   readonly #byName = new Map<string, DeviceRow>();
   readonly #rounds = new Map<number, { ordered: number; failed: number }>();
@@ -173,7 +190,10 @@ export class DeviceRows {
     keepIn(this.ready, row, row.state === 'waiting' && row.isOnline && row.dueMs === 0 && row.work === undefined);
   }
 
-  /** In rising order, so that no stored page follows a missing one. */
+  /**
+   * Returns the pages that changed since the last call. They are in ascending order, so that a partial write leaves no
+   * gap between stored pages.
+   */
   takeChangedPages(): readonly number[] {
     const pages = [...this.#changedPages].toSorted((left, right) => left - right);
     this.#changedPages.clear();

@@ -1,48 +1,48 @@
-/** What a device says about its update. */
+/** The progress that a device reports during its update. */
 export interface Progress {
   readonly state: 'downloading' | 'installing' | 'failed';
   readonly percent?: number | undefined;
   readonly error?: string | undefined;
-  /** The order that it is about, if the protocol says so. */
+  /** Id of the order to which the progress belongs, if the protocol includes it. */
   readonly orderId?: string | undefined;
   readonly version?: string | undefined;
 }
 
-/** What a message of a device means for a rollout. */
+/** The firmware version and update progress that were parsed from one device message. */
 export interface Sign {
-  /** The version that it runs. */
+  /** The version that the device is running. */
   readonly version?: string | undefined;
   readonly progress?: Progress | undefined;
 }
 
-/** Progress that a node has noted earlier. */
+/** Progress with the wall-clock time at which a node recorded it. */
 export interface NotedProgress extends Progress {
   readonly atMs: number;
 }
 
-/** What the cluster knows of a device. */
+/** The result of checking a device: its state as far as the cluster knows it. */
 export interface DeviceFacts {
   readonly isOnline: boolean;
   readonly hasVersion: boolean;
-  /** Why it no longer belongs to the rollout. */
+  /** The reason why the device no longer belongs to the rollout. */
   readonly leftBecause?: string | undefined;
-  /** The name of a newer rollout whose filter has it. */
+  /** Name of a newer rollout whose filter selects the device. */
   readonly newer?: string | undefined;
-  /** The oldest comes first. */
+  /** The recorded progress, oldest first. */
   readonly progress: readonly NotedProgress[];
-  /** A node has not said what it has heard. */
+  /** True if a node did not respond, so that `progress` may be incomplete. */
   readonly isPartial?: boolean | undefined;
 }
 
-/** How the sending of an order ended. `unknown`: it may have arrived. */
+/** The result of sending an order. `taken` means accepted, and `unknown` that it may have arrived. */
 export type SendOutcome =
   | { readonly kind: 'taken' | 'unknown' | 'unsent' }
   | { readonly kind: 'refused'; readonly reason: string };
 
-/** What the devices of one protocol do that others do not. */
+/** Device behaviour that is specific to one protocol. */
 export interface DeviceHabits {
-  /** They ask for each chunk, and may give up a download silently when a request is lost. */
+  /** The devices request each chunk, and may silently abandon a download when a request is lost. */
   readonly dropsDownload?: boolean;
-  /** After a failure for which they give no reason, they may ask for their order and begin again. */
+  /** After a failure without a reason, the devices may request their order again and restart the update. */
   readonly retriesItself?: boolean;
 }
