@@ -36,11 +36,14 @@ export interface RuleStep<Settings = unknown> {
    * @defaultValue 'action'
    */
   readonly role?: 'filter' | 'action';
-  /** Settings for rules without this field. A step without a default is left out of such rules. */
+  /** Settings for rules without this field. A step without a default is omitted from such rules. */
   readonly default?: Settings;
-  /** Reads the field, once for each rule file. Whatever is wrong with the field is reported with its line, and then no rule starts. */
+  /**
+   * Reads the field, once for each rule file. Any error in the field is reported with its line, and then no rule
+   * starts.
+   */
   read(field: RuleField): Settings;
-  /** Makes the running step, each time the rule starts. A function is enough for a step that hands nothing on. */
+  /** Creates the running step, each time the rule starts. A function is enough for a step that passes no message on. */
   compile(settings: Settings, context: RuleContext): RuleNode | ((message: RuleMessage) => void | Promise<void>);
 }
 
@@ -48,15 +51,16 @@ export interface RuleStep<Settings = unknown> {
 export type RuleSteps = Readonly<Record<string, RuleStep>>;
 
 /**
- * One field of a rule file, as a step reads it. `what` tells a person what the field needs, such as `'the name of a file'`. A method that
- * finds something else reports it and returns a stand-in, so a step needs no checks of its own.
+ * One field of a rule file, as a step reads it. `what` describes the expected value for error messages, such as
+ * `'the name of a file'`. If the value is invalid, a method reports the error and returns a placeholder, so a step
+ * needs no checks of its own.
  */
 export interface RuleField {
-  /** An expression that gives true or false. Another result fails the message. */
+  /** An expression that returns true or false. Any other result fails the message. */
   condition(what: string): RuleValue<boolean>;
   /** An expression. */
   expression(what: string): RuleValue;
-  /** A text that may contain `{expressions}`. `escape` gets the result of each. */
+  /** A string that may contain `{expressions}`. `escape` is applied to the result of each. */
   text(what: string, escape?: (text: string) => string): RuleValue<string>;
   /** A topic that may contain `{expressions}`. Each of them becomes one segment. A rule may not publish to itself. */
   topic(
@@ -66,29 +70,29 @@ export interface RuleField {
       readonly isPublished: boolean;
     },
   ): RuleValue<string>;
-  /** A value made of maps, lists, numbers, true, false and null; each text in it is an expression. */
+  /** A value made of maps, lists, numbers, true, false and null. Each string in it is an expression. */
   value(): RuleValue;
   /** An integer of at least 1. */
   count(what: string): number;
   /** A time such as `500ms`, `30s`, `5m`, `1h` or `1d`, in milliseconds. */
   duration(what: string): number;
-  /** A text without expressions. Its stand-in is the empty text. */
+  /** A string without expressions. Its placeholder is the empty string. */
   literal(what: string): string;
   /** One of these words, in any letter case. */
   choice<Word extends string>(words: readonly [Word, ...Word[]]): Word;
   /** True for a map, so that a field can have a short and a long form. */
   readonly isMap: boolean;
-  /** The fields of a map whose names are free. */
+  /** The fields of a map with arbitrary names. */
   entries(what: string): readonly (readonly [name: string, field: RuleField])[];
   /** The items of a list. Anything else counts as a list with one item. */
   items(what: string): readonly RuleField[];
-  /** The same field, whose expressions know these names too. Their values are in `variables` of the message. */
+  /** The same field, with additional variables for its expressions. Their values are in `variables` of the message. */
   withVariables(names: readonly string[]): RuleField;
-  /** True if expressions allow this name and do not have it yet. */
+  /** True if the name is a valid variable name that is not in use yet. */
   isFreeName(name: string): boolean;
   /** A map with these fields and no others. */
   fields(what: string, names: readonly string[]): RuleFieldMap;
-  /** Reports a mistake in this field: what it needs, and what it has instead. */
+  /** Reports an error in this field, with the expected and the actual value. */
   refuse(expected: string, found: string): void;
 }
 
@@ -106,16 +110,16 @@ export interface RuleContext {
   readonly rule: string;
   readonly bus: BusApi;
   readonly clock: Clock;
-  /** Cancelled when the rule has stopped and waits no longer for its steps. */
+  /** Cancelled when the rule has stopped and no longer waits for its steps. */
   readonly cancel: CancelToken;
   /** The rule's field `key`. */
   readonly key: RuleValue<string> | undefined;
   /** The rule's field `select`. */
   readonly select: RuleValue | undefined;
   readonly counters: RuleCounters;
-  /** The place of an action in its rule, such as `to` or `steps.2`. */
+  /** The path of an action in its rule, such as `to` or `steps.2`. */
   readonly step?: string;
-  /** What the built-in actions take from the node. */
+  /** The services of the node that the built-in actions use. */
   readonly services?: RuleServices | undefined;
 }
 
@@ -139,7 +143,7 @@ export interface RuleCounters {
   retried: number;
   /** Messages of `notify` that its repeat limit held back. */
   suppressed: number;
-  /** Events for which an expression failed. In a rule without state also those for which an action failed. */
+  /** Events for which an expression failed. In a stateless rule, also those for which an action failed. */
   failed: number;
   /** Events that this node's queue dropped, or that were lost on their way to this node. */
   lost: number;
@@ -147,25 +151,28 @@ export interface RuleCounters {
   filtered: number;
   /** Events that went into a window or an alarm without an output. */
   held: number;
-  /** Events that said nothing, because they lacked a field. With an alarm they are among `held`, and otherwise among `filtered`. */
+  /**
+   * Events whose condition was unknown because a field was missing. With an alarm they also count as `held`, and
+   * otherwise as `filtered`.
+   */
   unknown?: number;
   /** Events whose `time` was too old, and readings that were older than the last one of their alarm. */
   late: number;
-  /** Events that led to an output at once. */
+  /** Events that produced an output immediately. */
   out: number;
-  /** Outputs of timers, and of people who acknowledge or clear alarms. */
+  /** Outputs caused by timers, and by users who acknowledge or clear alarms. */
   fired: number;
   /** Actions that failed, and expressions that failed outside of an event. */
   actionsFailed: number;
-  /** Events whose `time` was more than a minute ahead. They counted as now. */
+  /** Events whose `time` was more than a minute ahead. The current time was used instead. */
   future: number;
-  /** Events from a clock that was reset. They counted as now. */
+  /** Events from a clock that was reset. The current time was used instead. */
   behind?: number;
   /** Events that did not fit into the list of `collect` or `distinct`. */
   truncated: number;
-  /** Idle keys that made space for new ones. */
+  /** Idle keys that were evicted to make space for new ones. */
   forgotten: number;
-  /** Keys whose state started again, because the rule changed its meaning. */
+  /** Keys whose state was reset, because the rule was changed incompatibly. */
   reset: number;
   /** Events that were dropped while the rule was paused. */
   paused: number;

@@ -17,27 +17,39 @@ interface Draft extends Named {
 
 const remedy = 'remove other rules, apply fewer at once, or raise --max-old-space-size';
 
-/** A checked rule counts this long, because all rules of one `apply` are checked before the first one starts. */
+/**
+ * How long a validated rule reserves its heap before it runs. All rules of one `apply` are validated before the first
+ * one starts.
+ */
 const checkedMs = 60_000;
 
-/** The heap that the compiled rules of one node take. It limits new rules only, so that stored ones always start. */
+/**
+ * Accounts for the heap that the compiled rules of one node use. Only new rules are limited, so that stored rules
+ * always start.
+ */
 export class CompiledCapacity {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #heapLimitBytes: number;
   readonly #running = new Map<string, Share>();
-  /** The oldest first. */
+  /** Rules that have been validated but have not started, oldest first. */
   readonly #checked = new Map<string, Share & { readonly at: number }>();
   readonly #drafts = new Set<Draft>();
-  /** The draft that took heap last, with its capacity. Drafts take turns in slices, so the sums are seldom needed again. */
+  /**
+   * Caches the capacity of the draft that allocated last. Drafts compile in time slices, so it rarely has to be
+   * recomputed.
+   */
   #last: { readonly draft: Draft; readonly capacityBytes: number } | undefined;
 
-  /** A heap of unknown size limits nothing. */
+  /** Without a known heap limit, rules are not limited. */
   constructor(clock: Pick<Clock, 'now'>, heapLimitBytes = Infinity) {
     this.#clock = clock;
     this.#heapLimitBytes = heapLimitBytes;
   }
 
-  /** Begins to count a rule while it is compiled. `close` MUST follow, and `onChecked` in the same turn if the rule is right. */
+  /**
+   * Starts accounting for a rule that is being compiled. The caller MUST call `close` and, if the rule is valid,
+   * `onChecked` in the same event loop turn.
+   */
   open({ name, tenant }: Named): { readonly heap: HeapShare | undefined; readonly close: () => void } {
     const draft: Draft = { name, ...(tenant !== undefined && { tenant }), bytes: 0 };
     if (this.#heapLimitBytes === Infinity) return { heap: undefined, close: () => undefined };
@@ -63,7 +75,7 @@ export class CompiledCapacity {
     return { heap, close };
   }
 
-  /** What a new version of a rule may take. */
+  /** Returns the bytes that a new version of the rule may use. */
   findFree(rule: Named): number {
     const { name, tenant } = rule;
     for (const [known, { at }] of this.#checked) {
@@ -91,7 +103,7 @@ export class CompiledCapacity {
         ? shareOfHeap('oneCompiledRule', this.#heapLimitBytes)
         : shareOfHeap('compiledRulesOfTenant', this.#heapLimitBytes) - own;
     const free = Math.min(shareOfHeap('compiledRules', this.#heapLimitBytes) - all, ownFree);
-    // So a full node still takes the rules that it runs already.
+    // A full node still accepts a new version that is no larger than the running one.
     return Math.max(free, (this.#running.get(name)?.bytes ?? 0) - versionBytes, 0);
   }
 

@@ -1,6 +1,8 @@
 import type { RuleStep } from './api.js';
 
-/** Returns the step unchanged. It gives the settings that `read` returns their type in `compile`. */
+/**
+ * Returns the step unchanged. It lets TypeScript infer the type of the settings in `compile` from the result of `read`.
+ */
 export function defineRuleStep<Settings>(step: RuleStep<Settings>): RuleStep<Settings> {
   return step;
 }

@@ -6,13 +6,16 @@ import type { RuleScheduler } from './scheduling/rule-scheduler.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleJoins } from './state/rule-joins.js';
 
-/** For a rule with state, the key of an event. For another rule, whether the event passes `where`. */
+/** For a stateful rule, the key of the event. For a stateless rule, whether the event passes `where`. */
 export type Verdict = string | boolean;
 
-/** Evaluates what a rule needs before it takes an event. Without `event` it asks only `where`, see `isWhereFirst`. It gives a promise if its work pauses. */
+/**
+ * Evaluates the expressions that a rule needs before it accepts an event. Without `event` it evaluates only `where`
+ * (see `isWhereFirst`). Returns a promise if the evaluation yields to the event loop.
+ */
 export type JudgeEvent = (given: RuleMessage, event: RuleEvent | undefined) => Verdict | Promise<Verdict>;
 
-/** Makes that for one version of a rule. */
+/** Creates the `JudgeEvent` function for one version of a rule. */
 export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, scheduler?: RuleScheduler): JudgeEvent {
   const { where } = rule.plan;
   const run = (given: RuleMessage, event: RuleEvent | undefined): Verdict => {
@@ -27,14 +30,19 @@ export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, sc
     : scheduler.makePausable(rule.meter, { steps: 0, run });
 }
 
-/** What the expressions of a rule without state know besides the event. */
+/**
+ * Sets the variables that the expressions of a stateless rule have besides the event: the key and the joined values.
+ */
 export function setVariables(rule: CompiledRule, joins: RuleJoins | undefined, event: RuleEvent): void {
   if (rule.each === undefined && joins === undefined) return;
   event.variables = { key: keyOf(rule, event) };
   joins?.join(event, event.variables);
 }
 
-/** `undefined` if the event gives no key, which the rule has reported when it came. */
+/**
+ * Returns the key of an event, or `undefined` if its expression fails. The rule already reported that error when the
+ * event arrived.
+ */
 export function findKey(rule: CompiledRule, event: RuleMessage): string | undefined {
   try {
     return keyOf(rule, event);
@@ -43,7 +51,9 @@ export function findKey(rule: CompiledRule, event: RuleMessage): string | undefi
   }
 }
 
-/** A key that is a part of the topic must not keep all of it in the memory of a tenant. */
+/**
+ * Evaluates `each`. A tenant's key is copied, because a substring of the topic would retain the whole topic in memory.
+ */
 function keyOf({ each, budget }: CompiledRule, event: RuleMessage): string {
   const key = each?.(event) ?? singleKey;
   return budget === undefined ? key : copyText(key);

@@ -9,25 +9,27 @@ import type { Sinks } from '../../state/sinks/api.js';
 import { isAtLimit } from '../../state/streams/api/engine.js';
 import { joinRetries, type RetryPlace, type StepTarget } from './step-retries.js';
 
-/** Steps copy a message with all its fields, so this one reaches each of them. */
+/**
+ * The property of a message that holds its `KeptOutputs`. Steps copy messages with all their properties, so it reaches
+ * every step.
+ */
 const outputsKey = Symbol('kept outputs');
 
-/** What the outputs of a rule need. */
 export interface KeptOutputsDeps {
   readonly sinks: Pick<Sinks, 'keepOutput' | 'mayBeListed'>;
   readonly clock: Clock;
   readonly cancel: CancelToken;
   readonly tenant: string | undefined;
-  /** Gets an output that can never be stored. */
+  /** Called with the error of an output that can never be stored. */
   readonly refused: (error: ClusterError) => void;
 }
 
-/** A step `stream` or `bridge` that has not ended. */
+/** A `stream` or `bridge` step whose output has not been stored yet. */
 export class OpenStep implements Live<OpenStep> {
   readonly target: StepTarget;
-  /** On the monotonic clock. */
+  /** Start time of the step, on the monotonic clock. */
   readonly sinceMs: number;
-  /** Its target is full, and has refused the last attempt. */
+  /** True if the last attempt was rejected because the target is full. */
   isFull = false;
   liveNext: OpenStep | undefined = undefined;
   livePrevious: OpenStep | undefined = undefined;
@@ -39,30 +41,36 @@ export class OpenStep implements Live<OpenStep> {
   }
 }
 
-/** What the actions for one message send to streams, bridges and rules. No step waits for it, so a stream that is away delays no alarm. */
+/**
+ * Tracks the outputs that the actions for one message send to streams, bridges and other rules, until they are stored.
+ * Steps do not wait for that, so an unavailable stream does not delay an alarm.
+ */
 export class KeptOutputs {
   readonly #deps: KeptOutputsDeps;
   readonly #openSteps: LiveList<OpenStep> | undefined;
-  /** The results so far. A list would be a literal, which V8 puts into the old heap after one backlog, and with it all that it holds. */
+  /**
+   * The combined result of all outputs so far. It is not an array, because after one backlog V8 would allocate that
+   * array literal in the old generation, which would promote all of its contents too.
+   */
   #isKept: Promise<boolean> | undefined;
 
-  /** `openSteps` has each step while its target lacks the output. */
+  /** Each step is listed in `openSteps` until its target has stored the output. */
   constructor(deps: KeptOutputsDeps, openSteps?: LiveList<OpenStep>) {
     this.#deps = deps;
     this.#openSteps = openSteps;
   }
 
-  /** Only messages whose outputs must survive this node have them. */
+  /** Returns the tracker of a message. Only messages whose outputs must survive a failure of this node have one. */
   static find(message: RuleMessage & { readonly [outputsKey]?: KeptOutputs }): KeptOutputs | undefined {
     return message[outputsKey];
   }
 
-  /** The message for the actions. */
+  /** Returns a copy of the message that carries this tracker, to be passed to the actions. */
   attach<Message extends RuleMessage>(message: Message): Message {
     return { ...message, [outputsKey]: this };
   }
 
-  /** Throws like `publish`. Returns the number of receivers. */
+  /** Publishes an output and tracks it. Throws like the `publish` of the bus. Returns the number of receivers. */
   publish(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): number {
     const { reached, outcome } = this.#deps.sinks.keepOutput(topic, value, options);
     this.waitFor(
@@ -74,20 +82,26 @@ export class KeptOutputs {
     return reached;
   }
 
-  /** Counts further work as an output. It resolves with false if it must run again. */
+  /** Tracks further work like an output. `kept` resolves with false if the work must be repeated. */
   waitFor(kept: Promise<boolean>): void {
     const before = this.#isKept;
     this.#isKept = before === undefined ? kept : Promise.all([before, kept]).then(areTrue);
   }
 
-  /** Returns the first attempt, whose failure the step reports. Further ones follow while the stream or bridge is away. */
+  /**
+   * Returns the first attempt, whose failure the step reports. Retries continue in the background while the stream or
+   * bridge is unavailable.
+   */
   send<Result>(target: StepTarget, attempt: () => Promise<Result>): Promise<Result> {
     const first = attempt();
     this.waitFor(this.#repeat(target, first, attempt));
     return first;
   }
 
-  /** Resolves with true when all that was sent up to now is kept or refused, and with false if the rule or its node stops before. */
+  /**
+   * Resolves with true when every output so far is stored or permanently rejected, and with false if the rule or its
+   * node stops first.
+   */
   kept(): Promise<boolean> {
     return this.#isKept ?? Promise.resolve(true);
   }
@@ -115,9 +129,10 @@ export class KeptOutputs {
   }
 
   #passes({ kind, name }: StepTarget, { code }: ClusterError): boolean {
-    // A bridge is not found while all its nodes are away.
+    // A bridge also gives `not-found` while all its nodes are down.
     if (code === 'not-found') return this.#deps.sinks.mayBeListed(kind, name);
-    // A bridge misses its deadline only for a delivery from its queue. A stream may lack the record, and stores an id once.
+    // A bridge times out only after it has queued the message. A stream may not have the record, and deduplicates by
+    // id, so a retry is safe.
     if (code === 'deadline-exceeded') return kind === 'stream';
     return isTransient({ code }) || code === 'stopped' || code === 'disk-full' || code === 'disk-failed';
   }

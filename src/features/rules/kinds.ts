@@ -38,19 +38,23 @@ import { toClusterName } from '../../base/tenant-names.js';
 import { withYaml } from '../../config/yaml.js';
 
 const { name: _name, ...ownFields } = ruleFields.shape;
-/** A rule up to this length is compiled in one step. */
+/** A rule whose source is at most this long is compiled without yielding. */
 const shortLengthMax = 8192;
 
 const stepLists: ReadonlySet<string> = new Set(['steps', 'parallel', 'else', 'escalate', 'onfailure']);
 
 type DraftLimits = Pick<SecretSource, 'reach' | 'heap'>;
 
-/** What is known about rules without a node. No expression runs, so none needs the time. */
+/**
+ * The fields and validation of rules and receivers, for use without a node. No expression is evaluated, so a dummy
+ * clock is enough.
+ */
 export const documentKinds = {
   rule: {
     fields: fields(ownFields),
     check: (document: ResourceDocument, extensions: RuleExtensions = {}) => {
-      // Only the cluster knows which servers a tenant may reach. That it reads no variable holds everywhere.
+      // Only the cluster knows which servers a tenant may reach, so allow all. The ban on environment variables still
+      // applies.
       const limits = { reach: document.tenant === undefined ? undefined : { allowsServer: () => true } };
       const rule = checkTables(document, finishNow(compileDocument(document, { wallMs: () => 0 }, extensions, limits)));
       for (const doubt of rule.findDoubts()) document.warn?.(doubt);
@@ -59,7 +63,7 @@ export const documentKinds = {
   receiver: { fields: receiverResource, check: (document: ResourceDocument) => void documentToSettings(document) },
 } satisfies Record<string, DocumentKind>;
 
-/** The kinds of resources of rules. */
+/** Creates the resource kinds `rule` and `receiver`. */
 export function createKinds(
   host: FeatureHost<{ readonly resources: RuleExtensions }>,
   { exists }: KindContext,
@@ -73,13 +77,14 @@ export function createKinds(
 
 function createReceiverKind(host: FeatureHost): ResourceKind {
   return {
-    // Before the rules whose alarms it gets.
+    // A receiver starts before the rules whose alarms it gets.
     stage: 'storage',
     check: (document) => void documentToSettings(document, findReach(host, document)),
     findLoss: ({ before, after }) => before && toLoss(before, after === undefined ? ['any messages that wait'] : []),
     start: async (first) => {
       const { name, tenant } = first;
-      // It starts without the package too, because its messages must wait, and rules may need it.
+      // A receiver starts even if the mail package is missing, because its messages must be queued and rules may depend
+      // on it.
       let mailFault = await findMailFault([first.texts]);
       const receiver = await receiversOf(host).start(name, documentToSettings(first));
       return {
@@ -87,7 +92,7 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
           receiver.update(documentToSettings(document));
           mailFault = await findMailFault([document.texts]);
         },
-        // Of failed attempts, the operator gets a warning instead.
+        // Only tenants see failed deliveries here. The operator gets a health warning instead.
         trouble: () => mailFault ?? (tenant === undefined ? undefined : receiver.queue.findTrouble()),
         stop: (reason) => receiversOf(host).stop(name, reason === 'removed'),
       };
@@ -95,7 +100,10 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
   };
 }
 
-/** The state of a tenant goes at once, because it is in memory, and would count against no quota. */
+/**
+ * Describes the data that a change loses. A tenant's state is deleted immediately, because it is in memory and would
+ * not count against any quota.
+ */
 function toLoss({ tenant }: ResourceDocument, texts: readonly string[]): DataLoss {
   return { texts, limits: tenant === undefined ? {} : undefined };
 }
@@ -124,14 +132,14 @@ function findNeeds({ texts, tenant }: ResourceDocument): readonly string[] {
   return names.filter((name) => typeof name === 'string').map((name) => `receiver/${toClusterName(tenant, name)}`);
 }
 
-/** The fields of each step `notify` of a rule. */
+/** Returns the fields of each `notify` step in a rule, at any depth. */
 function findNotifySteps(part: unknown): readonly unknown[] {
   if (typeof part !== 'object' || part === null || part instanceof Uint8Array) return [];
   const inner = Object.entries(part).filter(([field]) => Array.isArray(part) || stepLists.has(simplify(field)));
   return [readField(part, 'notify') ?? [], ...inner.map(([, one]) => findNotifySteps(one))].flat();
 }
 
-/** Why this node cannot send mail, if one of these receivers or steps would. */
+/** Returns why this node cannot send mail, if any of these receivers or steps sends mail. */
 async function findMailFault(senders: readonly unknown[]): Promise<string | undefined> {
   return senders.some((one) => readField(one, 'mail') !== undefined) ? findPeerFault('nodemailer', 'mail') : undefined;
 }
@@ -153,7 +161,7 @@ export function createRuleKind(
     const draft = document.isDraft === true ? capacity.open(document) : undefined;
     try {
       const limits = { reach: findReach(node, document), heap: draft?.heap };
-      // A stored rule starts whatever has become of its products.
+      // Only drafts are checked against product models. A stored rule must start even if its products have changed.
       const findModel = draft && served.language.findModel;
       const language = { ...served.language, findModel, steps, functions, expressionStepsMax };
       const rule = yield* compileDocument(document, clock, language, limits);
@@ -172,7 +180,7 @@ export function createRuleKind(
       return finishWithPauses(compile(document), createYield(clock)).then(() => undefined);
     },
     start: async (first) => {
-      // No closure may use `first`, which would keep the first version compiled.
+      // No closure may capture `first`, because that would retain the compiled first version.
       let newest = first;
       let mailFault = await findMailFault(findNotifySteps(first.texts));
       const unwatch = first.tenant === undefined ? undefined : limitTenantMemory(node, first.tenant);
@@ -199,7 +207,7 @@ export function createRuleKind(
           mailFault = await findMailFault(findNotifySteps(document.texts));
         },
         note: () => started.runner.findTenantHint() ?? started.runner.stats()[0]?.note,
-        // A rule that only moves to other nodes takes its state along.
+        // A rule that only moves to other nodes hands its state over.
         stop: (reason) => {
           fit.stop();
           capacity.onStopped(newest);
@@ -211,12 +219,15 @@ export function createRuleKind(
   };
 }
 
-/** A stored rule still starts after the operator has taken a server away. Only its step fails then. */
+/**
+ * Returns the servers that a tenant's new rule may reach. Stored rules are not checked: they still start after the
+ * operator has disallowed a server, and only that step fails.
+ */
 function findReach({ parts }: HostNode, { tenant, isDraft, source }: ResourceDocument): TenantReach | undefined {
   if (tenant === undefined || isDraft !== true) return undefined;
   const known = parts.access.findTenant(tenant);
   let isOfOperator: boolean | undefined;
-  // The operator, whose documents name their tenant, may allow the server in the same commit.
+  // A document that names its tenant comes from the operator, who may allow the server in the same commit.
   return {
     allowsServer: (url) =>
       known === undefined || isAllowedOrigin(known.allowedOrigins ?? [], url) || (isOfOperator ??= namesTenant(source)),
@@ -240,7 +251,7 @@ function* compileDocument(
     limits,
   );
   if (rule.joins.some(({ kind }) => kind === 'map')) doubts.push('with: it has no shared maps');
-  // A warning is no help here: such a pattern would hold up all other tenants.
+  // For a tenant, warnings are errors: such a pattern would stall all other tenants.
   if (doubts.length > 0) throw new ClusterError('invalid-options', `a tenant cannot use this: ${doubts.join('; ')}`);
   return rule;
 }

@@ -32,13 +32,16 @@ export interface NodeRules {
   readonly names: readonly string[];
   /** Counters and the last error of each rule at this node. */
   stats(): readonly RuleStats[];
-  /** Unsubscribes, lets running actions finish, and hands the state over. Idempotent. When the node stops, it stops its rules first. With replication, reports wait for the rules of a node that has stopped, but not after this call. */
+  /**
+   * Unsubscribes, lets running actions finish, and hands the state over. Idempotent. A node that stops does this first.
+   * With replication, reports wait for the rules of a stopped node, but not for rules that were stopped by this call.
+   */
   stop(): Promise<void>;
 }
 
 /**
- * Reads rule files and starts their rules on a running node. Rejects with `invalid-options` and the file, line and column of every mistake;
- * then no rule runs.
+ * Reads rule files and starts their rules on a running node. Rejects with `invalid-options` and the file, line and
+ * column of every error. In that case no rule starts.
  */
 export async function startRules(
   node: HostNode,
@@ -65,7 +68,10 @@ export async function startRules(
   return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };
 }
 
-/** Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. `warn` gets what is doubtful. */
+/**
+ * Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. `warn`
+ * receives the warnings.
+ */
 export async function checkRules(
   node: Pick<HostNode, 'parts'>,
   files: readonly string[],

@@ -28,7 +28,10 @@ import { unchanged } from '../../host/operations/tenant-call.js';
 import { alarmOfTenant, alarmsOfTenant, findOwnInfo, rulesOfTenant, toClusterRule } from './tenant-calls.js';
 import { pastOperations } from './trial/past-operations.js';
 
-/** Each method speaks for the whole cluster. With `here` it speaks for the node that answers. An unknown name gives `not-found`. */
+/**
+ * The input of a method. A method covers the whole cluster, or with `here` only the node that responds. An unknown rule
+ * gives `not-found`.
+ */
 type Ask<Fields> = Readonly<Fields> & { readonly here?: boolean };
 type Paused = Pick<RuleInfo, 'nodes' | 'missing'>;
 
@@ -65,7 +68,7 @@ const changeAlarm = {
 } as const;
 const alarmFlags = fields({ by: flag('--by <NAME>', 'who does it (default: the user of this shell)'), note });
 
-/** What people and tools can ask about rules and their alarms. */
+/** The rule and alarm operations of the command line, the HTTP API and the built-in services. */
 export const operations = [
   defineGroup('rule', 'try rule files, and inspect and pause running rules'),
   defineOperation({
@@ -286,7 +289,7 @@ export const operations = [
 /** The service of every node that has rules or a registry. */
 export const ruleContract = contractOf(rules, operations);
 
-/** The service of every node that runs a rule with state. Each instance answers for the whole cluster. */
+/** The service of every node that runs a stateful rule. Each instance responds for the whole cluster. */
 export const alarmsContract = contractOf(alarms, operations);
 
 async function changeInScope(
@@ -298,7 +301,10 @@ async function changeInScope(
   return ask(wire, { ...request, by: caller.name });
 }
 
-/** The list while no node runs a rule with state. A node that is lost may be the one that ran them, and one that starts may be about to. */
+/**
+ * The alarm list when no node runs a stateful rule. It is partial if a node is lost or this node is still starting,
+ * because that node may have such rules.
+ */
 function toNoAlarms({
   cluster,
   startup,
@@ -313,13 +319,19 @@ function showAllowed<Answer>(answer: Answer, { caller }: OperationRequest): Answ
 
 const openKinds: ReadonlySet<unknown> = new Set(['from', 'where', 'key', 'everyMs', 'window', 'alarm', 'to']);
 
-/** The text of a rule and of its actions may hold passwords. Its state and its last event hold values of topics. */
+/**
+ * A `JSON.parse` reviver that hides details from callers without `manage`. The source of a rule and its actions may
+ * contain passwords, and its state and last event contain event values.
+ */
 function hideDetails(this: unknown, field: string, value: unknown): unknown {
   if (field === 'event' || field === 'state') return undefined;
   return field === 'text' && !openKinds.has(readField(this, 'kind')) ? '' : value;
 }
 
-/** The right for rules must not open other resources, such as accounts. */
+/**
+ * Computes the changes of a rule document. The permission for rules must not give access to other resources, such as
+ * accounts.
+ */
 async function diffRules(
   input: Pick<ResourceSource, 'text' | 'before'>,
   { ask, caller }: OperationRequest,
@@ -355,7 +367,10 @@ function noteMissing({ terminal }: Work, { missing }: Pick<RulePage, 'missing'>)
   if (missing.length > 0) terminal.note(`${missing.join(', ')} did not answer, so rules and counts may be missing`);
 }
 
-/** Right after the death of a node its alarms would seem to be gone, so it waits for their new owner. */
+/**
+ * Reads a page of alarms. After a node fails, its alarms would seem to be gone, so this retries until they have a new
+ * owner or the timeout expires.
+ */
 async function readAlarms(work: GuestWork, query: AlarmQuery): Promise<AlarmPage> {
   const deadline = AbortSignal.timeout(work.timeoutMs);
   for (;;) {

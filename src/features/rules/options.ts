@@ -17,7 +17,7 @@ const login = secret('a string, ${NAME}, { env: NAME }, { file: NAME } or !file'
 
 const pem = secret('PEM text, ${NAME}, { env: NAME }, { file: NAME } or !file');
 
-/** The field `tls` of a step. A rule may use only its secrets, so a plain text is never a path. */
+/** The `tls` field of a step. A rule may use only its own secrets, so a plain string is never read as a path. */
 export const tlsFields = fields(
   {
     /** The trusted CA certificates. @defaultValue those that Node.js trusts */
@@ -41,7 +41,7 @@ export const tlsFields = fields(
 /** The value of one header of a request. */
 export const headerField = secret('the text of the header', String);
 
-/** What a mail address looks like. */
+/** Matches a single mail address. */
 export const oneAddress = /^[^\s@,;:<>"()]+@[^\s@,;:<>"()]+$/;
 
 /** One mail address. */
@@ -64,9 +64,9 @@ export const commandFields = fields(
     answerTo: topic('a topic, such as /answer/{device}'),
     /** Whether the step waits for the response, or only until the command is sent. */
     wait: choice(['replied', 'sent'], { usual: 'replied' }),
-    /** Whether a command to a device that is offline fails, or is kept until the device returns. */
+    /** Whether a command to a device that is offline fails, or is queued until the device returns. */
     ifOffline: choice(['fail', 'keep'], { usual: 'fail' }),
-    /** With `ifOffline: keep`: how long the command is kept. */
+    /** With `ifOffline: keep`: how long the command stays queued. */
     keepMs: duration({ expected: 'how long the command is kept, such as 1h' }),
   },
   { expected: 'a command: a map with product, device and name' },
@@ -187,10 +187,10 @@ function queue(kind: string) {
 /** The long form of `retry`. */
 export const retryFields = retry({ attempts: 3, backoff: '1s', backoffMax: '1m', attemptsMax: 21 });
 
-/** The short form of `retry`. It counts the tries after the first one. */
+/** The short form of `retry`: the number of attempts after the first one. */
 export const retriesField = count({ least: 0, most: 20, expected: 'a number of retries from 0 to 20' });
 
-/** The older form of `retry`. It counts the tries after the first one. */
+/** The older form of `retry`. `times` is the number of attempts after the first one. */
 export const timesFields = fields(
   {
     times: required(retriesField),
@@ -209,7 +209,7 @@ const steps: Field<unknown, unknown, 'optional'> = having(
   { expected: 'a list of steps' },
 );
 
-/** What a rule and an item of `steps` have in common. */
+/** The fields that a rule and an item of `steps` have in common. */
 export const actionFields = {
   /** A condition. Only events for which it is true pass. */
   where: condition('a condition, such as value.properties.temperature > 30'),
@@ -285,7 +285,7 @@ export const escalationFields = fields(
   { expected: 'a step with a time, such as { after: 15m, to: /page }' },
 );
 
-/** What `window` takes. */
+/** Describes the expected value of `window` in error messages. */
 export const windowWhat = 'a window: 5m, { size: 1h, every: 5m }, { count: 20 } or { idle: 30s, max: 10m }';
 
 /** The long form of `window`. */
@@ -307,7 +307,7 @@ export const windowFields = fields(
   { expected: windowWhat },
 );
 
-/** What one name of `aggregate` takes. */
+/** Describes the expected value of an entry of `aggregate` in error messages. */
 export const aggregateWhat = `count, or one of ${aggregateKinds.join(', ')} with an expression, such as { avg: value.properties.temperature }`;
 
 /** An aggregate with its expression. */
@@ -316,7 +316,7 @@ export const aggregateFields = fields(
   { expected: aggregateWhat },
 );
 
-/** What one name in `properties` of a total takes. */
+/** Describes the expected value of an entry of `total.properties` in error messages. */
 export const totalWhat = `one of ${totalKinds.join(', ')} with the path of a property, such as { sum: watts }`;
 
 /** One result of a total. */
@@ -389,11 +389,11 @@ export const alarmFields = fields(
   { expected: 'an alarm, such as { raise: value.properties.temperature > 80, for: 30s } or { silent: 10m }' },
 );
 
-/** What one name of `with` takes. */
+/** Describes the expected value of an entry of `with` in error messages. */
 export const joinWhat =
   "{ table: limits.csv, key: product }, { map: limits, key: product } or { latest: '/weather/{city}' }";
 
-/** One name of `with`. */
+/** One entry of `with`. */
 export const joinFields = fields(
   {
     /** A CSV file. In a resource, write `!file` before its name. */

@@ -1,12 +1,12 @@
 import type { RolloutState } from '../api/rollout-states.js';
 
-/** The messages in which devices get an order and tell their progress. */
+/** The message format in which devices receive an order and report their progress. */
 export type FirmwareProtocol = 'json' | 'jetlinks' | 'thingsboard' | 'tasmota' | 'shelly';
 
 /** How many devices have an order by the end of a wave. */
 export type Wave = { readonly percent: number } | { readonly count: number };
 
-/** A document of the kind `rollout` after its check. Its names are those of the cluster. */
+/** A validated document of the kind `rollout`. Names are cluster names, so they include the tenant prefix. */
 export interface RolloutSettings {
   readonly name: string;
   /** The revision of the document. */
@@ -20,52 +20,61 @@ export interface RolloutSettings {
   readonly version: string;
   readonly protocol: FirmwareProtocol;
   readonly property: string;
-  /** The last one has all devices. */
+  /** Cumulative wave sizes. The last wave covers all devices. */
   readonly waves: readonly Wave[];
   readonly wavePauseMs: number;
   readonly atOnce: number;
   readonly failedPercentMax: number;
   readonly timeoutMs: number;
-  /** Minutes after midnight. `to` is not included, and is the smaller one if they span midnight. */
+  /**
+   * The daily window for orders, in minutes after midnight. `to` is exclusive, and is less than `from` if the window
+   * spans midnight.
+   */
   readonly hours?: { readonly from: number; readonly to: number } | undefined;
   readonly timeZone: string;
 }
 
-/** What is stored of a rollout besides its devices. See docs/reference/formats.md. */
+/** The stored state of a rollout, without its device rows. See docs/reference/formats.md. */
 export interface RolloutHead {
-  /** Another version or file gets another id. */
+  /** Identifies one update. A document that changes its version or file starts a rollout with a new id. */
   readonly id: string;
   readonly settings: RolloutSettings;
   readonly startedMs: number;
-  /** The revision of the document at the start. It says which of two rollouts is the newer one. */
+  /** The revision of the document when the rollout started. It decides which of two rollouts is newer. */
   readonly startRevision: number;
-  /** `retired`: its document is gone or names another update. It only waits for its open orders. */
+  /**
+   * `retired` means that the document was deleted or now describes another update. The rollout only waits for its open
+   * orders to end.
+   */
   readonly state: RolloutState | 'retired';
   readonly haltReason?: string | undefined;
-  /** The content of the file at the start. */
+  /** Hash of the file when the rollout started. */
   readonly sha256?: string | undefined;
-  /** From 0. */
+  /** Index of the current wave, from 0. */
   readonly wave: number;
-  /** No order of this wave leaves earlier. */
+  /** No order of the current wave is sent before this time. */
   readonly waveStartMs: number;
-  /** Failures are counted for each round. A wave begins a new one, and so does the end of a halt. */
+  /** Failures are counted per round. A new round begins with each wave, and when a halted rollout is resumed. */
   readonly round: number;
 }
 
-/** The head of a rollout that begins now. */
+/** Creates the head of a rollout that starts now. */
 export function createHead(id: string, settings: RolloutSettings, nowMs: number): RolloutHead {
   const { revision: startRevision, sha256 } = settings;
   return { id, settings, startedMs: nowMs, startRevision, state: 'running', sha256, wave: 0, waveStartMs: 0, round: 1 };
 }
 
-/** False if a changed document needs a rollout of its own. */
+/** Returns false if the changed document describes another update, and so needs a new rollout. */
 export function isSameUpdate({ settings, sha256 }: RolloutHead, next: RolloutSettings): boolean {
   const names = ['product', 'file', 'version', 'title', 'protocol', 'property'] as const;
   const isSameContent = next.sha256 === undefined || next.sha256 === sha256;
   return isSameContent && names.every((name) => settings[name] === next[name]);
 }
 
-/** Says whether `head` takes the devices that both have from `other`. Updates of different parts of a device do not compete. */
+/**
+ * Returns true if `head` takes precedence over `other` for the devices that both select. Rollouts with different
+ * version properties update different components, and do not compete.
+ */
 export function replaces(head: RolloutHead, other: RolloutHead): boolean {
   if (head.state === 'retired' || head.state === 'cancelled') return false;
   if (head.settings.property !== other.settings.property) return false;
@@ -73,14 +82,17 @@ export function replaces(head: RolloutHead, other: RolloutHead): boolean {
   return later === 0 ? head.settings.name > other.settings.name : later > 0;
 }
 
-/** The number of orders by the end of the present wave. */
+/** Returns the cumulative number of orders allowed by the end of the current wave. The last wave has no limit. */
 export function countWave({ settings: { waves }, wave }: RolloutHead, total: number): number {
   const size = waves[wave];
   if (size === undefined || wave === waves.length - 1) return Infinity;
   return 'count' in size ? size.count : Math.ceil((size.percent * total) / 100);
 }
 
-/** Shares the orders among the waves. `total` is that of `countWave`, and `waiting` counts the devices that still need an order. */
+/**
+ * Returns the size of each wave and the orders issued in it. `total` is as in `countWave`, and `waiting` counts the
+ * devices that still need an order.
+ */
 export function countWaves(
   head: RolloutHead,
   { total, ordered, waiting }: { readonly total: number; readonly ordered: number; readonly waiting: number },
@@ -88,13 +100,13 @@ export function countWaves(
   let before = 0;
   return head.settings.waves.map((_size, wave) => {
     const start = before;
-    // A number of devices can be larger than the share that follows it.
+    // A wave given as a count can be larger than the percentage that follows it.
     before = Math.max(start, Math.min(countWave({ ...head, wave }, total), ordered + waiting));
     return { size: before - start, ordered: Math.max(0, Math.min(ordered, before) - start) };
   });
 }
 
-/** Says whether orders may leave at this time. `localMs` has the offset of the time zone. */
+/** Returns true if orders may be sent at this time. `localMs` includes the offset of the time zone. */
 export function isInHours({ hours }: Pick<RolloutSettings, 'hours'>, localMs: number): boolean {
   if (hours === undefined) return true;
   const minute = Math.floor(localMs / 60_000) % 1440;

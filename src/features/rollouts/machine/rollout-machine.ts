@@ -4,51 +4,77 @@ import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './
 import type { DeviceFacts, DeviceHabits, Progress, SendOutcome } from './device-signs.js';
 import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.js';
 
-/** What a rollout needs to know about the time and about other rollouts. */
+/** The machine's view of the clock, the other rollouts and the device protocol. */
 export interface RolloutWorld extends DeviceHabits {
   readonly nowMs: () => number;
-  /** By how much the time zone of the rollout is ahead of UTC. */
+  /** Returns the UTC offset of the rollout's time zone at the given time. */
   readonly offsetMs: (timeMs: number) => number;
-  /** The name of a newer rollout that has the device. */
+  /** Returns the name of a newer rollout that includes the device. */
   readonly findNewer: (device: string) => string | undefined;
-  /** Says whether another rollout has an open order for the device. */
+  /** Returns true if another rollout has an open order for the device. */
   readonly isBusy: (device: string) => boolean;
-  /** The open orders of earlier versions of the same document. */
+  /** Counts the open orders of earlier rollouts of the same document. */
   readonly countEarlier: () => number;
 }
 
-/** An order that may not have arrived is repeated when its device was online and quiet for this time. */
+/** An order that may not have arrived is resent after the device has been online and silent for this long. */
 export const quietMs = 30_000;
 const sendsMax = 3;
-/** A device that retries by itself says so within this time. */
+/** Time within which a device that retries by itself must report new progress. After that, its failure is final. */
 const ownRetryMs = 10_000;
 const noReason = 'the device gave no reason';
 const looksAtOnce = 64;
-/** Devices that become ready in one step, when a whole fleet has connected at once. */
+/** Maximum number of devices that become ready in one step. It bounds the work when a whole fleet connects together. */
 const wokenMax = 10_000;
 const lookPauses = { backoffMs: 2000, backoffMaxMs: quietMs };
 const tryPauses = { backoffMs: 1000, backoffMaxMs: 300_000 };
-/** A large wave is judged by at least this many orders, so that its first failure does not halt it. */
+/**
+ * The failure rate of a large wave is computed over at least this many orders, so that its first failure does not halt
+ * it.
+ */
 const judgedOrdersMin = 100;
-/** A device reports its version shortly after it connects. */
+/** Delay between a connect and the check of the device, which reports its version shortly after it connects. */
 const afterConnectMs = 1000;
-/** A failed device that connects is watched for about 15 seconds, because it may have the version after all. */
+/**
+ * A failed device that reconnects is rechecked this many times, for about 15 seconds, because it may have the target
+ * version after all.
+ */
 const lateLooksMax = 4;
-/** Nothing tells a restored backup from a cluster that was down, apart from its age. */
+/**
+ * A running rollout halts if it has had no leader for this long. Only its age distinguishes a restored backup from a
+ * cluster that was down.
+ */
 const unledMaxMs = 600_000;
 
 /**
- * Decides which device gets an order, and when a rollout halts. Its driver MUST store the head and the changed pages before it sends what
- * `takeOrders` has given, and MUST answer each look with `onLook` and each order with `onSent`.
+ * The state machine of one rollout. It decides which devices get an order, when a wave ends, and when the rollout
+ * halts. `LedRollout` drives it.
+ *
+ * A rollout is `running`, `paused` by a user, `halted` by too many failures or a long time without a leader, `done`,
+ * `cancelled` or `retired`. Only a running rollout issues orders.
+ *
+ * A device goes from `waiting` through `ordered`, `downloading` and `installing` to `done` or `failed`. A waiting
+ * device can also become `skipped` or `replaced`. Each order is preceded by a *check*, in which the driver reads the
+ * device's connection state, version and progress. Devices with an open order are rechecked with backoff until their
+ * deadline.
+ *
+ * A device has at most one check or send in flight. A new order is issued only within the limits of the wave and of
+ * `atOnce`, and only if no other rollout has an open order for the device.
+ *
+ * The driver MUST store the head and the changed pages before it sends the orders from `takeOrders`. It MUST complete
+ * each check with `onLook`, and each order with `onSent`.
  */
 export class RolloutMachine {
   readonly rows = new DeviceRows();
-  /** Why the file cannot be used. The driver sets it. */
+  /** The reason why the firmware file cannot be used, or `undefined` if it can. The driver sets it. */
   fileFault: string | undefined = uncheckedFile;
   readonly #world: RolloutWorld;
+  /** New orders that `takeOrders` has not returned yet. */
   readonly #orders: DeviceRow[] = [];
   #head: RolloutHead;
+  /** True once this leader has listed the devices with the current filter. Until then, no order is issued. */
   #isListed = false;
+  /** Time of the last scan of `rows.resting`. */
   #restingSeenMs = 0;
 
   constructor(head: RolloutHead, world: RolloutWorld) {
@@ -56,18 +82,18 @@ export class RolloutMachine {
     this.#world = world;
   }
 
-  /** Each change makes a new object. */
+  /** The current head. It is immutable: each change creates a new object. */
   get head(): RolloutHead {
     return this.#head;
   }
 
-  /** Nothing is left to do, so one more list of the devices can end it. */
+  /** True if no device is waiting or updating, so that the next complete listing can finish the rollout. */
   get isThrough(): boolean {
     const { rows } = this;
     return this.#head.state === 'running' && rows.all.length > 0 && rows.waiting + rows.open.size === 0;
   }
 
-  /** Why no order can leave now, apart from the limits of the wave and of `atOnce`. */
+  /** The reason why no order can be sent now, if any. The limits of the wave and of `atOnce` are checked separately. */
   get obstacle(): string | undefined {
     const { state, haltReason, settings, waveStartMs } = this.#head;
     const nowMs = this.#world.nowMs();
@@ -83,7 +109,7 @@ export class RolloutMachine {
     return `${this.#head.id}-${attempt}`;
   }
 
-  /** Takes over a row of an earlier leader. A device with an open order gets time to connect again. */
+  /** Restores a row that an earlier leader stored. A device with an open order gets time to reconnect. */
   restore(stored: StoredRow): DeviceRow {
     const row = this.rows.restore(stored);
     if (!isOpen(row)) return row;
@@ -94,7 +120,10 @@ export class RolloutMachine {
     return row;
   }
 
-  /** Nobody has led for this time. Since a backup, people may have cancelled the rollout, or given its devices a later version. */
+  /**
+   * Halts a running rollout that has had no leader for too long. It may come from a backup, and users may since have
+   * cancelled it or installed a later version.
+   */
   onUnled(durationMs: number): void {
     if (this.#head.state !== 'running' || Math.abs(durationMs) < unledMaxMs) return;
     const minutes = Math.floor(Math.abs(durationMs) / 60_000);
@@ -102,13 +131,16 @@ export class RolloutMachine {
     this.#set({ state: 'halted', haltReason });
   }
 
-  /** In place of a step while the devices may not connect. Afterwards each open order has its whole time again. */
+  /**
+   * Replaces `step` while the devices are not allowed to connect. It extends the deadlines, so that each open order has
+   * its full timeout afterwards.
+   */
   onSuspended(): void {
     const deadlineMs = this.#world.nowMs() + quietMs + this.#head.settings.timeoutMs;
     for (const row of this.rows.open) this.rows.change(row, { deadlineMs });
   }
 
-  /** Judges the rollout, and returns the devices to look at. */
+  /** Halts the rollout or advances its wave if necessary, and returns the devices that the driver must check. */
   step(): readonly DeviceRow[] {
     const { rows } = this;
     const nowMs = this.#world.nowMs();
@@ -123,7 +155,7 @@ export class RolloutMachine {
         lookAt(row);
       }
     }
-    // There can be very many, so they are visited once in a second.
+    // There can be very many rows in `resting`, so scan them only once per second.
     if (Math.abs(nowMs - this.#restingSeenMs) < 1000) return looks;
     this.#restingSeenMs = nowMs;
     let left = wokenMax;
@@ -140,21 +172,24 @@ export class RolloutMachine {
     return this.#orders.splice(0);
   }
 
-  /** The last check before a stored order leaves. */
+  /** The last check before a stored order is sent. */
   maySend(row: DeviceRow): boolean {
     return row.state === 'ordered' && row.has !== 'yes' && !row.isAsking && this.obstacle === undefined;
   }
 
-  /** A list of the directory has the device, or lacks it. It may be older than the last event, so it takes no device offline. */
+  /**
+   * Applies the result of a directory listing to a row. The listing may be older than the last event, so `absent` does
+   * not mark a device as offline.
+   */
   onListed(row: DeviceRow, listed: 'online' | 'absent' | 'missing', newer?: string): void {
     if (row.state === 'skipped' && listed !== 'missing') this.rows.change(row, { state: 'waiting', reason: undefined });
     if (row.state !== 'waiting' || this.#yieldsToNewer(row, newer)) return;
-    // The directory may only have lost its record with a node, so a look decides.
+    // The directory may only have lost the record when a node failed, so a check decides.
     if (listed === 'missing') this.rows.change(row, { isOnline: false, dueMs: this.#world.nowMs() });
     else if (listed === 'online' && !row.isOnline) this.rows.change(row, { isOnline: true, dueMs: 0 });
   }
 
-  /** `isWhole` is false if devices were left out. */
+  /** Called after a listing. `isWhole` is false if devices were omitted. */
   onListEnd(isWhole: boolean): void {
     this.#isListed = true;
     this.#judge();
@@ -169,7 +204,7 @@ export class RolloutMachine {
     if (isUnfinished(row)) this.rows.change(row, { dueMs: nowMs + afterConnectMs });
   }
 
-  /** The device has reported the wanted version. That also counts after its deadline. */
+  /** Called when the device has reported the target version. That also counts after its deadline. */
   onVersion(row: DeviceRow): void {
     if (isUnfinished(row)) this.#end(row, 'done');
   }
@@ -185,7 +220,7 @@ export class RolloutMachine {
     }
   }
 
-  /** Without facts, the look has failed. */
+  /** Completes a check. `facts` is undefined if the check failed. */
   onLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
     this.rows.change(row, { work: undefined });
     if (facts?.hasVersion === true) this.onVersion(row);
@@ -206,13 +241,16 @@ export class RolloutMachine {
       this.rows.change(row, { state: 'waiting', round: 0, orderedMs: 0 });
       this.#rest(row);
     } else {
-      // A device may refuse a repeated order because it works on the first one.
+      // A device may refuse a resent order because it is working on the first one.
       const has = outcome.kind === 'taken' || outcome.kind === 'refused' ? 'yes' : 'maybe';
       this.rows.change(row, { has, pauses: 0 });
     }
   }
 
-  /** The device asks for its order. Returns true if the driver must look at it now, because it can have its turn. */
+  /**
+   * Called when the device requests its order. Returns true if it can be updated now, in which case the driver must
+   * check it.
+   */
   onAsk(row: DeviceRow): boolean {
     row.isInterrupted = false;
     if (row.state === 'ordered' && row.has !== 'yes') {
@@ -231,21 +269,24 @@ export class RolloutMachine {
     return true;
   }
 
-  /** Says whether an asking device is told its order. While no order may leave, only a device that works on one gets it again. */
+  /**
+   * Returns true if a device that requests its order may be given it. While orders are blocked, only a device that is
+   * already working on its order gets it again.
+   */
   mayAnswer(row: DeviceRow): boolean {
     const isWorking =
       row.has === 'yes' && this.#world.nowMs() < row.orderedMs + row.delayMs + this.#head.settings.timeoutMs;
     return isOpen(row) && (isWorking || this.obstacle === undefined);
   }
 
-  /** Why it cannot go on without a person. */
+  /** The problem that blocks the rollout until a user intervenes. */
   get trouble(): string | undefined {
     const { state, haltReason } = this.#head;
     if (state !== 'running') return haltReason;
     return this.fileFault === uncheckedFile ? undefined : this.fileFault;
   }
 
-  /** The first content stays that of the rollout. */
+  /** Checks the hash of the firmware file. The first hash is pinned, and a different one blocks the rollout. */
   onFile(sha256: string): void {
     if (this.#head.sha256 === undefined) this.#set({ sha256 });
     this.fileFault =
@@ -254,7 +295,7 @@ export class RolloutMachine {
         : `the file has other content: put the earlier one back, or give sha256: ${sha256}`;
   }
 
-  /** Takes a changed document that names the same update. */
+  /** Applies a changed document that describes the same update. */
   configure(settings: RolloutSettings): void {
     const { state, wave, settings: before } = this.#head;
     const isSameFilter =
@@ -264,7 +305,10 @@ export class RolloutMachine {
     this.#set({ settings, state: next, wave: Math.min(wave, settings.waves.length - 1) });
   }
 
-  /** Throws `conflict`. Each may be repeated. */
+  /**
+   * Pauses, resumes or cancels the rollout. Each action may be repeated. Throws `conflict` if the state does not allow
+   * it.
+   */
   control(action: 'pause' | 'resume' | 'cancel'): void {
     const { state, round } = this.#head;
     if (state === 'cancelled' ? action !== 'cancel' : state === 'done' && action !== 'resume') this.#refuse();
@@ -273,12 +317,14 @@ export class RolloutMachine {
     else this.#set({ state: 'running', haltReason: undefined, round: state === 'halted' ? round + 1 : round });
   }
 
-  /** Lets a failed device wait for a new order. Throws `conflict`. */
+  /**
+   * Returns a failed device to `waiting`, so that it gets a new order. Throws `conflict` if the rollout is cancelled.
+   */
   retry(row: DeviceRow): void {
     if (this.#head.state === 'cancelled') this.#refuse();
     if (row.state !== 'failed') return;
     const attempt = row.attempt + 1;
-    // The look finds out whether it is really online.
+    // Assume that the device is online. The check before the order verifies that.
     this.rows.change(row, { state: 'waiting', attempt, round: 0, orderedMs: 0, reason: undefined, isOnline: true });
     this.rows.change(row, { pauses: 0, dueMs: 0 });
     if (this.#head.state === 'done') this.#set({ state: 'running' });
@@ -306,7 +352,10 @@ export class RolloutMachine {
     return row;
   }
 
-  /** A wave is a number of orders, not a list of devices. So an absent device never holds it up. */
+  /**
+   * Returns the orders left in the current wave. A wave is a number of orders, not a list of devices, so an offline
+   * device never holds it up.
+   */
   #countWaveRest(): number {
     const { all, counts, ordered } = this.rows;
     return Math.max(0, countWave(this.#head, all.length - counts.skipped) - ordered);
@@ -317,6 +366,10 @@ export class RolloutMachine {
     return Math.min(free, this.#countWaveRest());
   }
 
+  /**
+   * Halts the rollout if too many devices of the round have failed, or starts the next wave if the current one is
+   * complete.
+   */
   #judge(): void {
     const { state, settings, wave, round } = this.#head;
     if (state !== 'running') return;
@@ -335,14 +388,14 @@ export class RolloutMachine {
     if (facts === undefined) return this.#rest(row);
     if (facts.leftBecause !== undefined) return this.#end(row, 'skipped', facts.leftBecause);
     if (this.#yieldsToNewer(row, facts.newer)) return;
-    // An event or a question during the look makes the next look come soon.
+    // If the device connected during the check, it stays online and is checked again soon.
     if (!facts.isOnline) return this.rows.change(row, { isOnline: row.hasReturned });
     this.rows.change(row, { isOnline: true });
     if (this.#world.isBusy(row.device)) return this.#rest(row);
     this.#judge();
     if (this.obstacle !== undefined || this.#countCapacity() <= 0) return;
     const nowMs = this.#world.nowMs();
-    // Progress of an earlier update must not count, although the clock of its node may be ahead.
+    // Progress of an earlier update must not count, even if the clock of the node that recorded it is ahead.
     const orderedMs = Math.floor(Math.max(nowMs, ...facts.progress.map(({ atMs }) => atMs + 1)));
     const has = row.isAsking ? 'maybe' : 'no';
     this.rows.change(row, { state: 'ordered', round: this.#head.round, orderedMs, has, sends: 0 });
@@ -379,13 +432,16 @@ export class RolloutMachine {
     else this.#planLook(row, nowMs);
   }
 
-  /** A repeated order begins the download again. Silence alone is no reason for it, because one chunk can be the whole file. */
+  /**
+   * Returns true if the device may have abandoned its download, which a resent order restarts. Silence alone is no
+   * evidence, because one chunk can be the whole file.
+   */
   #mayHaveDropped({ isInterrupted, state }: DeviceRow): boolean {
     return this.#world.dropsDownload === true && isInterrupted && state !== 'installing' && this.obstacle === undefined;
   }
 
   #planLook(row: DeviceRow, nowMs: number): void {
-    // Its return has planned one already.
+    // The reconnect has already scheduled a check.
     if (row.hasReturned) return;
     const pauseMs = retryDelayMs(lookPauses, row.pauses);
     const isSure = row.has === 'yes' && !this.#mayHaveDropped(row);
@@ -393,7 +449,7 @@ export class RolloutMachine {
     this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
   }
 
-  /** A repeated order may be the first that arrives. So its time begins again. */
+  /** Restarts the timeout of an order, because a resent order may be the first one that arrives. */
   #startTime(row: DeviceRow, nowMs: number): void {
     const delayMs = Math.max(0, Math.floor(nowMs) - row.orderedMs);
     this.rows.change(row, { delayMs, deadlineMs: nowMs + this.#head.settings.timeoutMs });
