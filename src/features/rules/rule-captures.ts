@@ -1,10 +1,13 @@
 import { segmentToText, type TopicPattern } from '../../base/topic.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 
-/** Gives the captures of an event unescaped, in a new object. */
+/** Returns the unescaped topic captures of an event, in a new object. */
 export type CaptureReader = (event: BusEvent) => Record<string, string>;
 
-/** With one pattern the bus has compared the topic already, so the reader only walks up to the last capture. */
+/**
+ * Creates a fast reader if the rule has a single pattern. The bus has already matched the topic, so the reader only
+ * scans it up to the last capture.
+ */
 export function createCaptureReader([pattern, ...others]: readonly TopicPattern[]): CaptureReader {
   if (pattern === undefined || others.length > 0) return unescapeCaptures;
   const segments = pattern.segments.slice(0, (pattern.captures.at(-1)?.index ?? -1) + 1);
@@ -29,7 +32,7 @@ export function createCaptureReader([pattern, ...others]: readonly TopicPattern[
   };
 }
 
-/** An escape, or the pattern of a broadcast. */
+/** Matches topics that need the slow path: those with an escape sequence, and the pattern of a broadcast. */
 const unusual = /[%*{,]/;
 
 function unescapeCaptures({ topic, captures }: BusEvent): Record<string, string> {

@@ -10,24 +10,25 @@ import { builtInSteps, fixedSteps, tenantSteps } from './steps/built-in-steps.js
 
 export type { RuleSource } from './rule-file.js';
 
-/** The fields that a rule has as a resource. */
+/** The additional fields that a rule has when it is a resource. */
 export const resourceFields: readonly string[] = ['kind', 'nodes', 'needs', 'tenant'];
 
-/** All names that rules can use. */
+/** The steps, functions and product models that rules can use. */
 export interface RuleLanguage extends RuleExtensions {
   readonly findModel?: FindModel | undefined;
-  /** The rules belong to this tenant, and have only `tenantSteps` and the built-in functions. */
+  /** The tenant that owns the rules. Its rules can use only `tenantSteps` and the built-in functions. */
   readonly tenant?: string | undefined;
 }
 
-/** All rules of some files, or everything that is wrong with the files. */
+/** The compiled rules, or all errors in the files. */
 export type CompileResult =
   | { readonly kind: 'rules'; readonly rules: readonly CompiledRule[] }
   | { readonly kind: 'faulty'; readonly faults: readonly RuleFault[] };
 
 /**
- * Reads and checks rule files: YAML, one rule in each document. Files are compiled together, because the names of rules must differ. `clock`
- * gives expressions their `nowMs`. Throws `invalid-options` for an extension with an impossible name.
+ * Parses and validates rule files, which have one rule per YAML document. Files are compiled together, because rule
+ * names must be unique. `clock` provides `nowMs` to expressions. Throws `invalid-options` if an extension has an
+ * invalid name.
  */
 export function compileRules(
   sources: readonly RuleSource[],
@@ -37,7 +38,7 @@ export function compileRules(
   return finishNow(compileRulesInSlices(sources, clock, language));
 }
 
-/** The same for a node that must do other work meanwhile. */
+/** Like `compileRules`, but yields regularly so that the node can do other work. */
 export function* compileRulesInSlices(
   sources: readonly RuleSource[],
   clock: WallClock,

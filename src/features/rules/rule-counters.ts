@@ -1,6 +1,5 @@
 import type { RuleCounters } from './api.js';
 
-/** All counters at 0. */
 export function createRuleCounters(): RuleCounters {
   return {
     in: 0,

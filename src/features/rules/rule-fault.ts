@@ -1,29 +1,32 @@
 import { ClusterError } from '../../base/errors.js';
 
-/** A mistake in a rule file, with its position. Lines and columns begin at 1, as in editors. */
+/** An error in a rule file, with its position. Lines and columns begin at 1, as in editors. */
 export interface RuleFault {
   readonly file: string;
   readonly line: number;
   readonly column: number;
-  /** What the file needs at this position. */
+  /** Description of what is expected at this position. */
   readonly expected: string;
-  /** What the file has there. */
+  /** Description of what was found instead. */
   readonly found: string;
-  /** A line that works, for the field that has the mistake. */
+  /** A valid example of the field that has the error. */
   readonly example?: string;
 }
 
-/** One line, such as `cool.yaml:4:8: expected a condition, found a number`. Editors make a link of it. */
+/**
+ * Formats an error as one line, such as `cool.yaml:4:8: expected a condition, found a number`. Editors turn the
+ * position into a link.
+ */
 export function faultToText(fault: RuleFault): string {
   return `${fault.file}:${fault.line}:${fault.column}: expected ${fault.expected}, found ${fault.found}`;
 }
 
-/** All faults as one `invalid-options` error; its `details` are the faults. */
+/** Combines the errors into one `invalid-options` error, which has them as its `details`. */
 export function faultsToError(faults: readonly RuleFault[]): ClusterError {
   const lines = faults
     .map((fault, index) => {
       const { example } = fault;
-      // Faults in one field share their example.
+      // Consecutive errors with the same example show it only once.
       const isShown = example !== undefined && example !== faults[index + 1]?.example;
       return isShown ? `${faultToText(fault)}\n  example: ${example}` : faultToText(fault);
     })

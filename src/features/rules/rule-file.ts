@@ -11,7 +11,7 @@ import { findChild, placeOfTag, scalarsOf, textOf } from './fields/yaml-nodes.js
 import type { RuleFault } from './rule-fault.js';
 import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reader.js';
 
-/** A rule file: its name, for messages about faults, and its text. */
+/** A rule file: its name, which appears in error messages, and its content. */
 export interface RuleSource extends SecretSource {
   readonly file: string;
   readonly text: string;
@@ -19,18 +19,21 @@ export interface RuleSource extends SecretSource {
   readonly otherFields?: readonly string[];
 }
 
-/** What files share that are compiled together. */
+/** The state shared by files that are compiled together. */
 export type FileScope = Omit<RuleReaderDeps, 'file' | 'report'> & {
   readonly findModel: FindModel | undefined;
 };
 
-/** A person writes a rule file by hand. A larger file was given by mistake. */
+/** Rule files are written by hand, so a larger file was passed by mistake. */
 const fileLengthMax = 1_000_000;
-/** Finding the example of a fault searches its document, so later faults get the general one. */
+/**
+ * Number of errors that get an example for their field. Finding one searches the document, so later errors get the
+ * generic example.
+ */
 const examplesMax = 50;
 const beginning = { line: 1, column: 1 };
 
-/** Reads the documents of one file, and collects their faults. */
+/** Compiles the documents of one rule file, and collects their errors. */
 export class RuleFile {
   readonly faults: RuleFault[] = [];
   readonly #source: RuleSource;
@@ -44,7 +47,7 @@ export class RuleFile {
     this.#scope = scope;
   }
 
-  /** The rules are of use only if there are no faults. */
+  /** Compiles all rules of the file. The result is valid only if `faults` is empty afterwards. */
   *read(): Sliced<CompiledRule[]> {
     const { text } = this.#source;
     if (text.length > fileLengthMax) {
@@ -57,7 +60,7 @@ export class RuleFile {
     if (habit !== undefined) this.#report(habit.place, habit.expected, habit.found);
     const documents = all.filter((document) => !this.#isSkipped(document));
     if (documents.length === 0) this.#report(beginning, 'a rule', all.length === 0 ? 'an empty file' : 'none');
-    // Each rule gets a compiler of its own as soon as its patterns are known.
+    // A placeholder: each rule gets its own compiler as soon as its patterns are known.
     const expressions = new ExpressionCompiler({ ...this.#scope, captures: [] }, this.#report);
     const rules: CompiledRule[] = [];
     for (const document of documents) {
@@ -72,7 +75,7 @@ export class RuleFile {
     return rules;
   }
 
-  /** A last `---` leaves an empty document. A file of resources may have other kinds. */
+  /** Skips empty documents, such as the one after a trailing `---`, and resources of other kinds. */
   #isSkipped({ tree: { contents, errors }, isEmpty }: YamlDocument): boolean {
     const kind = this.#source.otherFields === undefined ? '' : textOf(findChild(contents, 'kind')).toLowerCase();
     return (
@@ -94,7 +97,9 @@ export class RuleFile {
     return yield* new RuleReader({ ...this.#scope, file, report, warn }).read(rule, otherFields);
   }
 
-  /** YAML takes the `!` of `where: ! value.on` for a tag, which would turn the condition into its opposite. */
+  /**
+   * Reports YAML tags. YAML parses the `!` of `where: ! value.on` as a tag, which would silently invert the condition.
+   */
   #hasTags(document: YamlDocument): boolean {
     const tagged = scalarsOf(document.tree.contents).filter(
       ({ tag }) => tag?.startsWith('!') === true && tag !== '!file',
@@ -106,7 +111,7 @@ export class RuleFile {
     return tagged.length > 0;
   }
 
-  /** The first error of a line is the cause of the others. */
+  /** Reports YAML syntax errors. Only the first of each line is reported, because it causes the others. */
   #reportYaml(document: YamlDocument): void {
     const { lineStarts } = document.lines;
     const lines = new Set<number>();
@@ -124,7 +129,7 @@ export class RuleFile {
   }
 
   readonly #report: ReportFault = (place, expected, found) => {
-    // A field may be read twice: as a text, and as an expression.
+    // Skip duplicates. A field may be read twice: as a string, and as an expression.
     const known = `${place.line}:${place.column} ${expected} ${found}`;
     if (this.#reported.has(known)) return;
     this.#reported.add(known);

@@ -2,18 +2,18 @@ import { ClusterError } from '../../base/errors.js';
 import { orderHeader } from '../devices/api/machine/report-order.js';
 import type { RuleMessage } from './api.js';
 
-/** The header that counts the rules that an event has passed. */
+/** The header that counts the rules that an event has passed through. */
 export const hopsHeader = 'rule-hops';
 
-/** The header that is the same in each repetition of an output. */
+/** The header with the id of an output, which is the same in every retry. */
 export const idHeader = 'rule-id';
 
-/** More than any sensible chain of rules. */
+/** Maximum number of rules that an event may pass through. No sensible chain of rules is this long. */
 const hopsMax = 16;
 
 /**
- * The headers for an event that a rule publishes: those of the message, with one more rule counted. Throws `call-depth` beyond the limit, so
- * that a ring of rules ends.
+ * Returns the headers for an event that a rule publishes: those of the message, with the hop count incremented. Throws
+ * `call-depth` above the limit, which breaks a cycle of rules.
  */
 export function countHop(message: RuleMessage, topic: string): Readonly<Record<string, string>> {
   const { headers, id } = message;
@@ -22,7 +22,7 @@ export function countHop(message: RuleMessage, topic: string): Readonly<Record<s
   if (hops > hopsMax) {
     throw new ClusterError('call-depth', `an event for ${topic} came through ${hopsMax} rules; they feed each other`);
   }
-  // Several times faster than a spread with a new field.
+  // This loop is several times faster than an object spread with a new field.
   const next: Record<string, string> = {};
   for (const name in headers) if (name !== idHeader && name !== orderHeader) next[name] = headers[name] ?? '';
   next[hopsHeader] = String(hops);
@@ -31,14 +31,14 @@ export function countHop(message: RuleMessage, topic: string): Readonly<Record<s
 }
 
 /**
- * How full a rule may be to take an event that waits for its acknowledgement, from 1 to 2. Each rule that the event has passed gives it more capacity.
- * Otherwise full rules that feed each other would wait for ever.
+ * Returns the factor, from 1 to 2, by which a rule's limits grow for an event that awaits its acknowledgement. It
+ * increases with each hop, because otherwise full rules that feed each other would deadlock.
  */
 export function findFillMax(headers: RuleMessage['headers']): number {
   return 1 + Math.min(readHops(headers), hopsMax) / hopsMax;
 }
 
-/** A device can send a header of this name with any text. */
+/** Parses the hop count defensively, because a device can send this header with any value. */
 function readHops(headers: RuleMessage['headers']): number {
   const hops = Number(headers[hopsHeader] ?? 0);
   return Number.isSafeInteger(hops) && hops > 0 ? hops : 0;
@@ -46,7 +46,10 @@ function readHops(headers: RuleMessage['headers']): number {
 
 const firstHop = Object.freeze({ [hopsHeader]: '1' });
 
-/** The order of a report says nothing about an output, which may be the report of another device. */
+/**
+ * True if there are no headers to forward. The ordering header of a report does not apply to an output, which may be
+ * the report of another device.
+ */
 function isEmpty(headers: object): boolean {
   for (const name in headers) if (name !== orderHeader) return false;
   return true;

@@ -55,13 +55,19 @@ const warnedKeysMax = 10_000;
 const ofSomeText = 'events of some devices';
 const backlogText =
   'skipped readings that came too late, so alarms or results may be missing: let the device send its backlog oldest first and before its live readings; scalebus rule try --from shows what was missed';
-/** Devices that a warning names. */
+/** Maximum number of devices that a warning names. */
 const namedMax = 5;
 
-/** What the rule of a tenant keeps of its last failure. A tenant has many rules, and chooses the size of their events. */
+/**
+ * Size limits of the last failure that a tenant's rule retains. A tenant can have many rules, and controls the size of
+ * their events.
+ */
 const tenantFailure = { valueBytesMax: 16_384, charactersMax: 2000 };
 
-/** Lets each text pass once in `warnEveryMs`, and only some in a minute. One that finds no capacity passes when it comes again. */
+/**
+ * Allows each message once per `warnEveryMs`, and at most `perMinute` messages per minute. A message that the rate
+ * limit rejects is not remembered, so it can pass later.
+ */
 class WarningLimit {
   readonly #toldMs: BoundedMap<number, number>;
   readonly #rate: WindowLimit;
@@ -79,29 +85,44 @@ class WarningLimit {
   }
 }
 
-/** Counts what a rule does at this node, and tells those who watch it. */
+/**
+ * Records what one rule does on this node: its counters, its last error, its log messages and its health warnings.
+ *
+ * `RunningRule` creates one monitor for all versions of the rule. The processors and the rule's state call it with the
+ * outcome of each event and output, and `watchers` receive these as traces. Each event is counted once in `in`, and
+ * once under its outcome.
+ *
+ * Failures are tracked for the current version only. Tracking starts with the first failure, and `forgetFailures`
+ * resets it. A rule that keeps failing raises a health warning if it belongs to the operator. A tenant's rule reports
+ * that in its resource status instead. Log messages are rate-limited, because a broken rule can fail for every event.
+ */
 export class RuleMonitor {
   readonly counters: RuleCounters = createRuleCounters();
   readonly watchers: Listeners<RuleTrace> = new Listeners();
   lastError: RuleFailure | undefined = undefined;
+  /** Explains that the last change of the rule has reset its state. */
   note: string | undefined = undefined;
-  /** See `RuleStats.missingField`. */
+  /** The last field that an event was missing, such as `value.properties.t`. */
   missingField: string | undefined = undefined;
   readonly #rule: string;
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
+  /** Limits the warnings about late readings. */
   #backlogs: WarningLimit | undefined;
   #forgottenLog: LimitedLog | undefined;
   #fullLog: LimitedLog | undefined;
   #lostLog: LimitedLog | undefined;
   #mayHaveLostLog: LimitedLog | undefined;
+  /** Number of events that were dropped for lack of capacity. */
   #refusedCount = 0;
+  /** Number of events that had no result because a field was missing. */
   #unjudgedCount = 0;
+  /** True once the current version has logged the warning about `ifMissing`. */
   #hasNamedIfMissing = false;
-  /** Unlike the counters, this keeps the outputs whose actions have failed. */
+  /** Number of outputs. Unlike `counters.out`, it is not decremented when an action fails. */
   #outputCount = 0;
-  /** Made at the first failure of this version of the rule. */
+  /** The failure statistics of the current version, created at its first failure. */
   #failures: Failures | undefined;
-  /** This version of the rule has judged an event. */
+  /** True once the current version has evaluated an event successfully. */
   #hasJudged = false;
   #isStopped = false;
   #hasLoggedStack = false;
@@ -115,7 +136,7 @@ export class RuleMonitor {
     this.#deps = deps;
   }
 
-  /** An event has its outcome. */
+  /** Counts an event under its outcome. */
   ended(outcome: RuleOutcome, message: RuleMessage): void {
     const { counters } = this;
     counters.in += 1;
@@ -127,7 +148,10 @@ export class RuleMonitor {
     if (this.watchers.size > 0) this.#tell({ outcome, message });
   }
 
-  /** An event failed before the actions. `isOfAlarm`: the alarm of its key could not judge it, and `worked` will say when it can. */
+  /**
+   * Counts an event that failed before the actions. `isOfAlarm` means that the alarm of its key could not evaluate it.
+   * That failure lasts until `worked` is called for its topic.
+   */
   failed(error: unknown, message: RuleMessage, isOfAlarm = false): void {
     const missing = findMissingField(error);
     if (missing !== undefined) {
@@ -137,7 +161,8 @@ export class RuleMonitor {
     }
     this.counters.in += 1;
     this.counters.failed += 1;
-    // The failures of a device end with its next success, so they are in no run of the whole rule.
+    // Alarm failures of a device are tracked per topic and end with its next success, so they do not count towards the
+    // rule's failure rate.
     if (!isOfAlarm || findTopicDevice(this.#rule, message.topic) === undefined) {
       this.#openFailures().events.add(this.counters.in, this.#deps.clock.now());
     }
@@ -145,19 +170,19 @@ export class RuleMonitor {
     else this.report(error, message);
   }
 
-  /** The alarm could not judge an event, or the present state. */
+  /** Records that the alarm could not evaluate an event or the current state of a device. */
   judgingFailed(error: unknown, message: RuleMessage): void {
     if (findMissingField(error) !== undefined) return;
     this.#openFailures().topics.failed(copyText(message.topic), this.#deps.clock.now());
     this.report(error, message);
   }
 
-  /** True if the alarm could not judge the last event of a topic. */
+  /** True if the alarm could not evaluate the last event of the topic. */
   hasFailed(topic: string): boolean {
     return this.#failures?.topics.has(topic) === true;
   }
 
-  /** Events were given up. */
+  /** Counts and logs dropped events. */
   lost(count: number, reason: string): void {
     const { clock, logger } = this.#deps;
     if (count === 0) return;
@@ -166,7 +191,10 @@ export class RuleMonitor {
     this.#lostLog.warn('a rule has lost events', { rule: this.#rule, count, reason });
   }
 
-  /** Nobody knows whether a node that has gone still had events for the rule. That counts as one, so that the counter misses no loss. */
+  /**
+   * Records that a node has gone which may still have had events for the rule. That counts as one lost event, so that
+   * the counter never misses a loss.
+   */
   mayHaveLost(peer: string): void {
     const { clock, logger } = this.#deps;
     this.counters.lost += 1;
@@ -177,7 +205,7 @@ export class RuleMonitor {
     );
   }
 
-  /** Says that the rule lacks the present state, until the result is called. */
+  /** Reports that the rule cannot read the current state of its devices. Returns a function that clears the report. */
   lacksPresent(error: unknown): () => void {
     const { logger, host } = this.#deps;
     const text = `the present state cannot be read, so alarms may be missing; the rule retries: ${withoutCode(errorText(error))}`;
@@ -196,20 +224,26 @@ export class RuleMonitor {
     };
   }
 
-  /** See `RuleEffects.worked`. */
+  /** Records that an alarm has evaluated an event, or a window has accepted one. */
   worked({ topic }: RuleMessage): void {
     this.#hasJudged = true;
     this.#failures?.topics.worked(topic);
   }
 
-  /** A tenant sees no warnings, so its rule tells as a resource that it keeps failing. */
+  /**
+   * Returns the error for the resource status of a tenant's rule that keeps failing. Tenants cannot see health
+   * warnings.
+   */
   findTenantTrouble(): string | undefined {
     const failing =
       findTenant(this.#rule) === undefined ? [] : this.#findFailing().filter((what) => what !== ofSomeText);
     return failing.length === 0 ? undefined : `${failing.join(' and ')} keep failing; see its last error`;
   }
 
-  /** Names the devices for which the rule of a tenant fails. It works for the others, so this is no trouble of the resource. */
+  /**
+   * Returns a hint that names the devices for which a tenant's rule fails. The rule works for the others, so this is
+   * not an error of the resource.
+   */
   findTenantHint(): string | undefined {
     if (findTenant(this.#rule) === undefined || !this.#findFailing().includes(ofSomeText)) return undefined;
     return `it cannot judge the last events of ${this.#nameFailing(toOwnName)}, so their alarms may be wrong; see its last error`;
@@ -221,7 +255,10 @@ export class RuleMonitor {
     if (this.watchers.size > 0) this.#tell({ outcome: 'fired', message });
   }
 
-  /** Something failed after the event had its outcome, or without an event. With `isReplaced` it was an earlier version, so the rule does not count as failing. */
+  /**
+   * Records a failure after the event had its outcome, or without an event. With `isReplaced`, an earlier version
+   * failed, so the rule does not count as failing.
+   */
   outputFailed(error: unknown, message?: RuleMessage, isReplaced = false): void {
     const missing = findMissingField(error);
     if (missing !== undefined) {
@@ -229,36 +266,45 @@ export class RuleMonitor {
       return this.lacked(missing);
     }
     this.counters.actionsFailed += 1;
-    // A nested step puts its path in front of the error.
+    // A nested step wraps the error to prepend its path.
     const isQueued = [error, readField(error, 'cause')].some((one) => one instanceof Error && queuedErrors.has(one));
     const isCounted = message !== undefined && !isQueued && !isReplaced;
     if (isCounted) this.#openFailures().actions.add(this.#outputCount, this.#deps.clock.now());
     this.report(error, message);
   }
 
-  /** The message of the step that fails with this error is sent later. Only its queue knows when the trouble is over, and has a warning of its own. */
+  /**
+   * Marks the error of a step whose message is queued for a retry, so that the rule does not count as failing. Only the
+   * queue knows when the problem is over, and it has its own warning.
+   */
   leaveToQueue(error: Error): void {
     queuedErrors.add(error);
   }
 
-  /** An event has said nothing, because it lacked this field. That is no failure. */
+  /** Counts an event whose result is unknown because this field is missing. That is not a failure. */
   lacked(field: string): void {
     this.counters.unknown = (this.counters.unknown ?? 0) + 1;
     this.missingField = field;
   }
 
-  /** See `RuleEffects.unjudged`. */
+  /** Counts an event for which a missing field leaves the rule without a result, regardless of `ifMissing`. */
   unjudged(): void {
     this.#unjudgedCount += 1;
   }
 
-  /** See `RuleStats.lacksFields`. `matched` also counts the latest values that a new rule judges, which are no events. */
+  /**
+   * True if the rule has had events, and none had a result because of missing fields. `matched` also counts the latest
+   * values that a new rule evaluates, which are not events.
+   */
   get lacksFields(): boolean {
     const { in: taken, matched, out } = this.counters;
     return taken > 0 && out === 0 && this.#unjudgedCount >= Math.max(taken, matched);
   }
 
-  /** See `RuleEffects.ignored`. It warns once for each version of the rule, because most such events are partial reports. */
+  /**
+   * Warns that an alarm without `ifMissing` has ignored an event. It warns only once per version, because most such
+   * events are partial reports.
+   */
   ignored({ topic }: RuleMessage): void {
     if (this.#hasNamedIfMissing) return;
     this.#hasNamedIfMissing = true;
@@ -268,13 +314,13 @@ export class RuleMonitor {
     );
   }
 
-  /** A stored message was retried, and has failed again. */
+  /** Records that the retry of a stored message has failed. */
   retried(error: unknown): void {
     this.counters.retried += 1;
     this.report(error);
   }
 
-  /** The rule has a new version. */
+  /** Resets the failure tracking for a new version of the rule. */
   forgetFailures(): void {
     this.lastError = undefined;
     this.missingField = undefined;
@@ -284,13 +330,13 @@ export class RuleMonitor {
     this.#hasNamedIfMissing = false;
   }
 
-  /** Ends the warnings about failures. Work that is still running raises no new one. */
+  /** Clears the health warnings about failures. Work that is still running raises no new ones. */
   stop(): void {
     this.#isStopped = true;
     this.#failures?.removeCheck?.();
   }
 
-  /** State was dropped, because the rule has another meaning now. */
+  /** Records that state was discarded, because the rule has changed incompatibly. */
   reset(keyCount: number): void {
     this.counters.reset += keyCount;
     if (this.note !== undefined) return;
@@ -298,7 +344,7 @@ export class RuleMonitor {
     this.#deps.logger.warn(`a rule was replaced, and ${this.note}`, { rule: this.#rule });
   }
 
-  /** The clock of a key was reset, and shows `timeMs`. */
+  /** Records that the clock of a key's device was reset, and now shows `timeMs`. */
   behind(key: string, timeMs: number): void {
     const { clock, logger } = this.#deps;
     this.counters.behind = (this.counters.behind ?? 0) + 1;
@@ -314,7 +360,10 @@ export class RuleMonitor {
     );
   }
 
-  /** A rule with `time` has dropped an event. A recent reading gets no warning, because it is mostly one that was delivered twice. */
+  /**
+   * Warns that a rule with `time` has dropped a late event. A recent reading causes no warning, because it is usually a
+   * duplicate.
+   */
   late({ topic, value }: RuleMessage): void {
     const { clock, logger } = this.#deps;
     const timeMs = readField(value, 'timeMs');
@@ -324,11 +373,11 @@ export class RuleMonitor {
     this.#logAtDevice(topic, backlogText);
   }
 
-  /** A key was given up to make space for another one. */
+  /** Records that a key was evicted to make space for another one. */
   forgot(key: string): void {
     const { clock, logger } = this.#deps;
     this.counters.forgotten += 1;
-    // A rule at its limit can forget a key with each event.
+    // A rule at its limit can evict a key with every event, so the log is rate-limited.
     this.#forgottenLog ??= new LimitedLog(logger, clock, 1);
     this.#forgottenLog.warn('a rule forgot its longest unused key: add a node, or raise keysMax', {
       rule: this.#rule,
@@ -336,7 +385,10 @@ export class RuleMonitor {
     });
   }
 
-  /** Tells the operator that an event finds no capacity. Its report is acknowledged, so nobody sends it again. Returns its error. */
+  /**
+   * Warns the operator that an event was dropped for lack of capacity. Its report is acknowledged, so it will not be
+   * resent. Returns the error for the event.
+   */
   refuse(key: string, why: string, remedy: string): ClusterError {
     const { clock, logger, host } = this.#deps;
     const tenant = findTenant(this.#rule);
@@ -346,7 +398,7 @@ export class RuleMonitor {
     host?.concerns?.raise({
       check: 'rule',
       kind: 'lost',
-      // The many rules of a tenant must not push out other warnings.
+      // One warning per tenant, so that its many rules do not evict other warnings.
       subject: tenant === undefined ? `rule ${this.#rule}` : `rules of tenant ${tenant}`,
       message: `Rule ${this.#rule} ${why}, so it left out events, and alarms may be missing. Events: ${this.#refusedCount}.`,
       remedy,
@@ -354,7 +406,7 @@ export class RuleMonitor {
     return new ClusterError('overloaded', `the rule ${why}: ${remedy}`);
   }
 
-  /** The last value of a topic was not kept. */
+  /** Records that the latest value of a topic could not be stored. */
   latestFailed(error: unknown, topic: string): void {
     this.report(error);
     if (readField(error, 'code') !== 'overloaded') return;
@@ -365,7 +417,7 @@ export class RuleMonitor {
     );
   }
 
-  /** Expressions that cannot pause have passed these steps, and go on. */
+  /** Warns that an evaluation that cannot yield has exceeded this number of steps. The evaluation continues. */
   warnOfLongWork(steps: number): void {
     const { clock, logger } = this.#deps;
     this.#longWorkLog ??= new LimitedLog(logger, clock, 1);
@@ -375,11 +427,12 @@ export class RuleMonitor {
     );
   }
 
-  /** Makes an error the last failure. */
+  /** Logs an error, stores it as `lastError`, and notifies the watchers if it belongs to a message. */
   report(thrown: unknown, message?: RuleMessage): void {
     const text = ClusterError.from(thrown, 'handler-failed').message;
     const error = this.#quota === undefined ? text : copyText(text.slice(0, tenantFailure.charactersMax));
-    // Only a new cause and the first stack are logged: a wrong rule fails for every message, and the counter says how often.
+    // Only a new cause and the first stack trace are logged. A broken rule fails for every message, and the counter
+    // shows how often.
     const stack = this.#hasLoggedStack ? {} : findStepStack(thrown);
     const hasStack = 'handlerStack' in stack;
     this.#hasLoggedStack ||= hasStack;
@@ -392,7 +445,10 @@ export class RuleMonitor {
     if (message !== undefined) this.#tell({ outcome: 'failed', message, error });
   }
 
-  /** A tenant reads the log of its device, and must not learn of the rules of the operator. */
+  /**
+   * Writes to the log of the topic's device, if the rule has the same tenant. Tenants read that log, and must not learn
+   * about the operator's rules.
+   */
   #logAtDevice(topic: string, text: string): void {
     const { host, clock } = this.#deps;
     const device = host?.logAtDevice && findTopicDevice(this.#rule, topic);
@@ -401,7 +457,10 @@ export class RuleMonitor {
     host?.logAtDevice?.(device, `${toOwnName(this.#rule)} ${text}`);
   }
 
-  /** The mistakes of a tenant are its own, and must not fail the operator's `status --check`. */
+  /**
+   * Returns the failure statistics, and creates them if necessary. Only the operator's rules get a health check,
+   * because a tenant's errors must not fail the operator's `status --check`.
+   */
   #openFailures(): Failures {
     if (this.#failures !== undefined) return this.#failures;
     const isShown = !this.#isStopped && findTenant(this.#rule) === undefined;
@@ -428,7 +487,10 @@ export class RuleMonitor {
     ];
   }
 
-  /** The error is left out: it can quote an event, which a viewer of the status may have no right to read. */
+  /**
+   * Builds the health warnings. They omit the error message, which can quote an event that a viewer of the status has
+   * no permission to read.
+   */
   #findConcerns(): readonly Concern[] {
     const remedy = `Read the last error with \`scalebus rule info ${this.#rule}\`, and correct the rule or what it names.`;
     return this.#findFailing().map((what) => {
@@ -460,10 +522,13 @@ export class RuleMonitor {
   }
 }
 
-/** The stack of what the code of a step has thrown. An expression that fails explains its cause in its own words, and gets none. */
+/**
+ * Returns the stack trace of an error that the code of a step has thrown. Expression errors have a descriptive message,
+ * and get no stack.
+ */
 function findStepStack(thrown: unknown): LogFields {
   if (!(thrown instanceof ClusterError)) return thrownToStack(thrown);
-  // A nested step puts its path in front of the error.
+  // A nested step wraps the error to prepend its path.
   const own = thrown.cause instanceof ClusterError ? thrown.cause : thrown;
   return withoutCode(own.message) === errorText(own.cause) ? thrownToStack(own) : {};
 }

@@ -23,43 +23,52 @@ import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import type { RuleJoins } from './state/rule-joins.js';
 import { heapToCapacity } from './state/state-capacity.js';
 
-/** Whose rule it is. That decides how it is kept from stalling the node. */
+/** The owner of the rule, which decides how the rule is prevented from stalling the node. */
 export type Tenancy =
-  /** An evaluation has a limit and never pauses. Events wait until the tenant's budget has steps, and all that waits counts in its memory quota. */
+  /**
+   * A tenant's rule. An evaluation has a step limit and never yields. Events are queued until the tenant's budget has
+   * steps, and count against its memory quota.
+   */
   | {
       readonly kind: 'tenant';
       readonly quota: TenantQuota;
       readonly queue: TenantQueue<BusEvent>;
       readonly openEvents: OpenEvents;
     }
-  /** There is no quota. A long evaluation continues in later turns of the event loop, and later events wait behind it. */
+  /**
+   * The operator's rule has no quota. A long evaluation continues in later turns of the event loop, and later events
+   * wait behind it.
+   */
   | { readonly kind: 'operator'; readonly queue: EventGate };
 
-/** What the rule does for the acknowledgement of a report. */
+/** How the rule takes part in the acknowledgement of a report. */
 export type Replication =
-  /** The rule runs on a bus without a node, so it gets no acknowledged events. */
+  /** The rule runs on a bus without a node, so it receives no acknowledged events. */
   | { readonly kind: 'standalone' }
-  /** This node lacks the option `copies`. The rule takes acknowledged events from nodes that have it, but only publishes its outputs. */
+  /**
+   * This node runs without replication (`copies`). The rule accepts acknowledged events from nodes that have it, but
+   * only publishes its outputs.
+   */
   | { readonly kind: 'unreplicated'; readonly sink: RuleSink }
-  /** An output is not finished until the streams, bridges and rules that take it have stored it. */
+  /** An output is not finished until the streams, bridges and rules that receive it have stored it. */
   | {
       readonly kind: 'replicated';
       readonly sink: RuleSink;
       readonly createOutputs: (openSteps?: LiveList<OpenStep>) => KeptOutputs;
     };
 
-/** All that is replaced together when the text of the rule changes. */
+/** The parts that are replaced together when the source of the rule changes. */
 export interface RuleVersion {
   readonly rule: CompiledRule;
   readonly judge: JudgeEvent;
-  /** Takes an event of a stateless rule, or an output of a stateful one. */
+  /** Runs the actions for an event of a stateless rule, or for an output of a stateful one. */
   readonly runActions: RunActions;
   /** `undefined` for a stateless rule without `with`. */
   readonly joins: RuleJoins | undefined;
   readonly removed: RemovedDevices;
 }
 
-/** What a `RunningRule` shares with its processors. It lasts through all versions. */
+/** The dependencies that a `RunningRule` shares with its processors. They last through all versions of the rule. */
 export interface RuleParts {
   readonly deps: RuleRunnerDeps;
   readonly options: RunnerSettings;
@@ -68,25 +77,30 @@ export interface RuleParts {
   readonly monitor: RuleMonitor;
   readonly messages: RuleMessages;
   readonly alarmEnds: AlarmEnds;
-  /** Cancelled at the end of `stop`, or when its time for running actions is over. */
+  /** Cancelled at the end of `stop`, or earlier if running actions exceed the drain timeout. */
   readonly cancel: CancelToken;
-  /** The version that runs now. */
+  /** Returns the current version. */
   readonly version: () => RuleVersion;
-  /** `undefined` until a version reads the facts of devices. */
+  /** Returns the provider of device attributes, or `undefined` until a version reads them. */
   readonly facts: () => RuleFacts | undefined;
 }
 
-/** For state, joins and facts, which cannot work without a host. */
+/** Returns the host, which state, joins and device attributes require. Throws if there is none. */
 export function ruleHostOf({ deps }: RuleParts): RuleHost {
   return must(deps.host, 'a host for a rule with state');
 }
 
-/** For parts that work alike for everybody, and only count the memory of a tenant. */
+/**
+ * Returns the tenant's quota, for code that is the same for all rules except that it accounts for a tenant's memory.
+ */
 export function findQuota({ tenancy }: RuleParts): TenantQuota | undefined {
   return tenancy.kind === 'tenant' ? tenancy.quota : undefined;
 }
 
-/** What both uses of placement need: the state of a stateful rule, and the stored events of a stateless one. */
+/**
+ * Returns the dependencies common to both uses of placement: the state of a stateful rule, and the stored events of a
+ * stateless one.
+ */
 export function partsToKeyedDeps(
   parts: RuleParts,
   cluster: RuleCluster | undefined,

@@ -9,18 +9,21 @@ import type { RuleMonitor } from './rule-monitor.js';
 import type { CompiledRule } from './rule-reader.js';
 import { type AlarmMessages, findDelay } from './steps/alarm-messages.js';
 
-/** What the steps of every rule on a node share. */
+/** The dependencies from which the steps of a rule are built. */
 export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'services'> & {
   readonly scheduler?: RuleScheduler | undefined;
   readonly alarmMessages?: AlarmMessages | undefined;
   readonly notifySteps?: NotifySteps;
-  /** True when a later version of the rule runs. */
+  /** Returns true once a later version of the rule is running. */
   readonly isReplaced?: () => boolean;
 };
 
 const outputOf: RuleValue = (message) => message.output;
 
-/** Makes what runs for each confirmed output of a rule with state: the filters of the program, and the actions. */
+/**
+ * Builds the function that runs for each confirmed output of a stateful rule: the program's custom filters, and then
+ * the actions.
+ */
 export function buildForOutputs(
   rule: CompiledRule,
   { scheduler, isReplaced, ...parts }: ProgramParts,
@@ -40,7 +43,10 @@ export function buildForOutputs(
       : actions(message);
 }
 
-/** Makes what runs for each event that passed `where` in a rule without state. It counts the outcome. */
+/**
+ * Builds the function that runs for each event that has passed `where` in a stateless rule. The function also counts
+ * the event's outcome.
+ */
 export function buildForEvents(
   rule: CompiledRule,
   { scheduler, isReplaced, ...parts }: ProgramParts,
@@ -48,7 +54,7 @@ export function buildForEvents(
 ): RunActions {
   const { counters } = monitor;
   const context = { ...parts, rule: rule.name, key: rule.key, select: rule.plan.select, counters };
-  // Steps copy messages, but each event has captures of its own.
+  // Events that have been counted as failed. Steps copy messages, so an event is identified by its `captures` object.
   const failed = new WeakSet<object>();
   const actions = rule.buildActions(
     context,
@@ -87,7 +93,7 @@ function withFilters(rule: CompiledRule, context: RuleContext, monitor: RuleMoni
     const running = runBranch(link(filters, pass), message, fail);
     const end = (): void => {
       if (isCounted) return;
-      // `everyMs` is the first filter and never waits. It has counted the event itself.
+      // `everyMs` is the first filter and is synchronous. It has already counted the event, so undo that.
       const isThrottled = running === undefined && counters.throttled > throttled;
       if (isThrottled) counters.throttled -= 1;
       monitor.ended(isThrottled ? 'throttled' : 'filtered', message);
@@ -104,7 +110,7 @@ function chain(rule: CompiledRule, context: RuleContext, actions: RunActions): R
   );
 }
 
-/** Each filter gives its messages to the next one, and the last one to the actions. */
+/** Chains the filters: each passes its messages to the next one, and the last one to the actions. */
 function link(
   filters: readonly RuleBranch['node'][],
   actions: (message: RuleMessage) => Promise<void> | undefined,
@@ -113,15 +119,15 @@ function link(
   return filters.reduceRight((next, node) => ({ node, next }), last);
 }
 
-/** A running step with the step that gets what it hands on. */
+/** A running step, linked to the step that receives its output. */
 interface RuleBranch {
   readonly node: RuleNode;
   readonly next: RuleBranch | undefined;
 }
 
 /**
- * Runs a message through a step and all steps behind it. A step that fails is reported, and its message goes no further.
- * Returns a promise only if a step does, so that a rule without commands needs none.
+ * Runs a message through a step and all following steps. If a step fails, the error is reported and its message goes no
+ * further. Returns a promise only if a step does, so that a synchronous rule allocates none.
  */
 function runBranch(
   branch: RuleBranch,
@@ -152,6 +158,6 @@ async function settle(
   } catch (error) {
     fail(ClusterError.from(error, 'handler-failed'));
   }
-  // Read after the step has finished: until then it can hand on more messages.
+  // Read `waits` only after the step has finished, because it can emit more messages until then.
   await Promise.all(waits);
 }

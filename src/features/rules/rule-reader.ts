@@ -34,41 +34,45 @@ import { ruleFields } from './options.js';
 import { tenantSegmentsMax } from '../../base/limits.js';
 import { toClusterName } from '../../base/tenant-names.js';
 
-/** A rule that has been read and checked completely. */
+/** A rule that has been parsed and fully validated. */
 export interface CompiledRule extends RuleMemory {
   readonly name: string;
   readonly file: string;
-  /** The patterns of its events. A rule with `at` or `total` makes its own events, and has none. */
+  /** The topic patterns of its events. A rule with `at` or `total` generates its own events, and has none. */
   readonly from: readonly string[];
   readonly total: TotalPlan | undefined;
   readonly placement: RulePlacement;
   readonly capturesOf: CaptureReader;
   readonly facts: FactsPlan;
-  /** The key of what the rule publishes. */
+  /** Computes the key of the events that the rule publishes. */
   readonly key: RuleValue<string> | undefined;
-  /** The filters that `plan` does not have: `everyMs` without `each`, and those of the program. */
+  /** The filters that are not part of `plan`: `everyMs` without `each`, and the program's custom filters. */
   readonly filters: readonly CreateNode[];
-  /** True if a filter or an action can still have work when all that the actions sent at once is kept. */
+  /**
+   * True if a filter or an action can still be running after all outputs that were sent synchronously have been stored.
+   */
   readonly mayWait: boolean;
-  /** Only the rule of a tenant has one. */
+  /** The step budget of the tenant. Only a tenant's rule has one. */
   readonly budget: Budget | undefined;
-  /** Only a rule of the operator has one. */
+  /** Counts evaluation steps, so that long work can yield. Only the operator's rules have one. */
   readonly meter: WorkMeter | undefined;
-  /** Makes all actions, with their conditions, retries and failure paths. */
+  /** Builds all actions, with their conditions, retries and failure paths. */
   buildActions(context: RuleContext, fail: OnFailure, scheduler?: RuleScheduler): RunActions;
-  /** An estimate of what it takes. */
+  /** Estimated heap size of the compiled rule. */
   readonly heapBytes: number;
   /** The YAML of this rule. */
   readonly text: string;
   readonly explainWhere: ExplainCondition;
-  /** What runs, but will hardly do what its author means. Each line names the rule. */
+  /**
+   * Returns warnings about parts that are valid but probably do not do what the author intends. Each line names the
+   * rule.
+   */
   findDoubts(): readonly string[];
 }
 
 /** `one`: all events of the rule go to one node. `spread`: the key of an event decides which node gets it. */
 export type RulePlacement = 'one' | 'spread';
 
-/** What reading the rules of one file needs. */
 export interface RuleReaderDeps {
   readonly findModel: FindModel | undefined;
   readonly file: string;
@@ -76,22 +80,38 @@ export interface RuleReaderDeps {
   readonly clock: WallClock;
   readonly steps: RuleSteps;
   readonly functions: RuleFunctions;
-  /** The names of all rules so far, with their files. */
+  /** The file of each rule read so far, by rule name. It detects duplicate names. */
   readonly names: Map<string, string>;
   readonly warn?: ((doubt: string) => void) | undefined;
-  /** The rules get the names that they have in the cluster for this tenant. */
+  /** The tenant that owns the rules. Their names are translated to cluster names. */
   readonly tenant?: string | undefined;
   readonly expressionStepsMax?: number | undefined;
 }
 
 const stepsPerSlice = 25;
-/** The heap of a rule without its expressions and names: a fixed part, and its tree of YAML. */
+/**
+ * Estimated heap size of a rule without its expressions and names: a fixed part, plus `bytesPerCharacter` for its YAML
+ * tree.
+ */
 const baseBytes = 10_000;
 const bytesPerCharacter = 50;
-/** A rule subscribes in a group, for which each pattern has a row of its own. */
+/**
+ * Estimated heap size of a row in the subscription table. A rule subscribes in a group, which needs one row per
+ * pattern.
+ */
 const bytesPerRow = 1000;
 
-/** Reads the rules of one file. */
+/**
+ * Compiles one YAML document into a `CompiledRule`. `RuleFile` calls `read` for each document.
+ *
+ * `read` first reads the source of the events (`from`, `at` or `total`), because its captures define the variables of
+ * the expressions. It then reads the state fields, the filters and the actions, and compiles the deferred expressions
+ * last. It is a generator, so that a large rule does not block the event loop.
+ *
+ * Errors in the document are reported through `report` and not thrown. Reading continues where possible, so that the
+ * author sees all errors together. The estimated heap size is accumulated along the way, and reading stops if it
+ * exceeds the capacity.
+ */
 export class RuleReader {
   /** Fields that every rule can have. All others are steps. */
   static readonly commonFields: readonly string[] = ['name', 'from', 'key', 'select', 'placement'];
@@ -104,7 +124,7 @@ export class RuleReader {
     this.#filters = steps.filter(({ step }) => step.role === 'filter');
   }
 
-  /** Reports all faults of a rule. The result is of use only if there were none. */
+  /** Compiles a rule and reports all its errors. The result is valid only if there were none. */
   *read(rule: FileField, otherFields: readonly string[] = []): Sliced<CompiledRule | undefined> {
     const { file, steps } = this.#deps;
     const known = [
@@ -128,7 +148,7 @@ export class RuleReader {
     if (source === undefined) return undefined;
     const { from, total, patterns } = source;
     const scope = { expressions: source.expressions, patterns: source.written, weight };
-    // A step of the program wins over a newer field of the same name.
+    // A custom step takes precedence over a built-in state field of the same name, which may have been added later.
     const planned = given.map((one, of) =>
       stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
     );
@@ -176,7 +196,10 @@ export class RuleReader {
     };
   }
 
-  /** Where the events come from, and the names that this gives to expressions. `undefined` if the patterns are too large. */
+  /**
+   * Reads the source of the events, and creates an expression compiler with its captures. Returns `undefined` if the
+   * patterns are too large.
+   */
   #readSource(rule: FileField, given: RuleMap, weight: RuleWeight, parts: Pick<ExpressionScope, 'later' | 'offered'>) {
     const { steps } = this.#deps;
     const isTimed = given.optional('at') !== undefined && !Object.hasOwn(steps, 'at');
@@ -207,7 +230,10 @@ export class RuleReader {
     return text;
   }
 
-  /** The valid patterns; `undefined` if they are too large. A few characters with alternatives can be hundreds of patterns. */
+  /**
+   * Returns the valid patterns, or `undefined` if they are too large. A short string with alternatives can expand to
+   * hundreds of patterns.
+   */
   #admitPatterns(rule: FileField, from: readonly PlacedText[], weight: RuleWeight): readonly string[] | undefined {
     const valid = from.filter((placed) => this.#isPattern(placed));
     let segments = 0;
@@ -227,7 +253,7 @@ export class RuleReader {
       measurePattern(placed.text);
       return true;
     } catch (error) {
-      // The parser throws for callers. Here the pattern is a fault of the file.
+      // The pattern parser throws. Convert that to an error in the file.
       const found = error instanceof ClusterError ? error.message.replace(/^\[[\w-]+\] /, '') : String(error);
       this.#deps.report(placed.place(0), 'a topic pattern', found);
       return false;
@@ -243,12 +269,13 @@ export class RuleReader {
     const { report, clock, functions, warn, tenant } = this.#deps;
     const budget = tenant === undefined ? undefined : Budget.of(clock, tenant);
     const meter = tenant === undefined ? new WorkMeter(this.#deps.expressionStepsMax) : undefined;
-    // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
+    // Without a valid pattern the captures are unknown. Expressions then accept every name, because follow-up errors
+    // would hide the first one.
     const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
     return new ExpressionCompiler({ captures, functions, clock, warn, budget, meter, ...parts }, report);
   }
 
-  /** The names that every pattern captures. */
+  /** Returns the names that every pattern captures. Reports and omits those that collide with built-in names. */
   #readCaptures(patterns: readonly TopicPattern[], [from]: readonly PlacedText[]): readonly string[] {
     const [first = [], ...others] = patterns.map(({ captures }) => captures.map(({ name }) => name));
     const names = first.filter((name) => others.every((other) => other.includes(name)));
@@ -261,7 +288,10 @@ export class RuleReader {
   }
 }
 
-/** Counts the patterns before they are expanded. Returns false if they are too many, which it reports. */
+/**
+ * Accounts for the heap of the patterns before they are expanded. If there are too many, it reports an error and
+ * returns false.
+ */
 function takeCapacity(rule: FileField, weight: RuleWeight, patterns: readonly string[]): boolean {
   const count = countPatterns(patterns);
   if (rule.scope.secrets.reach === undefined || count <= patternsMax) {
@@ -288,7 +318,7 @@ function readFrom(field: FileField): PlacedText[] {
   return field.items(what).flatMap((item) => item.placed(what) ?? []);
 }
 
-/** The text of the document of a rule, with its comments. */
+/** Returns the YAML source of a rule's document, including its comments. */
 function textOf({ node, scope }: FileField): string {
   const [start = 0, , end = 0] = node?.range ?? [];
   const { text } = scope.document;
@@ -304,7 +334,7 @@ function namesOf(steps: readonly NamedStep[]): string[] {
   return steps.map(({ name }) => name);
 }
 
-/** Reads the fields of those steps that the rule has, in the order of the table. */
+/** Reads the steps that the rule uses, in the order of the step table. */
 function readSteps(steps: readonly NamedStep[], field: RuleMap['optional']): CreateNode[] {
   return steps.filter((one) => isUsed(one, field)).map(({ name, step }) => readStep(name, step, field(name)));
 }
@@ -317,12 +347,15 @@ function usesProgramFilter(filters: readonly NamedStep[], field: RuleMap['option
   return filters.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none');
 }
 
-/** Apart from expressions. The result of a named filter or delay is the value of its message. */
+/**
+ * True if anything other than an expression may read the value of a message: a custom step or filter, or a named step.
+ * The result of a named filter or delay is the value of its message.
+ */
 function mayReadValue({ hasProgramStep, names }: FlowPlan, hasProgramFilter: boolean): boolean {
   return hasProgramFilter || hasProgramStep || names.length > 0;
 }
 
-/** What an alarm without `to` does besides its other actions. */
+/** The implicit action of an alarm without `to`: it publishes the alarm on its default topic. */
 function publishAlarm(rule: string): StepPlan {
   const step = { ...to, default: (message: RuleMessage) => alarmTopic(rule, stateKeyOf(message)) };
   return { path: 'to', work: { kind: 'action', create: readStep('to', step, undefined), wait: 'none' } };

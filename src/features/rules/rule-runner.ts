@@ -12,17 +12,18 @@ import { RunningRule } from './running-rule.js';
 import type { KeyedRule } from './state/keyed-rule.js';
 
 /**
- * Runs rules at this node, together with the other nodes that loaded the same rules. Every node subscribes with the rule's name as its group,
- * so each event goes to one of them. Its publisher chooses: the oldest node (`one`), or the node that the event's key decides (`spread`).
- * When that node is suspect, leaves or dies, the next event goes to another one. There is no election, so nothing waits for one.
+ * Runs rules on this node, together with the other nodes that have loaded the same rules. Every node subscribes with
+ * the rule's name as its group, so each event goes to one of them. The publisher chooses the oldest node (`one`), or a
+ * node by the event's key (`spread`). When that node is suspected, leaves or dies, the next event goes to another one.
+ * There is no election to wait for.
  *
- * A rule with state passes each event on to the owner of its key. Events on their way to a node, or in its queue, can be lost with it.
- * That does not hold for events that wait for their acknowledgement: see `RuleSink`.
+ * A stateful rule forwards each event to the owner of its key. Events that are in flight to a node, or in its queue,
+ * can be lost if it fails. That does not apply to events that await their acknowledgement: see `RuleSink`.
  */
 export class RuleRunner implements Startable {
   readonly partName = 'rules';
   readonly #rules: readonly RunningRule[];
-  /** The last start or replacement. */
+  /** The most recent start or replacement, for which `stop` waits. */
   #changing: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
 
@@ -31,7 +32,7 @@ export class RuleRunner implements Startable {
     this.#rules = rules.map((rule) => new RunningRule(deps, rule, settings));
   }
 
-  /** Resolves when this node has subscribed. The bus informs the other nodes. If it rejects, no rule runs. */
+  /** Resolves when this node has subscribed. The bus informs the other nodes. If the promise rejects, no rule runs. */
   async start(): Promise<void> {
     assert(this.#changing === undefined, 'rules that were not started before');
     this.#changing = this.#start();
@@ -43,36 +44,39 @@ export class RuleRunner implements Startable {
     }
   }
 
-  /** Runs a new version of a rule. With the same `from` and `placement` the subscription stays, so each event meets one of the versions. */
+  /**
+   * Runs a new version of a rule. If `from` and `placement` are unchanged, the subscription stays, so one of the two
+   * versions handles each event.
+   */
   async replace(next: CompiledRule): Promise<void> {
     if (this.#stopping !== undefined) return;
     this.#changing = this.#find(next.name).run(next);
     await this.#changing;
   }
 
-  /** The state of each rule at this node. */
+  /** Returns the statistics of each rule on this node. */
   stats(): readonly RuleStats[] {
     return this.#rules.map((rule) => rule.stats());
   }
 
-  /** The outputs that wait at this node. */
+  /** Returns the number and age of the outputs that are pending on this node. */
   lags(): readonly FoundLag[] {
     return this.#rules.flatMap((rule) => rule.lags());
   }
 
-  /** See `RuleMonitor.findTenantTrouble`. A resource has one rule. */
+  /** Returns the error for the resource status of a tenant's rule. The runner of a resource has exactly one rule. */
   findTenantTrouble(): string | undefined {
     const [rule] = this.#rules;
     if (rule === undefined || findTenant(rule.rule.name) === undefined) return undefined;
     return rule.monitor.findTenantTrouble() ?? rule.messages.findTrouble();
   }
 
-  /** See `RuleMonitor.findTenantHint`. */
+  /** Returns a hint that names the devices for which a tenant's rule fails. */
   findTenantHint(): string | undefined {
     return this.#rules[0]?.monitor.findTenantHint();
   }
 
-  /** The versions that run. */
+  /** Returns the current version of each rule. */
   compiled(): readonly CompiledRule[] {
     return this.#rules.map(({ rule }) => rule);
   }
@@ -82,22 +86,30 @@ export class RuleRunner implements Startable {
     return this.#rules.flatMap(({ rule, keyed }) => (keyed && rule.plan.alarm ? [[rule.name, keyed] as const] : []));
   }
 
-  /** Tells what a rule does at this node. An action that fails follows its `out` or `fired` as `failed`. */
+  /**
+   * Calls `watcher` for everything that a rule does on this node. If an action fails, a `failed` trace follows its
+   * `out` or `fired`.
+   */
   watch(name: string, watcher: (trace: RuleTrace) => void): Unlisten {
     return this.#find(name).monitor.watchers.add(watcher);
   }
 
-  /** A paused rule drops the events that this node gets, and its timers stand still. */
+  /** A paused rule drops the events that this node receives, and its timers are frozen. */
   pause(name: string, isPaused: boolean): void {
     this.#find(name).pause(isPaused);
   }
 
-  /** Asks the owner of a key what the rule remembers. */
+  /** Queries the owner of a key for the state that the rule has for it. */
   async describeKey(name: string, key: string): Promise<RuleKeyInfo | undefined> {
     return this.#find(name).keyed?.describe(key);
   }
 
-  /** Hands the state over. The reason `deleted` says that no node runs the rules any more, so their state is deleted. `removed`: they go on, on other nodes. `ended`: the program wants them no more. Idempotent. */
+  /**
+   * Stops the rules and hands their state over. Idempotent. Three values of `reason` are special:
+   * - `deleted`: no node runs the rules any more, so their state is deleted.
+   * - `removed`: the rules continue on other nodes.
+   * - `ended`: the program has stopped the rules.
+   */
   stop(reason?: string): Promise<void> {
     this.#stopping ??= this.#stop(reason);
     return this.#stopping;
@@ -105,7 +117,7 @@ export class RuleRunner implements Startable {
 
   async #start(): Promise<void> {
     const starts = this.#rules.map((running) => running.run(running.rule));
-    // The stop after a failure must find all that has started.
+    // Wait for all starts before failing, so that the following `stop` finds everything that has started.
     await Promise.allSettled(starts);
     await Promise.all(starts);
   }

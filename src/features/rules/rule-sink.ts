@@ -8,30 +8,34 @@ import type { CompiledRule } from './rule-reader.js';
 import type { RuleSinks } from './runner-options.js';
 import type { SharedTable } from './quota/shared-tables.js';
 
-/** Ids that a rule without state remembers on one node. */
+/** Number of event ids that a stateless rule remembers on one node, for deduplication. */
 const idsMax = 20_000;
 
 /**
- * Gives an event to a rule, or to its next stage. Only an acknowledged event has an `id`, and only it makes the call throw or reject. It may be
- * acknowledged when the call has ended. `isOwn`: this node has made the id and sent it nowhere else, so the event never comes again after a success.
+ * Passes an event to a rule, or to its next stage. Only an acknowledged event has an `id`, and only for such an event
+ * can the call throw or reject. The event may be acknowledged once the call has completed. `isOwn` means that this node
+ * created the id and sent it nowhere else, so the event is never redelivered after a success.
  */
 export type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void | Promise<void>;
 
 type TakenIds = SharedTable<Promise<void> | undefined>;
 
-/** The group of a rule's subscriptions. */
+/** Name of the subscription group of a rule. */
 export function groupOf(rule: string): string {
   return `rule/${rule}`;
 }
 
-/** Lists a rule as a sink, and gives it the events that wait for their acknowledgement. */
+/** Registers a rule as a sink, and passes it the events that await their acknowledgement. */
 export class RuleSink {
   readonly #sinks: RuleSinks;
   readonly #name: string;
   readonly #take: TakeEvent;
-  /** Each with the end of its outputs. A rule with state keeps its ids with that state. */
+  /**
+   * The ids of accepted events, each with the completion of its outputs. Only stateless rules use it: a stateful rule
+   * stores the ids with its state.
+   */
   readonly #taken: TakenIds;
-  /** The times of the events of a backlog that the rule is taking, by their ids. */
+  /** For each backlog event in progress, by id: the time at which it entered the backlog. */
   readonly #timesMs = new Map<string, number>();
   readonly #id: string;
   #claim: Claim | undefined;
@@ -44,23 +48,28 @@ export class RuleSink {
     this.#take = take;
   }
 
-  /** See `Sinks.hasBacklog`. */
+  /** True while acknowledged events wait in the rule's backlog. `undefined` while that is unknown. */
   get hasBacklog(): boolean | undefined {
     return this.#sinks.hasBacklog(this.#id);
   }
 
-  /** When an event that the rule is taking entered its backlog; `undefined` if it did not. */
+  /**
+   * Returns the time at which an event in progress entered the backlog, or `undefined` if it did not come from there.
+   */
   findTimeMs(id: string): number | undefined {
     return this.#timesMs.size === 0 ? undefined : this.#timesMs.get(id);
   }
 
-  /** Resolves when no node acknowledges without this version of the rule. */
+  /**
+   * Registers a version of the rule. Resolves when no node acknowledges a report without delivering it to this version.
+   */
   async use({ name, from, role }: CompiledRule, roles: readonly SinkRole[]): Promise<void> {
-    // A schedule takes no events. It is listed because other nodes must keep its replicas.
+    // A scheduled rule receives no events. It is still registered if it has roles, because other nodes must hold its
+    // replicas.
     if (from.length === 0 && roles.length === 0) return this.stop('ended');
     const filter = from.length === 0 ? undefined : createSubscriptionFilter(from);
     const take = (kept: KeptEvent, isOwn?: boolean): Promise<void> | undefined => {
-      // Its sender has not heard of this version yet.
+      // The topic does not match if the sender does not know this version yet.
       if (filter?.wants(kept.topic) !== true) return undefined;
       const { headers, source } = kept;
       const shared = new SharedEvent(kept.topic, kept.value, { headers, source, expiresAt: undefined });
@@ -69,14 +78,18 @@ export class RuleSink {
       if (role === undefined) return this.#takeOnce(event, kept.id);
       return this.#take(event, kept.id, isOwn) ?? undefined;
     };
-    // With state, the owner of the key decides, so the way over another member would only be longer.
+    // A stateful rule forwards the event to the owner of its key anyway, so sending it to another member first would
+    // only add a hop.
     const isLocalFirst = role !== undefined;
     const sink = { kind: 'rule', name, patterns: from, group: groupOf(name), takesBacklog: true } as const;
     this.#claim = this.#sinks.claim({ ...sink, roles: roles.length > 0 ? roles : undefined, isLocalFirst, take });
     await this.#claim.known();
   }
 
-  /** See `RuleRunner.stop` for the reasons. With any other one the rule still counts. */
+  /**
+   * Releases the claim. See `RuleRunner.stop` for the reasons. With any other reason the rule stays registered, so
+   * reports wait for it.
+   */
   async stop(reason: string | undefined): Promise<void> {
     const claim = this.#claim;
     this.#claim = undefined;

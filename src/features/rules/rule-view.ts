@@ -1,9 +1,9 @@
 import type { StepReport } from './api/rule-services.js';
 import type { RuleOutcome } from './api/rule-state.js';
 
-/** One box in the drawing of a rule. */
+/** One box in the diagram of a rule. */
 export interface FlowBox {
-  /** Its place in the rule, as in `StepReport.step`. */
+  /** The path of the box in the rule, as in `StepReport.step`. */
   readonly id: string;
   /** The name of its field, such as `from`, `where`, `http`, `steps` or `parallel`. */
   readonly kind: string;
@@ -22,16 +22,19 @@ export interface FlowBox {
   readonly onFailure?: readonly FlowBox[];
 }
 
-/** A rule as a drawing: an event passes the stages in order, and then goes to all actions side by side. */
+/** The diagram of a rule. An event passes the stages in order, and then goes to all actions concurrently. */
 export interface RuleFlow {
   readonly stages: readonly FlowBox[];
   readonly actions: readonly FlowBox[];
   readonly onFailure: readonly FlowBox[];
 }
 
-/** An event for a dry run. Without `topic` only the time passes. */
+/** An event for a dry run. Without `topic`, it only advances the time. */
 export interface TrialEvent {
-  /** Milliseconds since 1970. @defaultValue the time of the event before */
+  /**
+   * Milliseconds since 1970.
+   * @defaultValue the time of the previous event
+   */
   readonly atMs?: number;
   readonly topic?: string;
   readonly value?: unknown;
@@ -40,7 +43,7 @@ export interface TrialEvent {
   readonly request?: boolean;
 }
 
-/** What a dry run knows of one device. Its reports change `latest`. */
+/** The attributes of one device in a dry run. Its reports update `latest`. */
 export interface TrialDevice {
   readonly labels?: Readonly<Record<string, string>>;
   readonly settings?: Readonly<Record<string, unknown>>;
@@ -52,7 +55,7 @@ export interface TrialDevice {
 export type RuleActivity = { readonly atMs: number; readonly node?: string; readonly count?: number } & (
   | {
       readonly kind: 'event';
-      /** Empty for `unmatched`: the topic is in the `from` of no rule. */
+      /** Empty for `unmatched`, which means that no rule's `from` matches the topic. */
       readonly rule: string;
       readonly outcome: RuleOutcome | 'fired' | 'unmatched';
       readonly topic: string;
@@ -62,6 +65,6 @@ export type RuleActivity = { readonly atMs: number; readonly node?: string; read
   | ({ readonly kind: 'step' } & StepReport)
   /** Only in a dry run: what the rule would have sent. `target` is the topic, URL, service, stream or address. */
   | { readonly kind: 'output'; readonly action: string; readonly target: string; readonly value: unknown }
-  /** Only in a tap: the rule did more than a tap shows. */
+  /** Only in a tap: `count` entries were omitted, because the rule did more than a tap can show. */
   | { readonly kind: 'omitted'; readonly count: number }
 );

@@ -12,19 +12,21 @@ import type { RuleHost } from './state/rule-host.js';
 /** The part of the sinks that rules use. */
 export type RuleSinks = Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed' | 'hasBacklog'>;
 
-/** What running rules needs. */
 export interface RuleRunnerDeps {
   readonly bus: BusApi;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly services?: RuleServices;
-  /** Only rules with state or with `with` need it. */
+  /** Required only by rules that have state or joins (`with`). */
   readonly host?: RuleHost;
-  /** Missing outside a node. */
+  /** Undefined if the rules run outside a node. */
   readonly sinks?: RuleSinks | undefined;
-  /** The node runs without the option `copies`. Its rules take the reports of nodes that have it, and keep nothing more for that. */
+  /**
+   * True if the node runs without replication (`copies`). Its rules accept reports from nodes that have it, but store
+   * nothing extra for them.
+   */
   readonly isPlain?: boolean;
-  /** The node has replication, so the state of a rule is strict unless the rule says otherwise. */
+  /** True if the node has replication, so that the state of a rule is strict by default. */
   readonly isStrict?: boolean;
 }
 
@@ -43,7 +45,7 @@ export const runnerFields = fields({
 /** How rules run. */
 export interface RuleRunnerOptions extends Given<typeof runnerFields> {}
 
-/** The same with all defaults. */
+/** `RuleRunnerOptions` with the defaults applied. */
 export type RunnerSettings = Resolved<typeof runnerFields>;
 
 /** The state of one rule at this node. */
@@ -54,12 +56,15 @@ export interface RuleStats {
   /** The last failure, with its wall-clock time. */
   readonly lastError: RuleFailure | undefined;
   readonly paused: boolean;
-  /** What a rule with state holds at this node: keys, active alarms, and outputs whose actions have not ended. With replication, a rule whose steps wait has it too. */
+  /**
+   * The number of keys, active alarms and outputs with unfinished actions that a stateful rule has on this node. With
+   * replication, a rule with asynchronous steps has it too.
+   */
   readonly state: { readonly keys: number; readonly alarms: number; readonly pending: number } | undefined;
-  /** Says so if the last change of the rule did not keep its state. */
+  /** A notice that is set if the last change of the rule has reset its state. */
   readonly note: string | undefined;
-  /** The last field that an event lacked, such as `value.properties.t`. */
+  /** The last field that was missing from an event, such as `value.properties.t`. */
   readonly missingField?: string;
-  /** Set if the rule has had events, and each lacked a field without which an expression has no result. */
+  /** Set if the rule has had events, and each was missing a field that an expression needs. */
   readonly lacksFields?: true;
 }

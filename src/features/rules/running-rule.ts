@@ -44,88 +44,95 @@ import { NotifySteps } from './steps/notify-steps.js';
 
 type Processor = StatelessProcessor | StatefulProcessor;
 
-/** An event whose evaluation has paused: as it came, and as the rule sees it. */
+/** An event whose evaluation has yielded: as it was received (`given`), and as the rule sees it (`event`). */
 type PausedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | undefined; isOwn: boolean | undefined }>;
 
 /**
- * One rule on this node, through all its versions.
+ * Runs one rule on this node, through all its versions. `RuleRunner` creates and controls it.
  *
- * A rule runs a user's expressions on values of any size, on the thread that also renews the node's leases. So its work is counted in *steps*
- * (about one operator of an expression; not the `steps` of a rule file, which are called actions here), and only so many run in one *turn* of
- * the event loop. What cannot run yet waits in a queue, in order. Usually nothing waits, and an event passes stages 1 to 5 below in one call.
+ * A rule evaluates a user's expressions on values of any size, on the thread that also renews the node's leases. Its
+ * work is therefore counted in *steps* (about one operator of an expression; the `steps` of a rule file are called
+ * actions here), and only a limited number run in one *turn* of the event loop. Work that cannot run yet is queued in
+ * order. Usually nothing is queued, and an event passes stages 1 to 5 below in one synchronous call.
  *
  * ## Two kinds of events
  *
- * A *plain* event comes from the bus, and has no `id`. Nobody sends it again, so a full queue drops it and counts it as lost.
- * An *acknowledged* event is one whose sender, such as a device, waits for the result. It comes from `RuleSink` with an `id`. A full queue
- * refuses it with an error, and its sender repeats it.
+ * A *plain* event comes from the bus, and has no `id`. It is never redelivered, so a full queue drops it and counts it
+ * as lost.
+ *
+ * An *acknowledged* event is one whose sender, such as a device, waits for the result. It comes from `RuleSink` with an
+ * `id`. A full queue rejects it with an error, and its sender retries.
  *
  * ## Three independent modes
  *
- * - `Tenancy`: a tenant's rule lives within a quota, while long work of the operator's rule pauses. It is fixed for life.
- * - `Replication`: what an acknowledgement waits for. It is fixed for life.
+ * - `Tenancy`: a tenant's rule runs within a quota, while long work of the operator's rule yields. It never changes.
+ * - `Replication`: what an acknowledgement waits for. It never changes.
  * - `Processor`: stateless or stateful. A new version can change it.
  *
- * ## The way of an event
+ * ## The stages of an event, and where it can wait
  *
- * ```text
- * stage              queue                   the event waits there while
- * 0 the bus          its subscription        `concurrencyMax` calls are open (plain events only)
- * 1 #receive         FactsQueue              its device is read from the directory, if the rule uses facts such as labels
- * 2 #schedule        tenant: TenantQueue     the tenant lacks steps, or too many actions run (plain events only)
- *                    operator: EventGate     the work for an earlier event has paused
- * 3 #completeFacts   FactsQueue              a version that began during stage 2 reads further facts
- * 4 #evaluate        (RuleScheduler)         its own `where` (stateless) or `each` (stateful) has paused
- * 5 #dispatch
- *   stateless        none                    the actions run now, or:
- *                    StoredEvents            an acknowledged event is stored first; it passes stages 6 and 8 as its own output
- *   stateful         KeyedRule, with:
- * 6                  ChangeQuestions         the owner of its key is asked whether it would change the state (operator only); if not, it ends here
- *                    EventForwarder          it travels to the node that owns its key
- * 7                  tenant: TenantQueue     that node lacks steps (plain events only); then it changes the state
- *                    operator: KeyQueue
- * 8 an output        Outbox                  its write is not confirmed, or too many actions run
- * 9                  FactsQueue              it lacks facts; then the actions run
- * ```
+ * - Stage 0, the bus: in the subscription, while `concurrencyMax` calls are in progress (plain events only).
+ * - Stage 1, `#receive`: in `FactsQueue`, while its device is read from the directory, if the rule uses attributes such
+ *   as labels.
+ * - Stage 2, `#schedule`: for a tenant in `TenantQueue`, while the tenant is out of steps or too many actions run
+ *   (plain events only). For the operator in `EventGate`, while the work for an earlier event has yielded.
+ * - Stage 3, `#completeFacts`: in `FactsQueue`, if a version that started during stage 2 reads further attributes.
+ * - Stage 4, `#evaluate`: in `RuleScheduler`, while its own `where` (stateless) or `each` (stateful) has yielded.
+ * - Stage 5, `#dispatch`: a stateless rule runs the actions now, or first stores an acknowledged event in
+ *   `StoredEvents`, where it passes stages 6 and 8 as its own output. A stateful rule passes the event to `KeyedRule`,
+ *   which has the remaining stages.
+ * - Stage 6: in `ChangeQuestions`, while the owner of its key is queried whether the event would change the state
+ *   (operator only). If not, the event ends here. Then in `EventForwarder`, on its way to that owner.
+ * - Stage 7, on the owner: for a tenant in `TenantQueue`, while the tenant is out of steps there (plain events only).
+ *   For the operator in `KeyQueue`. Then the event changes the state.
+ * - Stage 8, as an output: in `Outbox`, while its write is unconfirmed or too many actions run.
+ * - Stage 9, as an output: in `FactsQueue`, while attributes are missing. Then the actions run.
  *
- * Acknowledged events skip the queues marked "plain events only". They are refused instead: at stage 4 or 7 for lack of steps, and at stage 5 if
- * too many actions run. Of these queues only the outbox, which includes stored events, is saved with the rule's state. They are separate
- * because each keeps another order: that of a device, of the rule, or of a key.
+ * Acknowledged events skip the queues marked "plain events only". They are rejected instead: at stage 4 or 7 if the
+ * tenant is out of steps, and at stage 5 if too many actions run. Of these queues only the outbox, which includes
+ * stored events, is saved with the rule's state. The queues are separate because each preserves a different order: per
+ * device, per rule, or per key.
  *
  * ## States
  *
  * created -> `run` -> running -> `unsubscribe` -> draining -> `stop` -> stopped
  *
- * Each further `run` replaces the version. Queues outlive versions, and a waiting event meets the version that runs when its turn comes.
- * If `from` changes, the queue of stage 2 is drained first, and the events that wait for facts are dropped.
+ * Each further `run` replaces the version. Queues outlive versions, and a queued event is handled by the version that
+ * is current when it is dequeued. If `from` changes, the queue of stage 2 is drained first, and the events that wait
+ * for attributes are dropped.
  *
- * A running rule can be paused, by a person or by the suspension of its tenant. It stays subscribed, drops its events at stage 4, and its timers
- * stand still. That has nothing to do with long work that pauses.
+ * A running rule can be paused, by a user or by the suspension of its tenant. It stays subscribed, drops its events at
+ * stage 4, and its timers are frozen. This is unrelated to long work that yields.
  */
 export class RunningRule {
   readonly monitor: RuleMonitor;
   readonly messages: RuleMessages;
   readonly #parts: RuleParts;
   readonly #cancel = new CancelSource();
-  /** By a string that changes when the subscription must change. */
+  /** The active subscriptions, by a key that changes whenever a subscription must be replaced. */
   readonly #subscriptions = new Map<string, Pick<BusSubscription, 'stop'>>();
   readonly #stateless: StatelessProcessor;
-  /** That of the current version. */
+  /** The processor of the current version. */
   #processor: Processor;
   #version: RuleVersion;
-  /** From the first version on that reads the device of an event. */
+  /** Provides device attributes. It is created by the first version that reads them, and stays until the rule stops. */
   #facts: RuleFacts | undefined;
+  /** Settles when the sink has been released. `unsubscribe` sets it. */
   #sinkStopped: Promise<unknown> | undefined;
+  /** True if a user has paused the rule, or its tenant is suspended. */
   #isPaused = false;
   #isPausedByPerson = false;
-  /** A stateful rule always takes events, because its outbox limits its actions. */
+  /**
+   * True if the rule cannot accept another event now. A stateful rule always can, because its outbox limits its
+   * actions.
+   */
   readonly #isFull = (): boolean => this.#processor.kind === 'stateless' && this.#processor.isFull;
   readonly #removalTarget = () => ({ keyed: this.keyed, removed: this.#version.removed });
 
   constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RunnerSettings) {
     const quota = rule.budget && TenantQuota.of(rule.budget);
     const removed = new RemovedDevices(rule);
-    // No event comes before the first `run`.
+    // A placeholder: no event arrives before the first `run`.
     this.#version = { rule, removed, joins: undefined, judge: () => false, runActions: () => undefined };
     this.monitor = new RuleMonitor(rule.name, deps, quota);
     this.messages = new RuleMessages(rule.name, deps, this.monitor);
@@ -151,12 +158,15 @@ export class RunningRule {
     return this.#version.rule;
   }
 
-  /** The state of a stateful version. */
+  /** The keyed state, if the current version is stateful. */
   get keyed(): KeyedRule | undefined {
     return this.#processor.kind === 'stateful' ? this.#processor.keyed : undefined;
   }
 
-  /** Runs a version of the rule. It first opens all that this version needs. If that fails, the version before goes on. */
+  /**
+   * Starts a version of the rule. It first opens everything that this version needs. If that fails, the previous
+   * version keeps running.
+   */
   async run(next: CompiledRule): Promise<void> {
     const { deps, options, tenancy, replication } = this.#parts;
     for (const doubt of next.findDoubts()) deps.logger.warn('a rule is doubtful', { file: next.file, doubt });
@@ -177,7 +187,7 @@ export class RunningRule {
     );
   }
 
-  /** The rule of a suspended tenant stays paused, whatever a person asks. */
+  /** Pauses or resumes the rule at a user's request. The rule of a suspended tenant stays paused regardless. */
   pause(isAsked: boolean): void {
     this.#isPausedByPerson = isAsked;
     const isPaused = isAsked || findQuota(this.#parts)?.suspension.isOn === true;
@@ -185,7 +195,7 @@ export class RunningRule {
     this.#isPaused = isPaused;
   }
 
-  /** Takes no further events. `stop` calls it again, because a `run` that was under way may have subscribed since. */
+  /** Stops receiving events. `stop` calls it again, because a `run` that was in progress may have subscribed since. */
   unsubscribe(reason: string | undefined): void {
     const { replication } = this.#parts;
     if (this.#processor.kind === 'stateful') this.#processor.stopFeeds();
@@ -196,8 +206,9 @@ export class RunningRule {
   }
 
   /**
-   * Drains the queues in the order in which events pass them, each for up to `drainMs`, and hands the state over. A deleted rule drops what is
-   * queued, clears its alarms and erases its state. `RuleRunner.stop` has the reasons. Call it once.
+   * Drains the queues in the order in which events pass them, each for up to `drainMs`, and hands the state over. A
+   * deleted rule instead drops its queues, clears its alarms and erases its state. See `RuleRunner.stop` for the
+   * reasons. Call it only once.
    */
   async stop(reason: string | undefined): Promise<void> {
     const { deps, options, tenancy, alarmEnds } = this.#parts;
@@ -214,7 +225,7 @@ export class RunningRule {
     );
     await Promise.all([clearing, ...ends]);
     const cancelDeadline = deps.clock.setTimer(after(deps.clock.now(), drainMs), () => this.#cancel.cancel());
-    // This ends, because the bus rejects whatever still waits after the cancellation.
+    // This wait terminates, because the bus rejects everything that is still pending after the cancellation.
     const idle = this.#stateless.whenIdle();
     if (idle !== undefined) await idle;
     cancelDeadline();
@@ -242,15 +253,18 @@ export class RunningRule {
     });
   }
 
-  // The way of an event. Stages that a queue calls are fields, so that passing them creates no closure.
+  // The stages of an event. Those that a queue calls are fields, so that passing them creates no closure.
 
-  /** Stage 1. A paused rule reads no device for an event that it will drop. */
+  /** Stage 1. A paused rule does not load the device of an event that it will drop. */
   readonly #receive: TakeEvent = (event, id, isOwn) =>
     this.#facts && !this.#isPaused
       ? this.#facts.admit(this.#schedule, event, id, isOwn)
       : this.#schedule(event, id, isOwn);
 
-  /** Stage 2. The bus gets no promise for a tenant's event, or later ones would wait in its queue, where nobody counts their bytes. */
+  /**
+   * Stage 2. No promise is returned to the bus for a tenant's event. Later events would otherwise wait in the bus's
+   * queue, where they do not count against the quota.
+   */
   readonly #schedule: TakeEvent = (event, id, isOwn) => {
     const { kind, queue } = this.#parts.tenancy;
     if (kind === 'operator') return queue.take(event, id, isOwn);
@@ -258,29 +272,30 @@ export class RunningRule {
     return queue.isBusy ? queue.add(event, messageToHeapBytes(event)) : void this.#completeFacts(event);
   };
 
-  /** Stage 3. */
+  /** Stage 3. Loads any attributes that a newer version needs. */
   readonly #completeFacts: TakeEvent = (event, id, isOwn) =>
     this.#facts && !this.#isPaused
       ? this.#facts.complete(this.#process, event, id, isOwn)
       : this.#process(event, id, isOwn);
 
-  /** Stages 4 and 5. Here a tenant without steps refuses an acknowledged event. */
+  /** Stages 4 and 5. An acknowledged event is rejected here if the tenant is out of steps. */
   readonly #process: TakeEvent = (event, id, isOwn) => {
     if (id !== undefined && !this.#isPaused) this.rule.budget?.checkCapacity('event');
     const result = this.#isPaused ? this.#dropWhilePaused(id) : this.#evaluate(event, id, isOwn);
-    // The removal of a device would restart the timers of its key like any event, so the key is forgotten behind it.
+    // The removal event of a device would restart the timers of its key like any other event, so the key is deleted
+    // after it.
     if (this.#version.removed.isSelected(event.topic)) forgetRemoved(this.#removalTarget(), event.topic, this.monitor);
     return result;
   };
 
-  /** Stage 4. An expression that fails is counted, and its event is acknowledged nevertheless. */
+  /** Stage 4. If an expression fails, the failure is counted and the event is still acknowledged. */
   #evaluate(given: BusEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
     const { monitor } = this;
     const { rule, judge } = this.#version;
     let event: RuleEvent | undefined;
     let verdict: Verdict | Promise<Verdict>;
     try {
-      // Most events fail `where`, and then cost no message of their own.
+      // Most events fail `where`, so avoid allocating a message for them.
       if (!rule.isWhereFirst || monitor.watchers.size > 0) event = this.#toEvent(given);
       verdict = judge(given, event);
       if (verdict === false) return monitor.ended('filtered', event ?? given);
@@ -292,7 +307,10 @@ export class RunningRule {
     return this.#awaitVerdict(verdict, { given, event, id, isOwn });
   }
 
-  /** A verdict holds only for the version that gave it. If that was replaced meanwhile, the event goes back to stage 3. */
+  /**
+   * Continues after an evaluation that yielded. A verdict is valid only for the version that produced it, so the event
+   * returns to stage 3 if that was replaced.
+   */
   #awaitVerdict(verdict: Promise<Verdict>, { given, event, id, isOwn }: PausedEvent): Promise<void> {
     const { rule } = this;
     return verdict.then(
@@ -309,7 +327,7 @@ export class RunningRule {
     );
   }
 
-  /** Stage 5. A stateless version gives a boolean, and a stateful one the key. */
+  /** Stage 5. The verdict is a boolean for a stateless version, and the key for a stateful one. */
   #dispatch(verdict: Verdict, event: RuleEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
     if (verdict === false) return this.monitor.ended('filtered', event);
     if (verdict === true) {
@@ -322,7 +340,10 @@ export class RunningRule {
     }
   }
 
-  /** Who pauses a rule expects to miss the next events, but perhaps not those that were acknowledged before, and come from its backlog. */
+  /**
+   * Counts an event that a paused rule drops. An event from the backlog counts as lost: a user who pauses a rule
+   * expects to miss new events, but not those that were already acknowledged.
+   */
   #dropWhilePaused(id: string | undefined): void {
     const { replication } = this.#parts;
     if (id !== undefined && replication.kind !== 'standalone' && replication.sink.findTimeMs(id) !== undefined) {
@@ -337,7 +358,7 @@ export class RunningRule {
     return { topic, value, headers, source, captures, variables: undefined, facts };
   }
 
-  // The modes.
+  // Creation of the modes.
 
   #createTenancy(clock: Clock, quota: TenantQuota | undefined): Tenancy {
     const { monitor } = this;
@@ -375,12 +396,12 @@ export class RunningRule {
     return created;
   }
 
-  /** What the rule has in placement: its state, and the stored events of its stateless versions. */
+  /** The rule's placement roles: its state, and the stored events of its stateless versions. */
   #listRoles(): readonly KeyedRule[] {
     return [this.keyed, this.#stateless.storedRole].filter((role) => role !== undefined);
   }
 
-  // The change of a version.
+  // Switching to a new version.
 
   #buildActions(next: CompiledRule, notifySteps: NotifySteps): RunActions {
     const { deps, tenancy, cancel, monitor } = this.#parts;
@@ -392,7 +413,10 @@ export class RunningRule {
     return buildForOutputs(next, { ...parts, alarmMessages, scheduler: gate?.outputScheduler }, monitor);
   }
 
-  /** It awaits nothing before its last line, so each event meets the old version or the new one. */
+  /**
+   * Switches to the new version. It awaits nothing before its last line, so each event sees either the old version or
+   * the new one.
+   */
   async #switchTo(
     next: CompiledRule,
     runActions: RunActions,
@@ -408,7 +432,8 @@ export class RunningRule {
       throw error;
     }
     const keepsState = this.keyed === oldState;
-    // Active alarms go on only in the same state, and in a version with an alarm. Reading the others needs the old joins.
+    // Active alarms survive only if the state stays and the new version has an alarm. Otherwise clear them now, because
+    // reading them needs the old joins.
     const alarmState = next.plan.alarm && this.keyed;
     const clearing = alarmEnds.run(alarmState === oldState ? undefined : oldState, old.removed, alarmState);
     this.#closeJoins(joins);
@@ -458,14 +483,17 @@ export class RunningRule {
     }
   }
 
-  /** The next version may go on with the latest values. */
+  /** Closes the joins of the current version. The latest values are released unless the next version reuses them. */
   #closeJoins(next: RuleJoins | undefined): void {
     const { joins } = this.#version;
     joins?.close();
     if (joins?.latest !== next?.latest) joins?.latest?.release();
   }
 
-  /** Keeps each subscription that the new version needs too, so that no event falls between two versions. */
+  /**
+   * Reconciles the subscriptions. Those that the new version also needs stay open, so that no event is lost between two
+   * versions.
+   */
   #updateSubscriptions(): void {
     const { deps, options: limits, monitor } = this.#parts;
     const { bus } = deps;
@@ -516,7 +544,7 @@ export class RunningRule {
   }
 }
 
-/** A version may take over the waiting events of another only if both have the same `from`. */
+/** A version may take over the queued events of another only if both have the same `from`. */
 function hasSameTopics(left: CompiledRule, right: CompiledRule): boolean {
   return left.from.join('\n') === right.from.join('\n');
 }
