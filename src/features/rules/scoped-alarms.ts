@@ -10,7 +10,7 @@ import { heapToCapacity } from './state/state-capacity.js';
 
 type ListAlarms = (query: AlarmQuery) => Promise<AlarmPage>;
 
-/** Selects alarms. The node that is asked applies it, so the owners of the alarms may be of any release. */
+/** A filter for alarms. The node that receives the request applies it, so it works with alarm owners of any release. */
 export interface AlarmFilter {
   readonly device?: string | undefined;
   readonly severity?: AlarmSeverity | undefined;
@@ -22,7 +22,10 @@ function matchesAlarm({ device, severity, seen }: AlarmFilter, alarm: Alarm): bo
   return device === undefined || alarmToDevice(alarm) === device;
 }
 
-/** A page of the alarms of the caller's devices that match a filter. All pages are read for it, so that `total` and `next` tell nothing about other devices or tenants. */
+/**
+ * Returns a page of the alarms that belong to the caller's devices and match a filter. It reads all pages, so that
+ * `total` and `next` reveal nothing about other devices or tenants.
+ */
 export async function listInScope(
   given: AlarmQuery & AlarmFilter,
   caller: RightHolder,
@@ -32,7 +35,10 @@ export async function listInScope(
   return { ...page, alarms: page.alarms.map((alarm) => showAllowed(alarm, caller)) };
 }
 
-/** An account of some devices must not learn whom the operator tells. An error names servers, and may repeat a message about other devices. */
+/**
+ * Hides the delivery details that the caller may not see. An account that is limited to some devices must not learn
+ * whom the operator notifies. An error names servers, and may quote a message about other devices.
+ */
 function showAllowed(alarm: Alarm, caller: RightHolder): Alarm {
   if (alarm.deliveries === undefined) return alarm;
   const { deliveries, ...bare } = alarm;
@@ -68,7 +74,10 @@ async function selectPage(
   return { alarms: own, ...state, ...(last && { next: placeOf(last) }) };
 }
 
-/** Ties a request to an alarm of the caller's devices. Rejects with `not-found` for any other, or with `unavailable` while keys move. */
+/**
+ * Pins a request to the id of an alarm of the caller's devices. Rejects with `not-found` for any other alarm, or with
+ * `unavailable` while keys are moving.
+ */
 export async function toScopedRequest(
   request: AlarmRequest,
   caller: RightHolder,
@@ -87,6 +96,7 @@ export async function toScopedRequest(
   throw new ClusterError('not-found', `rule ${rule} has no such alarm for the devices of ${caller.name}`);
 }
 
+/** The sort key of an alarm, which is also the paging cursor. */
 function placeOf({ rule, key }: Alarm): string {
   return `${rule} ${key}`;
 }

@@ -14,15 +14,18 @@ import { findDelay } from './steps/alarm-messages.js';
 import { LiveTotal } from './totals/live-total.js';
 
 /**
- * Connects the state of a rule, such as its alarms or windows, with the version that runs. `RunningRule` explains the terms.
+ * Connects the state of a rule, such as its alarms or windows, with the current version of the rule. `RunningRule`
+ * explains the terms.
  *
- * `keyed` brings each event to the node that owns its key, and changes the state there. No action runs for the event itself. A change can
- * produce an output, such as a raised alarm, and that comes back to `#runOutput` on the owner when its write is confirmed.
+ * `keyed` routes each event to the node that owns its key, and changes the state there. No action runs for the event
+ * itself. A change can produce an output, such as a raised alarm, which is passed to `#runOutput` on the owner once its
+ * write is confirmed.
  *
- * Two feeds reach the state besides the rule's events: `PresentState` reads what devices have reported before the version began, and
- * `LiveTotal` makes the events of a rule with `total`.
+ * Two feeds update the state besides the rule's events: `PresentState` reads what devices reported before the version
+ * started, and `LiveTotal` generates the events of a rule with `total`.
  *
- * The state is stored under the name of a role in placement. So one processor serves successive versions for as long as that name stays.
+ * The state is stored under the name of a placement role, so one processor serves successive versions for as long as
+ * that name is unchanged.
  */
 export class StatefulProcessor {
   readonly kind = 'stateful';
@@ -30,22 +33,31 @@ export class StatefulProcessor {
   readonly #parts: RuleParts;
   #present: PresentState | undefined;
   #total: LiveTotal | undefined;
-  /** Resolves when the stored values of `latest` joins are here. */
+  /** Resolves when the stored values of `latest` joins have been fetched. */
   #latestFetched: Promise<unknown> | undefined;
 
-  /** Joins placement. It takes over the feeds of the processor that it replaces, so that a total need not read all devices again. */
+  /**
+   * Joins placement. It takes over the feeds of the processor that it replaces, so that a total does not have to read
+   * all devices again.
+   */
   constructor(parts: RuleParts, rule: CompiledRule, cluster: RuleCluster | undefined, replaced?: StatefulProcessor) {
     this.#parts = parts;
     this.keyed = this.#joinPlacement(rule, cluster);
     if (replaced !== undefined) [this.#present, this.#total] = [replaced.#present, replaced.#total];
   }
 
-  /** Asks the owners for the values of `latest` joins. This node may answer itself at once, so the new version MUST be in place. */
+  /**
+   * Fetches the values of `latest` joins from their owners. This node may respond to itself synchronously, so the new
+   * version MUST already be installed.
+   */
   fetchLatest(): void {
     if (this.#parts.version().joins?.latest !== undefined) this.#latestFetched = this.keyed.fetchLatest();
   }
 
-  /** Call it for each version after that has subscribed, so that nothing is missed between what the feeds read and the first event. */
+  /**
+   * Call it after each version has subscribed, so that nothing is missed between the feeds' initial read and the first
+   * event.
+   */
   restartFeeds(): void {
     this.#restartPresent();
     this.#restartTotal();
@@ -69,7 +81,8 @@ export class StatefulProcessor {
       openUptime: host.openUptime,
       readReports: host.readReports && ((topic) => this.#readReports(topic)),
       isOfKey: (event, key) => findKey(version().rule, event) === key,
-      // Timers stand still during a backlog. Without the registry nobody knows of one, and only a strict rule then assumes the worst.
+      // Timers are frozen during a backlog. Without the registry it is unknown whether there is one, and only a strict
+      // rule then assumes so.
       hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
       findTimeMs: (id) => sink?.findTimeMs(id),
       holdsTaken: () => facts()?.holdsTaken === true,
@@ -80,17 +93,20 @@ export class StatefulProcessor {
     return new KeyedRule(keyedDeps, plan, { name, strict });
   }
 
-  /** The change of an alarm also goes to the history and the receivers. A message that `every` has delayed has been there before. */
+  /**
+   * Runs the actions for an output. An alarm change also goes to the history and the receivers, unless it is a message
+   * that `every` has delayed, which was sent there earlier.
+   */
   #runOutput(message: RuleMessage): Promise<void> | undefined {
     const { rule, removed } = this.#parts.version();
     const alarm = rule.plan.alarm !== undefined && isAlarm(message.output) ? message.output : undefined;
     const isDelayed = findDelay(message) !== undefined;
-    // A version without an alarm has no use for the delayed messages of an earlier one.
+    // A version without an alarm drops the delayed messages of an earlier version.
     if (alarm === undefined) return isDelayed ? undefined : this.#runActions(message);
     const { notes } = ruleHostOf(this.#parts);
     if (notes !== undefined && !isDelayed) noteAlarm(notes, removed, alarm, message);
     if (alarm.muted !== undefined) return undefined;
-    // The record of the output stays until the receivers have the change.
+    // The output stays in the outbox until the receivers have the change.
     const announced = isDelayed ? undefined : this.#parts.messages.announce([alarm]);
     const running = this.#runActions(message);
     return announced === undefined ? running : announced.then(() => running);

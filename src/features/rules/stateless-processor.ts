@@ -17,25 +17,29 @@ import { StoredEvents } from './state/stored-events.js';
 /**
  * Runs the actions for the events that have passed `where` in a stateless rule. `RunningRule` explains the terms.
  *
- * A plain event simply runs them. For an acknowledged event, the question is when the device may forget it:
+ * For a plain event it simply runs them. An acknowledged event may be acknowledged:
  *
- * - Without replication: as soon as the actions have begun.
- * - With replication, if all actions send at once (`to`, `stream`, `bridge`): when their targets have stored the outputs. The rule stores
- *   nothing, because the sender repeats the event if this node dies before.
- * - With replication, if an action can wait (`http`, `delay`): when the replicas have the event itself, see `StoredEvents`. The actions run
- *   afterwards, because they may take longer than a device waits.
+ * - without replication: as soon as the actions have started.
+ * - with replication, if all actions send synchronously (`to`, `stream`, `bridge`): when their targets have stored the
+ *   outputs. The rule stores nothing, because the sender retries if this node dies first.
+ * - with replication, if an action can wait (`http`, `delay`): when the replicas have the event itself (see
+ *   `StoredEvents`). The actions run afterwards, because they may take longer than a device waits.
  *
- * A rule keeps this processor for life. Running actions and stored events still need it after a change to a stateful version.
+ * A rule has this processor for its whole lifetime. Running actions and stored events still need it after a change to a
+ * stateful version.
  */
 export class StatelessProcessor {
   readonly kind = 'stateless';
   readonly #parts: RuleParts;
-  /** Stored events run with it, also while a stateful version is the current one. */
+  /** The most recent stateless version. Stored events run with it, even while the current version is stateful. */
   #lastStateless: RuleVersion | undefined;
   #storedEvents: StoredEvents | undefined;
-  /** The events of the current version whose actions run, and those whose outputs are not stored yet. The limits apply to these. */
+  /**
+   * Counts the events of the current version whose actions are running, and those whose outputs are not stored yet. The
+   * limits apply to these counts.
+   */
   #load = { running: 0, storing: 0 };
-  /** The `stream` and `bridge` actions for which acknowledgements wait, oldest first. */
+  /** The `stream` and `bridge` actions that are holding up acknowledgements, oldest first. */
   readonly #openSteps = new LiveList<OpenStep>();
   #runningInAllVersions = 0;
   #idle: Pending | undefined;
@@ -44,17 +48,17 @@ export class StatelessProcessor {
     this.#parts = parts;
   }
 
-  /** The role in placement that has the stored events, from the first version on that stores any. */
+  /** The placement role that holds the stored events. It exists once any version has needed it. */
   get storedRole(): KeyedRule | undefined {
     return this.#storedEvents?.keyed;
   }
 
-  /** The events of the current version whose actions run. */
+  /** Number of events of the current version whose actions are running. */
   get runningCount(): number {
     return this.#load.running;
   }
 
-  /** True at `concurrencyMax`. */
+  /** True if `runningCount` has reached `concurrencyMax`. */
   get isFull(): boolean {
     return this.#load.running >= this.#parts.options.concurrencyMax;
   }
@@ -72,11 +76,14 @@ export class StatelessProcessor {
       return facts === undefined ? this.#runStored(event) : facts.runStored(event, this.#runStored);
     };
     const deps = partsToKeyedDeps(this.#parts, cluster);
-    // Stored and plain events run the same actions, which pause in the scheduler of events.
+    // Stored and plain events run the same actions, so both use the event scheduler to yield.
     this.#storedEvents = new StoredEvents({ ...deps, outputScheduler: deps.scheduler, run }, next.plan);
   }
 
-  /** Call it for each new version. Its limits count from zero, because it may be the fix for an action that is stuck for good. */
+  /**
+   * Call it for each new version. The load counts restart from zero, because the new version may be the fix for an
+   * action that is stuck forever.
+   */
   switchTo(version: RuleVersion): void {
     const { tenancy } = this.#parts;
     if (version.rule.role === undefined) this.#lastStateless = version;
@@ -86,14 +93,19 @@ export class StatelessProcessor {
     this.storedRole?.state.outbox.overtakeBegun();
   }
 
-  /** Returns a promise while actions run. The bus waits for it, and so applies `concurrencyMax`. */
+  /**
+   * Runs the actions, and returns a promise if they are asynchronous. The bus awaits it, which enforces
+   * `concurrencyMax`.
+   */
   runPlain(event: RuleEvent, version: RuleVersion = this.#parts.version()): Promise<void> | undefined {
     this.#parts.monitor.counters.matched += 1;
     const running = version.runActions(event);
     return running === undefined ? undefined : this.#countWhile(running);
   }
 
-  /** Ends when the event may be acknowledged. After an error, such as `overloaded`, its sender still has it. */
+  /**
+   * Completes when the event may be acknowledged. After an error, such as `overloaded`, the sender still has the event.
+   */
   runAcknowledged(event: RuleEvent, id: string): Promise<void> | undefined {
     const { replication } = this.#parts;
     const { rule } = this.#parts.version();
@@ -103,12 +115,18 @@ export class StatelessProcessor {
     return this.#runAndAwaitOutputs({ ...event, id: `${rule.name}/${id}` }, replication.createOutputs(this.#openSteps));
   }
 
-  /** For the stop of the rule. Resolves when no action of any version runs; `undefined` if none does. */
+  /**
+   * Resolves when no action of any version is running. Returns `undefined` if that is already so. Used when the rule
+   * stops.
+   */
   whenIdle(): Promise<void> | undefined {
     return this.#runningInAllVersions === 0 ? undefined : (this.#idle = new Pending()).promise;
   }
 
-  /** Acknowledged events do not pass the limits of the bus, so the rule refuses them while it is busy. */
+  /**
+   * Throws `overloaded` while the rule is busy. Acknowledged events bypass the limits of the bus, so they need this
+   * check.
+   */
   #checkCapacity({ headers }: RuleEvent): void {
     const { deps, options, tenancy } = this.#parts;
     const { oldest } = this.#openSteps;
@@ -120,7 +138,8 @@ export class StatelessProcessor {
       this.#load.storing >= options.queueMax * fillMax ||
       (tenancy.kind === 'tenant' && tenancy.openEvents.isFull(fillMax));
     if (!this.isFull && !areTargetsBehind) return;
-    // A rule that keeps refusing gets a backlog, which is a stream that takes its reports. A slow or full target must slow the devices down instead.
+    // A rule that keeps rejecting events gets a backlog: a stream that buffers its reports. A slow or full target must
+    // apply backpressure to the devices instead.
     const details = { isBackpressure: !this.isFull || oldest?.isFull === true };
     throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
   }
@@ -133,7 +152,8 @@ export class StatelessProcessor {
     const load = this.#load;
     load.storing += 1;
     const close = tenancy.kind === 'tenant' ? tenancy.openEvents.add(findFillMax(event.headers)) : undefined;
-    // `outputs` knows only what was sent so far, and an action that has paused in a long expression has not sent yet.
+    // `outputs` tracks only what was sent so far, and an action that has yielded in a long expression has not sent
+    // anything yet.
     const hasPaused = tenancy.kind === 'operator' && tenancy.queue.scheduler.isPausing;
     if (hasPaused) await running;
     const isStored = !(hasPaused && cancel.cancelled) && (await outputs.kept());
@@ -142,7 +162,7 @@ export class StatelessProcessor {
     if (!isStored) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
   }
 
-  /** Another version or node may have stored the event, so its key and joins are evaluated again. */
+  /** Runs a stored event. Another version or node may have stored it, so its key and joins are evaluated again. */
   readonly #runStored: RunActions = (stored) => {
     const version = must(this.#lastStateless, 'a version for stored events');
     const event = { ...stored, variables: undefined };
@@ -164,7 +184,7 @@ export class StatelessProcessor {
       this.#runningInAllVersions -= 1;
       if (this.#runningInAllVersions === 0) this.#idle?.resolve();
       const { tenancy } = this.#parts;
-      // The queue of a tenant polls instead.
+      // A tenant's queue polls, so it needs no wake-up.
       if (tenancy.kind === 'operator') tenancy.queue.wake();
     });
   }

@@ -7,57 +7,64 @@ import { perClock } from '../../base/time/per-clock.js';
 import type { Concern } from '../../host/concerns.js';
 import { awaitTurnToGiveUp, stuckAfterMs } from './quota/stuck-work.js';
 
-/** The stream or bridge of a step. */
+/** The stream or bridge to which a step sends. */
 export interface StepTarget {
   readonly kind: 'stream' | 'bridge';
   readonly name: string;
 }
 
-/** The place of a step among those that wait for one target. It keeps the place through its attempts. The first attempt of a later step can overtake it. */
+/**
+ * The position of a step in the retry queue of its target. The step keeps it across attempts, but the first attempt of
+ * a later step can overtake it.
+ */
 export interface RetryPlace {
-  /** Resolves when the step should try again, or is cancelled. `isAtLimit` says that the limit of a stream has refused its last attempt. */
+  /**
+   * Resolves when the step should retry, or is cancelled. `isAtLimit` means that the last attempt was rejected because
+   * the stream is at its limit.
+   */
   wait(isAtLimit: boolean): Promise<void>;
-  /** It MUST be called once, at the end of the step. */
+  /** Removes the step from the queue. It MUST be called exactly once, when the step ends. */
   leave(): void;
 }
 
 interface Waiting {
   readonly cancel: CancelToken;
-  /** Not set during an attempt. */
+  /** Wakes the waiting step. Undefined while an attempt is in progress. */
   proceed: (() => void) | undefined;
-  /** The one that has begun its last attempt. */
+  /** The cursor that started the step's last attempt. */
   cursor: Cursor;
 }
 
-/** A position among the steps of a queue. */
+/** An iteration over the steps of a queue. `rest` is undefined once it has reached the end. */
 interface Cursor {
   rest: Iterator<Waiting> | undefined;
 }
 
 const retryMs = 500;
-/** The oldest steps, which a target gets again after each `retryMs`. */
+/** Number of oldest steps that retry in each round of `retryMs`. */
 const retriesAtOnce = 64;
-/** The further steps that it gets if those fail. */
+/** Number of further steps that retry in a round if the oldest fail. */
 const rotatingRetries = 8;
 
 /**
- * The steps that wait for a stream or bridge that is full or away. Only the oldest try again, and each that ends lets two more go on. Thousands of
- * failures in each round would hold the node for as long as the target is stuck. The oldest may fail for a reason of their own, such as a partition that
- * is away, so a few others follow them in rotation.
+ * The steps that wait for a stream or bridge that is full or unavailable. In each round only the oldest retry, and each
+ * step that ends releases two more. Retrying all would cause thousands of failures per round, and load the node for as
+ * long as the target is stuck. The oldest may fail for a reason of their own, such as an unavailable partition, so a
+ * few others also retry in rotation.
  */
 class RetryQueue {
   readonly tenant: string | undefined;
   readonly #clock: Clock;
   readonly #onEmpty: () => void;
   readonly #steps = new Set<Waiting>();
-  /** One listener for each rule, because a token is slow with thousands. */
+  /** One cancellation listener per rule, because a token is slow with thousands of listeners. */
   readonly #listened = new Map<CancelToken, Unlisten>();
-  /** Begins again in each round. */
+  /** The cursor that restarts at the oldest step in each round. */
   readonly #oldest: Cursor = { rest: undefined };
-  /** Begins again at its end. */
+  /** The cursor that continues across rounds, and restarts only after it has reached the end. */
   readonly #rotating: Cursor = { rest: undefined };
   #rotatingLeft = 0;
-  /** The last end of a step, or else the first failure. */
+  /** Time at which a step last ended, or else of the first failure. */
   #stuckSinceMs: number;
   #isAtLimit = false;
 
@@ -69,7 +76,7 @@ class RetryQueue {
     this.#plan();
   }
 
-  /** `cancel` MUST NOT be cancelled yet. */
+  /** Adds a step to the queue. `cancel` MUST NOT be cancelled yet. */
   join(cancel: CancelToken): RetryPlace {
     const step: Waiting = { cancel, proceed: undefined, cursor: this.#oldest };
     this.#steps.add(step);
@@ -127,7 +134,10 @@ class RetryQueue {
     });
   }
 
-  /** It follows only a failure, so that the steps keep their order when the target takes all. */
+  /**
+   * Releases the next step of the rotation. It is called only after a failure, so that steps stay in order when the
+   * target accepts them all.
+   */
   #rotate(): void {
     if (this.#rotatingLeft === 0) return;
     this.#rotatingLeft -= 1;
@@ -142,7 +152,7 @@ class RetryQueue {
     }
   }
 
-  /** Returns false if the step is in an attempt. */
+  /** Lets a step retry. Returns false if an attempt is already in progress. */
   #wake(step: Waiting, cursor: Cursor): boolean {
     const { proceed } = step;
     if (proceed === undefined) return false;
@@ -154,10 +164,10 @@ class RetryQueue {
   }
 }
 
-/** By the kind of their target and its name in the cluster. */
+/** The retry queues of a node, by the kind and cluster name of their target. */
 const queuesOf = perClock(() => new Map<string, RetryQueue>());
 
-/** Puts a step behind the others of this node that wait for its target. */
+/** Appends a step to this node's retry queue for its target. */
 export function joinRetries(
   {
     clock,
@@ -172,7 +182,9 @@ export function joinRetries(
   return queue.join(cancel);
 }
 
-/** A warning for each stream of a tenant that takes none of its steps. */
+/**
+ * Returns a warning for each stream or bridge of a tenant that has accepted none of its waiting steps for some time.
+ */
 export function findStuckTargets(clock: Clock, tenant: string): readonly Concern[] {
   return [...queuesOf(clock)].flatMap(([id, queue]) => {
     const concern = queue.tenant === tenant ? queue.findConcern(id) : undefined;

@@ -3,12 +3,12 @@ import { readName, type TenantCall } from '../../host/operations/tenant-call.js'
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
 import type { RuleInfo, RulePage, RuleRow } from './cluster/rule-answers.js';
 
-/** The input of a method about one rule, for a tenant. */
+/** Translates the rule name in a tenant's request to its cluster name. */
 export function toClusterRule<Input extends { readonly name: string }>(input: Input, tenant: string): Input {
   return { ...input, name: readName(tenant, input.name) };
 }
 
-/** The list of rules for a tenant. Its names have one beginning, so they follow each other. */
+/** Translates the rule list for a tenant. Its rule names share a prefix, so they are contiguous in the sorted list. */
 export const rulesOfTenant: TenantCall<{ readonly after?: string; readonly limit?: number }, RulePage> = {
   input: ({ after = '', ...rest }, tenant) => ({ ...rest, after: readName(tenant, after) }),
   output: ({ rules, next, missing }, tenant) => ({
@@ -18,13 +18,18 @@ export const rulesOfTenant: TenantCall<{ readonly after?: string; readonly limit
   }),
 };
 
-/** One rule in full, for a tenant. */
+/**
+ * Translates the details of a rule to the tenant's names. Returns `undefined` if the rule does not belong to the
+ * tenant.
+ */
 export function findOwnInfo(info: RuleInfo, tenant: string): RuleInfo | undefined {
   const { state } = info;
   return findOwnRule({ ...info, ...(state && { state: { ...state, rule: toOwnName(state.rule) } }) }, tenant);
 }
 
-/** One page of alarms for a tenant. `total` counts only this page; `listInScope` counts all. */
+/**
+ * Translates a page of alarms for a tenant. `total` counts only this page, and `listInScope` computes the real total.
+ */
 export const alarmsOfTenant: TenantCall<AlarmQuery, AlarmPage> = {
   input: ({ rule, after = '', limit }, tenant) => ({
     rule: rule === undefined ? rule : readName(tenant, rule),
@@ -37,7 +42,7 @@ export const alarmsOfTenant: TenantCall<AlarmQuery, AlarmPage> = {
   },
 };
 
-/** `acknowledge` and `clear` for a tenant. */
+/** Translates `acknowledge` and `clear` for a tenant. */
 export const alarmOfTenant: TenantCall<AlarmRequest, Alarm> = {
   input: (request, tenant) => ({ ...request, rule: readName(tenant, request.rule) }),
   output: findOwnAlarm,

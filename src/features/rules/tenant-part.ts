@@ -12,10 +12,13 @@ import { mutesTable } from './mutes/shared-mutes.js';
 import { rolePrefixes } from './state/role-names.js';
 import { repeatLimitMap } from './steps/repeat-limit.js';
 
-/** Shared data without an owner must not hold up the search of the other parts. */
+/** Timeout for reading shared data. A map without an owner must not block the search for a tenant's other data. */
 const sharedMs = 2000;
 
-/** The state of the rules of tenants, with their alarms, their mutes, their queues of messages and the times of their last notices. */
+/**
+ * Finds the rule data of tenants for cleanup: rule state with its alarms, mutes, message queues, and the times of the
+ * last notifications.
+ */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     for (const [what, prefixes] of Object.entries<readonly string[]>(rolePrefixes)) {
@@ -35,7 +38,10 @@ export function extend(host: FeatureHost): TenantPart {
   };
 }
 
-/** A node has its mutes in memory from its first rule with state on. Before that, they are only in its data folder. */
+/**
+ * Finds the mutes of tenants. A node loads its mutes when it starts its first stateful rule. Until then, they are only
+ * in its data directory.
+ */
 async function searchMutes({ rpc, name, storage }: FeatureHost, search: TenantSearch): Promise<void> {
   if (rpc.instances(mutesContract).some(({ node }) => node === name)) {
     const client = rpc.client(mutesContract);

@@ -5,10 +5,13 @@ import { bytesToText } from '../../../base/text.js';
 import { valueAt } from '../../../expression/value-at.js';
 import type { Alarm } from './rule-state.js';
 
-/** The fields of an alarm that say what is wrong. */
+/** The fields of an alarm that describe its cause. */
 export type AlarmCause = Pick<Alarm, 'reason' | 'readings' | 'value'> & Partial<Pick<Alarm, 'active'>>;
 
-/** The reason of an alarm, with the newer value that its end or a new severity has brought. */
+/**
+ * Returns the reason of an alarm for display. It is put in the past tense if the alarm has cleared or its value has
+ * changed, and any newer value is appended.
+ */
 export function findReasonText(alarm: AlarmCause): string | undefined {
   const { reason, active = true } = alarm;
   if (reason === undefined) return undefined;
@@ -30,14 +33,17 @@ function findNewerText({ value, readings = [] }: AlarmCause, reason: string): st
   return changed.length === 0 ? undefined : changed.join(', ');
 }
 
-/** False if the value of an alarm is only the event that its reason comes from. What `select` has chosen is still worth showing. */
+/**
+ * False if the value of an alarm is only the event from which its reason was derived. A value chosen by `select` is
+ * still worth showing.
+ */
 export function addsToReason({ reason, readings = [], value }: AlarmCause): boolean {
   if (reason === undefined) return true;
   if (value === null || readings.some((one) => one.value === value)) return false;
   return readField(value, 'properties') === undefined && findStateText(value) === undefined;
 }
 
-/** A value for people, such as `1,864 ppm`. It is the same on each node, whatever its locale is. */
+/** Formats a value for display, such as `1,864 ppm`. The result does not depend on the node's locale. */
 export function readingToText(value: unknown, unit?: string): string {
   if (typeof value !== 'number') return toJson(value);
   const rounded = Math.abs(value) < 1e6 ? Number(value.toPrecision(7)) : Math.round(value);
@@ -45,12 +51,15 @@ export function readingToText(value: unknown, unit?: string): string {
   return unit === undefined ? text : `${text} ${unit}`;
 }
 
-/** The value of an alarm in words, if its JSON is hard to read: the state of a device, or a payload that is a text. */
+/**
+ * Returns a readable form of an alarm's value if its JSON is hard to read: the state of a device, or a payload that
+ * contains text.
+ */
 export function findValueText(value: unknown): string | undefined {
   return findStateText(value) ?? findPayloadText(value);
 }
 
-/** The other fields of an event of `/device-state` are of no use to the reader. */
+/** Formats a `/device-state` event as its state and reason. Its other fields are of no use to the reader. */
 export function findStateText(value: unknown): string | undefined {
   const [device, state, sinceMs, reason] = ['device', 'state', 'sinceMs', 'reason'].map((name) =>
     readField(value, name),
@@ -59,12 +68,15 @@ export function findStateText(value: unknown): string | undefined {
   return typeof reason === 'string' && reason !== state ? `${state} (${reason})` : state;
 }
 
-/** Whether a value is the state of a device that has lost its connection. A connected device is silent without a `reason`. */
+/**
+ * True if the value is the state of a device that has lost its connection. The state of a silent but connected device
+ * has no `reason`.
+ */
 export function isDisconnected(value: unknown): boolean {
   return findStateText(value) !== undefined && typeof readField(value, 'reason') === 'string';
 }
 
-/** Bytes that have come as JSON are `{ base64 }`. */
+/** Decodes a payload that contains printable text. Bytes that went through JSON have the form `{ base64 }`. */
 function findPayloadText(value: unknown): string | undefined {
   const base64 = readField(value, 'base64');
   const isEncoded = typeof base64 === 'string' && base64.length % 4 === 0 && /^[A-Za-z\d+/]+={0,2}$/.test(base64);

@@ -2,51 +2,58 @@ import type { CancelToken } from '../../../base/cancel.js';
 import type { RpcApi } from '../../../cluster/rpc/api.js';
 import type { ConnectTls } from '../../../io/tls/tls-options.js';
 
-/** What the built-in actions of rules take from their node. A dry run has services that only record. Every promise MUST settle in a limited time. */
+/**
+ * The services of a node that the built-in actions use. In a dry run they only record the calls. Every promise MUST
+ * settle in a bounded time.
+ */
 export interface RuleServices {
   readonly invoke: RpcApi['invoke'];
-  /** A command through the directory of devices, which can keep it. */
+  /** Sends a command through the device directory, which can queue it for an offline device. */
   command(
     device: { readonly product: string; readonly id: string },
     name: string,
     input: unknown,
     options: CommandDelivery & {
-      /** Longest wait for the device, in milliseconds. */
+      /** Maximum time to wait for the device, in milliseconds. */
       readonly timeoutMs: number;
-      /** Ends the wait for the command. */
+      /** Cancels the wait for the command. */
       readonly cancel: CancelToken;
     },
   ): Promise<CommandOutcome>;
-  /** Resolves with the sequence number when the stream has the event. */
+  /** Resolves with the sequence number when the stream has stored the event. */
   append(stream: string, event: RuleOutput): Promise<number>;
-  /** Resolves when the event is in the queue of the bridge. With `isKept` that holds for each `ack` of the bridge, and a repetition is stored once. */
+  /**
+   * Resolves when the event is in the queue of the bridge. With `isKept`, that holds for any `ack` setting of the
+   * bridge, and retries are deduplicated.
+   */
   forward(bridge: string, event: RuleOutput & { readonly isKept?: true }): Promise<void>;
   map(name: string): RuleMap;
-  /** Resolves with any status. MUST NOT follow redirects. Errors MUST NOT show more of the URL than its host. */
+  /** Resolves for any HTTP status. MUST NOT follow redirects. Errors MUST NOT reveal more of the URL than its host. */
   fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpAnswer>;
   sendMail(mail: Mail, cancel: CancelToken): Promise<void>;
   readSecret(source: 'env' | 'file', name: string): Promise<string>;
-  /** A text that is unique in the cluster. */
+  /** Returns an id that is unique in the cluster. */
   createId(): string;
-  /** Gets what became of each step, while somebody watches a rule. */
+  /** Receives the outcome of each step. Defined only while a rule is being watched. */
   readonly onStep: ((report: StepReport) => void) | undefined;
   /** In a dry run: the results of named steps. */
   readonly answers?: ReadonlyMap<string, unknown>;
 }
 
-// State machines import this file, so it cannot use the types of `node.devices` and `node.shared`, which need Node.
+// State machines import this file, so it cannot use the types of `node.devices` and `node.shared`, which depend on
+// Node.js.
 
-/** The options of `node.devices.command` that a rule can give. */
+/** The options of `node.devices.command` that a rule can set. */
 export interface CommandDelivery {
   /** `sent` returns when the device has acknowledged the message. */
   readonly wait: 'replied' | 'sent';
-  /** `keep` sends the command when the device returns. */
+  /** `keep` queues the command, and sends it when the device reconnects. */
   readonly ifOffline: 'fail' | 'keep';
-  /** How long a command is kept, in milliseconds. */
+  /** How long a command stays queued, in milliseconds. */
   readonly keepMs?: number;
 }
 
-/** A command that did not fail. */
+/** The result of a command that did not fail. `kept` means that it was queued. */
 export interface CommandOutcome {
   readonly status: 'replied' | 'sent' | 'kept';
   readonly output?: unknown;
@@ -72,22 +79,24 @@ export interface RuleOutput {
   readonly value: unknown;
   readonly headers: Readonly<Record<string, string>>;
   readonly key?: string;
-  /** The same in each repetition. */
+  /** Identifies the output. It is the same in every retry. */
   readonly id?: string;
 }
 
-/** A request of the steps `http` and `notify`. Names of headers are in lower case. */
+/** A request of the steps `http` and `notify`. Header names are in lower case. */
 export interface HttpRequest {
   readonly method: string;
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array | undefined;
-  /** For a URL with `https://`. */
+  /** TLS options for an `https://` URL. */
   readonly tls?: ConnectTls;
   readonly timeoutMs: number;
 }
 
-/** The body is parsed if the server calls it JSON. Otherwise it is a text, or bytes if it is binary. */
+/**
+ * An HTTP response. The body is parsed if its content type is JSON. Otherwise it is a string, or bytes if it is binary.
+ */
 export interface HttpAnswer {
   readonly status: number;
   readonly body: unknown;
@@ -101,7 +110,7 @@ export interface Mail {
   readonly server: string;
   readonly user: string | undefined;
   readonly password: string | undefined;
-  /** With it, the mail leaves only with TLS. */
+  /** If set, the mail is sent only over TLS. */
   readonly tls?: ConnectTls;
   readonly from: string;
   readonly to: readonly string[];
@@ -111,10 +120,10 @@ export interface Mail {
   readonly timeoutMs: number;
 }
 
-/** What became of one step for one message. */
+/** The outcome of one step for one message. */
 export interface StepReport {
   readonly rule: string;
-  /** The place of the step in its rule, such as `to` or `steps.2.parallel.1`. */
+  /** The path of the step in its rule, such as `to` or `steps.2.parallel.1`. */
   readonly step: string;
   /** `skipped`: its condition is false, or a repeat limit held it back. */
   readonly outcome: 'done' | 'skipped' | 'retried' | 'failed';

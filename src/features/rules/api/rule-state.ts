@@ -1,22 +1,22 @@
 import type { RuleMessage } from '../api.js';
 
-/** What became of an event. Each event that reaches a rule has exactly one outcome. */
+/** The outcome of an event. Each event that reaches a rule has exactly one. */
 export type RuleOutcome = 'filtered' | 'throttled' | 'held' | 'late' | 'failed' | 'out';
 
-/** One thing that a rule did. `fired`: a timer or a person caused an output. */
+/** One thing that a rule did. `fired`: a timer or a user caused an output. */
 export interface RuleTrace {
   readonly outcome: RuleOutcome | 'fired';
-  /** With the variables that the expressions saw. */
+  /** The message, with the variables that the expressions saw. */
   readonly message: RuleMessage;
-  /** Why it failed. */
+  /** The error message of a failure. */
   readonly error?: string;
 }
 
-/** What a rule remembers of one key. */
+/** The state that a rule has for one key. */
 export interface RuleKeyInfo {
   readonly rule: string;
   readonly key: string;
-  /** What happens if no event comes, and in how many milliseconds. */
+  /** The timers that fire if no event arrives, with the time remaining. */
   readonly timers: readonly {
     readonly kind: 'window' | 'for' | 'clearFor' | 'within' | 'silent' | 'repeat' | 'escalate' | 'mute' | 'at';
     readonly remainingMs: number;
@@ -26,7 +26,7 @@ export interface RuleKeyInfo {
   readonly alarm: Alarm | undefined;
   readonly previous: unknown;
   readonly published: unknown;
-  /** Outputs whose actions have not ended. */
+  /** Number of outputs whose actions have not finished. */
   readonly pending: number;
 }
 
@@ -38,7 +38,10 @@ export type AlarmSeverity = (typeof alarmSeverities)[number];
 
 /** An alarm after its last change. A rule has at most one for each key. */
 export interface Alarm {
-  /** Rule, key and the time of the raise. A repeated message has the same `id`, `change` and `atMs`. */
+  /**
+   * Consists of the rule, the key and the time it was raised. A redelivered message has the same `id`, `change` and
+   * `atMs`.
+   */
   readonly id: string;
   readonly rule: string;
   readonly key: string;
@@ -50,56 +53,65 @@ export interface Alarm {
   readonly raisedMs: number;
   /** The time of the change. For a backlog in a rule with `time`, that is the time of the device. */
   readonly atMs: number;
-  /** Why it was raised, for people: `CO2 is 1,864 ppm, above 1,000 for 15 min`. It is missing if the condition has read nothing that can be shown. */
+  /**
+   * Why the alarm was raised, in readable form: `CO2 is 1,864 ppm, above 1,000 for 15 min`. It is missing if the
+   * condition read nothing that can be shown.
+   */
   readonly reason?: string;
   /** The values that `reason` names. */
   readonly readings?: readonly AlarmReading[];
-  /** What `select` gave, or else the value of the event. */
+  /** The result of `select`, or else the value of the event. */
   readonly value: unknown;
-  /** The device that the value names, or else that the key belongs to alone, as `product/id`. */
+  /** The device that the value names, or else the only device of the key, as `product/id`. */
   readonly device?: string;
-  /** The tenant on whose topic the event of `value` was published. Only a rule without a tenant gives it. */
+  /** The tenant on whose topic the event of `value` was published. Only a rule without a tenant sets it. */
   readonly tenant?: string;
   /** How many steps of `escalate` have run. */
   readonly escalation?: number;
-  /** The mute that holds back its changes, and its end. */
+  /** The mute that suppresses the alarm's changes, and its end time. */
   readonly muted?: { readonly id: string; readonly untilMs: number };
-  /** It was raised while it was muted, so no action has run for it yet. */
+  /** Set if the alarm was raised while it was muted, so that no action has run for it yet. */
   readonly unannounced?: true;
-  /** Who acknowledged it, or cleared it by hand. */
+  /** Who acknowledged the alarm, or cleared it manually. */
   readonly by?: string;
   readonly note?: string;
-  /** Who was told of it. Only the HTTP API and the command line list it, and only for an alarm that has a message. */
+  /**
+   * The notifications about the alarm. Only the HTTP API and the command line list them, and only for an alarm that has
+   * a message.
+   */
   readonly deliveries?: readonly AlarmDelivery[];
 }
 
-/** A value that the condition of an alarm has read at the raise. */
+/** A value that the condition read when the alarm was raised. */
 export interface AlarmReading {
   /** The title of its property, or else its name in the condition. */
   readonly name: string;
   /** The path of its property, as the history writes it. */
   readonly property?: string;
   readonly value: unknown;
-  /** The unit in the model of the product, as people write it. */
+  /** The unit from the product's model, in its display form. */
   readonly unit?: string;
-  /** The number that it was above or below. */
+  /** The threshold that the value was above or below. */
   readonly limit?: number;
 }
 
-/** What became of the newest message about an alarm, at one receiver or in one step `notify`. */
+/** The delivery status of the newest message about an alarm, for one receiver or one `notify` step. */
 export interface AlarmDelivery {
   readonly receiver?: string;
-  /** The place of the step in its rule, such as `notify` or `escalate.1`. It is missing if a route has chosen the receiver. */
+  /**
+   * The path of the step in its rule, such as `notify` or `escalate.1`. It is missing if a route has chosen the
+   * receiver.
+   */
   readonly step?: string;
-  /** `failed`: the message of a step was refused or given up. */
+  /** `failed`: the message of a step was rejected or dropped. */
   readonly state: 'waiting' | 'sent' | 'failed';
   /** The change that the message is about. */
   readonly change: Alarm['change'];
-  /** When a message about this alarm last arrived there. */
+  /** When a message about this alarm was last delivered. */
   readonly sentMs?: number;
-  /** The attempts that have failed. */
+  /** Number of failed attempts. */
   readonly failures: number;
-  /** Why the last of them has failed. */
+  /** The error of the last failed attempt. */
   readonly error?: string;
 }
 
@@ -108,20 +120,20 @@ export interface ReceiverInfo {
   readonly name: string;
   /** `mail`, `webhook`, `slack`, `teams`, `telegram`, `dingtalk` or `wecom`. */
   readonly type: string;
-  /** `unknown`: the node of its queue has not answered. */
+  /** `unknown`: the node that owns its queue has not responded. */
   readonly state: 'ready' | 'failing' | 'unknown';
-  /** Changes of alarms, and texts of steps, that are not sent yet. */
+  /** Number of alarm changes and step messages that are not sent yet. */
   readonly waiting: number;
-  /** Failed attempts in a row. */
+  /** Number of consecutive failed attempts. */
   readonly failures: number;
-  /** Why the last of them has failed. */
+  /** The error of the last failed attempt. */
   readonly error?: string;
 }
 
-/** What became of a test message. */
+/** The result of sending a test message. */
 export interface ReceiverTest {
   readonly name: string;
-  /** The node that has tried. */
+  /** The node that made the attempt. */
   readonly node: string;
   readonly isSent: boolean;
   readonly error?: string;
@@ -130,7 +142,7 @@ export interface ReceiverTest {
 /** Which active alarms to list. */
 export interface AlarmQuery {
   readonly rule?: string | undefined;
-  /** `next` of the page before. */
+  /** `next` of the previous page. */
   readonly after?: string | undefined;
   /** From 1 to 1000. @defaultValue 100 */
   readonly limit?: number | undefined;
@@ -139,21 +151,21 @@ export interface AlarmQuery {
 /** Active alarms in the order of rule and key. */
 export interface AlarmPage {
   readonly alarms: readonly Alarm[];
-  /** The active alarms of all pages. */
+  /** Number of active alarms on all pages. */
   readonly total: number;
   /** Present if more alarms follow. */
   readonly next?: string;
   /** True if alarms may be missing, because a node cannot be reached, state was lost, or reports wait in the backlog of a rule. */
   readonly partial: boolean;
-  /** Present while some keys have no owner that answers. A later list has their alarms. */
+  /** Present while some keys have no owner that responds. A later list includes their alarms. */
   readonly moving?: true;
 }
 
-/** What a person does with an alarm. */
+/** A request to acknowledge or clear an alarm. */
 export interface AlarmRequest {
   readonly rule: string;
   readonly key: string;
-  /** With it the request fails if the key has another alarm by now. */
+  /** If set, the request fails if the key now has another alarm. */
   readonly id?: string | undefined;
   /** At most 256 characters. */
   readonly by?: string | undefined;
@@ -161,7 +173,7 @@ export interface AlarmRequest {
   readonly note?: string | undefined;
 }
 
-/** Which alarms a mute is for. At least one field is given, and all given ones must match. */
+/** Selects the alarms of a mute. At least one field must be set, and all that are set must match. */
 export interface MuteTarget {
   readonly rule?: string | undefined;
   /** `product/id`. */
@@ -171,12 +183,12 @@ export interface MuteTarget {
   readonly label?: string | undefined;
 }
 
-/** A maintenance window that somebody asks for. It has either `untilMs` or `forMs`, and ends within a year. */
+/** A request for a maintenance window. It has either `untilMs` or `forMs`, and ends within a year. */
 export interface MuteRequest extends MuteTarget {
   /** In milliseconds since 1970. @defaultValue now */
   readonly fromMs?: number | undefined;
   readonly untilMs?: number | undefined;
-  /** Its length. */
+  /** The length of the window. */
   readonly forMs?: number | undefined;
   /** At most 256 characters. */
   readonly by?: string | undefined;
@@ -189,13 +201,13 @@ export interface Mute extends Omit<MuteRequest, 'forMs'> {
   readonly id: string;
   readonly fromMs: number;
   readonly untilMs: number;
-  /** The tenant that has made it. It then holds only for the rules of that tenant. */
+  /** The tenant that created the mute. It then applies only to the rules of that tenant. */
   readonly tenant?: string | undefined;
 }
 
-/** A mute that was made or ended. */
+/** A mute that was created or ended. */
 export interface MuteChange extends Mute {
-  /** Nodes that did not answer. They learn of the change when they can be reached. */
+  /** Nodes that did not respond. They learn of the change when they can be reached. */
   readonly missing: readonly string[];
 }
 
@@ -204,12 +216,15 @@ export interface Alarms {
   list(query?: AlarmQuery): Promise<AlarmPage>;
   /** Marks an alarm as seen, which ends its repetitions and escalations. Rejects with `not-found`. */
   acknowledge(request: AlarmRequest): Promise<Alarm>;
-  /** Ends an alarm by hand. Rejects with `not-found`. */
+  /** Clears an alarm manually. Rejects with `not-found`. */
   clear(request: AlarmRequest): Promise<Alarm>;
-  /** Mutes alarms for a time. Rejects with `invalid-value`, `not-found` for a label that no device has, and `incompatible` while a node of an earlier release keeps alarms. */
+  /**
+   * Mutes alarms for a time. Rejects with `invalid-value`, `not-found` for a label that no device has, and
+   * `incompatible` while a node of an earlier release stores alarms.
+   */
   mute(request: MuteRequest): Promise<MuteChange>;
   /** Ends a mute now. Rejects with `not-found`. */
   unmute(id: string): Promise<MuteChange>;
-  /** The present and planned mutes, by their beginnings. */
+  /** Lists the current and scheduled mutes, sorted by start time. */
   mutes(): Promise<readonly Mute[]>;
 }

@@ -3,7 +3,10 @@ import { parseYaml } from '../../../config/yaml.js';
 import { segmentToText } from '../../../base/topic.js';
 import { findChild, itemsOf, textOf } from '../fields/yaml-nodes.js';
 
-/** The products whose messages a rule times by their arrival, if its results depend on the time. `*` stands for all products. */
+/**
+ * If a rule's results depend on time and it uses the arrival time of events, returns the products whose messages it
+ * reads. `*` stands for all products.
+ */
 export function listArrivalProducts(text: string): readonly string[] {
   const rule = [...parseYaml(text)][0]?.tree.contents;
   const find = (name: string): ParsedNode | undefined => findChild(rule, name);
@@ -17,7 +20,10 @@ export function listArrivalProducts(text: string): readonly string[] {
   });
 }
 
-/** The warning for a rule with these products of `listArrivalProducts`. `timed` are the products whose readings have their own time. */
+/**
+ * Returns a warning if a rule uses the arrival time for readings that have their own timestamps. `products` comes from
+ * `listArrivalProducts`, and `timed` are the products with timestamps.
+ */
 export function findArrivalWarning(products: readonly string[], timed: ReadonlySet<string>): string | undefined {
   const product = [...timed].find((name) => name !== '*' && (products.includes('*') || products.includes(name)));
   if (products.length === 0 || (product === undefined && !timed.has('*'))) return undefined;

@@ -1,13 +1,13 @@
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
 
-/** A condition, and the result that it must give. */
+/** A condition, and the result that it must have. */
 export type Demand = readonly [condition: ASTNode, result: boolean];
 
-/** What the conditions compare, by its text, with one value for each. */
+/** One value for each compared subexpression, by its source text. */
 type Choice = ReadonlyMap<string, unknown>;
 type Test = (choice: Choice) => boolean;
 
-/** With more cases the answer is that it may be true. */
+/** Maximum number of value combinations to try. With more, the constraints are assumed to be satisfiable. */
 const casesMax = 10_000;
 
 const comparisons: Readonly<Record<string, (order: number) => boolean>> = {
@@ -20,8 +20,9 @@ const comparisons: Readonly<Record<string, (order: number) => boolean>> = {
 };
 
 /**
- * False if it is certain that no event meets all demands. It tries the values at and between the constants that each field is compared with, and
- * takes every other part for a condition that may be true or false.
+ * A brute-force satisfiability check. Returns false only if it is certain that no event meets all constraints. It tries
+ * the values at and between the constants that each field is compared with, and treats every other subexpression as an
+ * independent boolean.
  */
 export function canBeMet(demands: readonly Demand[]): boolean {
   const constants = new Map<string, Set<unknown>>();
@@ -64,7 +65,10 @@ function toTest(node: ASTNode, constants: Map<string, Set<unknown>>): Test {
   };
 }
 
-/** Two fields are compared by their difference. Any other condition is compared with true. */
+/**
+ * Normalizes a condition to a comparison with a constant. For two fields, their difference is compared with 0. Any
+ * other condition is compared with true.
+ */
 function toComparison(node: ASTNode): [subject: string, constant: unknown, sign: number, how: string] {
   const { op, args } = node;
   const opaque: ReturnType<typeof toComparison> = [serialize(node), true, 1, '=='];
@@ -90,6 +94,6 @@ function findCases(constants: ReadonlySet<unknown>): readonly unknown[] {
   if (all.every((one) => typeof one === 'boolean')) return [true, false];
   const numbers = all.filter((one) => typeof one === 'number').toSorted((left, right) => left - right);
   const between = numbers.map((number, index) => (number + (numbers[index + 1] ?? Infinity)) / 2);
-  // A value that is no number makes `<` fail, so that case is tried only where a condition names one.
+  // A non-numeric value makes `<` fail, so it is tried only if a condition names one.
   return [...all, ...between, numbers.length === 0 ? Symbol('another value') : -Infinity];
 }

@@ -7,7 +7,7 @@ import { flowFields } from '../flow/flow-reader.js';
 import type { FlowBox, RuleFlow } from '../rule-view.js';
 import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.js';
 
-/** The drawing of one correct rule. */
+/** Builds the diagram of a valid rule. */
 export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> {
   const isFull = countSteps(stepsPerSlice);
   const [document] = parseYaml(text);
@@ -15,7 +15,7 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
   const actions = flowFields(steps).filter((name) => name !== 'retry' && name !== 'onFailure');
   const filters = [...new Set([...Object.keys(steps), 'every'])].filter((name) => !actions.includes(name));
   function* toBox(node: ParsedNode, kind: string, id: string, path: string): Sliced<FlowBox> {
-    // The step `everyMs` is also written `every`, unless the program has a step of that name.
+    // The step `everyMs` can also be written as `every`, unless the program has a custom step of that name.
     const box = {
       id: id === 'every' && !Object.hasOwn(steps, id) ? 'everyMs' : id,
       kind,
@@ -63,7 +63,7 @@ const stepsPerSlice = 100;
 const stages = ['from', 'at', 'total', 'time', 'each', 'with', 'where', 'window', 'aggregate', 'having', 'alarm'];
 
 function present(map: ParsedNode | null, names: readonly string[]): (readonly [string, ParsedNode])[] {
-  // A rule can have thousands of steps, so each name is simplified once. The first of two spellings wins.
+  // A rule can have thousands of steps, so each name is normalized only once. The first of two spellings wins.
   const given = new Map(
     pairsOf(map)
       .toReversed()
@@ -80,7 +80,7 @@ function toLine(node: ParsedNode): string {
   return line.replaceAll(/\s+/g, ' ').trim().slice(0, 200);
 }
 
-/** More people see a drawing than the file, so it leaves out what may be secret. */
+/** Formats a value and masks what may be secret, because more users can see the diagram than the rule's source. */
 function toText(node: ParsedNode): string {
   if (isSeq(node)) return `[${node.items.map((item) => toText(item)).join(', ')}]`;
   if (!isMap(node)) return textOf(node).replace(/^(https?:\/\/[^/?]+).+/is, '$1/…');

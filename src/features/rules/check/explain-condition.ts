@@ -4,10 +4,13 @@ import { toJson } from '../../../base/plain-json.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 
-/** The part of a condition that is false for a message, with its values: `29 > 30`. `undefined` if the condition is not false. */
+/**
+ * Returns the part of a condition that is false for a message, with its values: `29 > 30`. Returns `undefined` if the
+ * condition is not false.
+ */
 export type ExplainCondition = (message: RuleMessage) => string | undefined;
 
-/** The parts of the condition are compiled when somebody first asks. */
+/** The parts of the condition are compiled lazily, on the first call. */
 export function explainCondition(field: ParsedNode | undefined, expressions: ExpressionCompiler): ExplainCondition {
   const text = isScalar(field) ? String(field.value) : 'true';
   let explain: ExplainCondition | undefined;
@@ -31,7 +34,7 @@ function showFalse(node: ASTNode, expressions: ExpressionCompiler): ExplainCondi
     const sides = args.map((side) => compilePart(side, expressions));
     return (message) => {
       const values = sides.map((side) => side(message));
-      // `null != null` would not say what is missing.
+      // Show the source instead of the values, because `null != null` would not say what is missing.
       return values[0] === null ? serialize(node) : values.map((value) => toJson(value).slice(0, 80)).join(` ${op} `);
     };
   }

@@ -1,7 +1,7 @@
 import { isMap, isScalar, isSeq, type ParsedNode } from 'yaml';
 import { findSpelling } from '../../../config/similar-names.js';
 
-/** A value that works, for each field of a rule or a step. */
+/** A valid example value for each field of a rule or a step. */
 export const fieldExamples: Readonly<Record<string, string>> = {
   name: 'cool',
   from: '/device/boiler/{device}/message/property/report',
@@ -41,10 +41,10 @@ export const fieldExamples: Readonly<Record<string, string>> = {
   optional: 'true',
 };
 
-/** A complete rule, for mistakes outside of any known field. */
+/** A complete example rule, for errors outside of any known field. */
 export const ruleExample = "{ name: hot, from: '/room/{device}', where: value.temperature > 30, to: '/hot/{device}' }";
 
-/** The example for the field of a rule, or of one of its steps, that has this offset in the file. */
+/** Returns the example for the field of a rule or step that contains this file offset. */
 export function findExample(node: ParsedNode | null, offset: number): string | undefined {
   if (isSeq(node)) return node.items.map((item) => findExample(item, offset)).find(Boolean);
   if (!isMap(node)) return undefined;

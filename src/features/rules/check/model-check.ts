@@ -12,12 +12,12 @@ export type FindModel = (product: string) => (ThingModel & Pick<ProductModel, 's
 
 type Fields = Readonly<Record<string, ValueModel>>;
 
-/** Names that are compared in some milliseconds. */
+/** Number of name comparisons between two yields. They take a few milliseconds. */
 const stepsPerSlice = 5000;
-/** Finding the command of a step. */
+/** The cost of finding the command of a step, in name comparisons. */
 const commandSteps = 25;
 
-/** The first name in the text of a correct rule that the model of its product lacks. */
+/** Returns an error message for the first name in a valid rule that is missing from the model of its product. */
 export function* findMisfit(text: string, findModel: FindModel): Sliced<string | undefined> {
   let misfit: string | undefined;
   const report: ReportFault = (_place, expected, found) => void (misfit ??= `expected ${expected}, found ${found}`);
@@ -34,7 +34,7 @@ export class ModelCheck {
   readonly #document: YamlDocument;
   readonly #report: ReportFault;
   readonly #isFull = countSteps(stepsPerSlice);
-  /** The known names that the hints of mistakes have searched since the last look at `#isFull`. */
+  /** The work spent on searching for name suggestions since `#isFull` was last called. */
   #searched = 0;
 
   constructor(findModel: FindModel, document: YamlDocument, report: ReportFault) {

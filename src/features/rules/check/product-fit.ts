@@ -13,7 +13,10 @@ import { listTimedByProfiles } from '../../devices/api/timed-products.js';
 import { findMisfit } from './model-check.js';
 import { findArrivalWarning, listArrivalProducts } from './arrival-time.js';
 
-/** One product can concern thousands of rules, which must not all be parsed in one turn. */
+/**
+ * Serializes the checks of a node. A product change can affect thousands of rules, which must not all be parsed in one
+ * event loop turn.
+ */
 const checksOf = perNode('checks of rules against products', ({ parts }) => ({
   inTurn: createSerializer(),
   pause: createSharedYield(parts.clock),
@@ -48,7 +51,7 @@ export function followProducts(node: HostNode): NonNullable<ResourceKind['follow
   };
 }
 
-/** The products whose readings have their own time, by the names that a tenant or the operator uses. */
+/** Returns the products whose readings have their own timestamps, by the names that the tenant or the operator uses. */
 export function listTimedProducts(node: HostNode, tenant: string | undefined): Set<string> {
   const declared = productsOf(node)
     .all()
@@ -56,7 +59,10 @@ export function listTimedProducts(node: HostNode, tenant: string | undefined): S
   return new Set([...declared.map(({ model }) => toOwnName(model.name)), ...listTimedByProfiles(node, tenant)]);
 }
 
-/** Follows the products for a running rule. `trouble` says why the rule does not fit them. */
+/**
+ * Rechecks a running rule whenever its products change. `trouble` returns the mismatch between the rule and the product
+ * models, if any.
+ */
 export async function watchFit(
   node: HostNode,
   first: ResourceDocument,
@@ -70,7 +76,7 @@ export async function watchFit(
   await fit.refresh();
   return {
     trouble: () => {
-      // A product may have been deleted.
+      // A product may have been deleted, which causes no notification.
       void fit.refresh();
       return fit.misfit;
     },
@@ -79,13 +85,13 @@ export async function watchFit(
   };
 }
 
-/** Knows whether one version of a stored rule fits the products that the node has now. */
+/** Tracks whether one version of a stored rule matches the current product models of the node. */
 class ProductFit {
-  /** Why it does not. */
+  /** Describes the mismatch, or is `undefined` if there is none. */
   misfit: string | undefined = undefined;
   readonly #node: HostNode;
   readonly #document: { readonly name: string; readonly tenant: string | undefined; readonly source: string };
-  /** The products that the rule names, as the last check has found them. */
+  /** The models of the products that the rule names, as of the last check. */
   #models: ReadonlyMap<string, ThingModel | undefined> | undefined;
   #isChecking = false;
 
@@ -94,7 +100,7 @@ class ProductFit {
     this.#document = { name, tenant, source };
   }
 
-  /** Checks again if one of its products has changed. Never rejects. */
+  /** Checks the rule again if one of its products has changed. Never rejects. */
   async refresh(): Promise<void> {
     if (this.#isChecking) return;
     this.#isChecking = true;

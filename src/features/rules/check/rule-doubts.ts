@@ -10,25 +10,25 @@ import type { RulePlan } from '../machine/rule-plan.js';
 import { canBeMet, type Demand } from './can-be-true.js';
 import type { FindModel } from './model-check.js';
 
-/** A rule that was read without a fault. */
+/** A rule that was parsed without errors. */
 export interface ReadRule {
   readonly node: ParsedNode | undefined;
   readonly patterns: readonly TopicPattern[];
   readonly plan: RulePlan;
-  /** It remembers something for each key that `each` gives. */
+  /** True if the rule has state for each key of `each`. */
   readonly hasKeys: boolean;
   readonly expressions: ExpressionCompiler;
   readonly findModel: FindModel | undefined;
 }
 
-/** One line for each part of a rule that runs, but will hardly do what its author means. */
+/** Returns a warning for each part of a rule that is valid, but probably does not do what its author intends. */
 export function findRuleDoubts(rule: ReadRule): string[] {
   return [...findSharedKey(rule), ...findEndlessAlarm(rule), ...findQuotedSettings(rule)].map(
     (text) => `rule ${rule.plan.name}: ${text}`,
   );
 }
 
-/** An id is unique only within its product. */
+/** Warns if `each` uses a device id without its product. An id is unique only within its product. */
 function findSharedKey(rule: ReadRule): string[] {
   const each = findChild(rule.node, 'each');
   const sources = rule.patterns.filter(({ text }) => /^\/device(?:\/|$)/.test(text));
@@ -53,18 +53,21 @@ function findEndlessAlarm(rule: ReadRule): string[] {
   const alarm = findChild(rule.node, 'alarm');
   const [raise, clear] = [findChild(alarm, 'raise'), findChild(alarm, 'clear')];
   const end = clear ?? (plan.times === undefined ? raise : undefined);
-  // `clear: false` says that only a person ends the alarm.
+  // `clear: false` means that only a user clears the alarm.
   if (end === undefined || /^false$/i.test(textOf(clear))) return [];
   const ends: Demand = [parse(rule, end), end === clear];
   const lead = `the alarm can never clear, because ${end === clear ? 'clear is false' : 'raise is true'} for every event`;
   if (!canBeMet([ends])) return [`${lead}; write clear: false if only a person shall end it`];
-  // An alarm on a window also judges the window that `where` leaves empty.
+  // An alarm on a window also evaluates windows that `where` leaves empty, so `where` cannot stop it from clearing.
   const where = window === undefined ? findChild(rule.node, 'where') : undefined;
   if (where === undefined || canBeMet([ends, [parse(rule, where), true]])) return [];
   return [`${lead} that passes where; let where pass the normal values too`];
 }
 
-/** A setting that spells a number is a number, and so equals no text, unless its product declares it as one. */
+/**
+ * Warns if a setting is compared with a quoted value such as "5". A setting that parses as a number is a number, and
+ * equals no string, unless its product declares it as text.
+ */
 function findQuotedSettings({ node, expressions, patterns, findModel }: ReadRule): string[] {
   if (node === undefined || !expressions.usedFacts.includes('settings')) return [];
   const comparisons = scalarsOf(node).flatMap((one) =>

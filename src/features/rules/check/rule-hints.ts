@@ -1,6 +1,9 @@
 import { matchesPattern, topicToSegments } from '../../../base/topic.js';
 
-/** Says why a rule may have done nothing so far. `topics` are some that were published. See `RuleStats` for `missingField`. */
+/**
+ * Suggests why a rule has done nothing so far. `topics` is a sample of published topics, and `missingField` the last
+ * field that was missing from an event.
+ */
 export function findHint(
   from: readonly string[],
   counters: Readonly<Record<string, number>>,
@@ -19,7 +22,7 @@ export function findHint(
   return findHintForPassed(counters);
 }
 
-/** `matched` and `unknown` also count the latest values that a new rule judges, which are no events. */
+/** `matched` and `unknown` also count the latest values that a new rule evaluates, which are not events. */
 function findLackHint(counters: Readonly<Record<string, number>>, field: string | undefined): string | undefined {
   if (field === undefined) return undefined;
   const { in: taken = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;

@@ -21,12 +21,15 @@ import { devices } from '../../devices/feature.js';
 import { shared as sharedFeature } from '../../shared/feature.js';
 import { isIsolated } from '../../../host/isolated.js';
 
-/** What the actions of all rules of a node share. */
+/** Returns the services that the actions of all rules on a node share. */
 export const actionServicesOf = perNode('actions of rules', (host) => new ActionServices(host));
 
-/** Reading the answer of a server takes up to 0.4 ms. */
+/** Maximum number of HTTP responses that are read in one event loop turn. Each takes up to 0.4 ms. */
 const answersPerTurn = 32;
-/** A server that has the whole mail will probably deliver it, so giving up earlier makes duplicates (RFC 5321, 4.5.3.2.6). */
+/**
+ * How long to wait for confirmation after a mail was fully transmitted. The server will probably deliver it, so an
+ * earlier timeout causes duplicates (RFC 5321, 4.5.3.2.6).
+ */
 const mailConfirmMs = 600_000;
 
 function findSecretsFolder(): string {
@@ -71,7 +74,7 @@ class ActionServices implements RuleServices {
   }
 
   async append(name: string, { value, ...options }: RuleOutput): Promise<number> {
-    // One handle for each stream keeps the events in order.
+    // One handle per stream keeps the events in order.
     const opening = this.#streams.get(name) ?? this.#node.api(streams).open(name);
     this.#streams.set(name, opening);
     try {
@@ -89,7 +92,7 @@ class ActionServices implements RuleServices {
   map(name: string): SharedMap {
     const { parts } = this.#node;
     const shared = this.#node.api(sharedFeature);
-    // A node that only stands by for a rule must keep the copy of the map.
+    // A node that is only a standby for a rule must still hold a replica of the map.
     shared.join().catch((error: unknown) => parts.logger.debug('shared data is not ready for a rule', { error }));
     return shared.map(name);
   }

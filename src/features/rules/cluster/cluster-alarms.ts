@@ -11,22 +11,28 @@ import { type AlarmWish, peersContract } from './peers-contract.js';
 
 type AlarmsNode = Parameters<typeof clusterAlarms>[0];
 
-/** What the nodes have answered to one list. */
+/** The responses of all nodes to one list request. */
 interface Answers {
-  /** The oldest first. */
+  /** The responses of all rounds, oldest first. */
   readonly parts: readonly OwnAlarms[];
-  /** Each slot of each rule is in one of them. */
+  /** True if `parts` covers every slot of every rule. */
   readonly isComplete: boolean;
   readonly hasErrors: boolean;
 }
 
 const answerMs = 2000;
 const pageMax = 1000;
-/** Longer than a handover. After a failure the caller gets the alarms of the other slots, and need not wait for the takeover. */
+/**
+ * How long a list retries while slots are moving. It covers a handover but not a failover, so that after a failure the
+ * caller gets the alarms of the other slots without waiting.
+ */
 const movingMs = 1000;
 const movingPauses: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
 
-/** The alarms of the cluster, for any running node. It needs no rule of its own. Without `parts`, a list does not wait for keys that move. */
+/**
+ * Returns the alarms API of the cluster for any running node, which needs no rule of its own. Without `parts`, a list
+ * does not wait for keys that are moving.
+ */
 export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<Pick<HostNode, 'parts'>>): Alarms {
   return {
     ...activeAlarms(node),
@@ -36,7 +42,7 @@ export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<
   };
 }
 
-/** The part of them that is not about mutes. */
+/** The part of `clusterAlarms` that does not involve mutes. */
 export function activeAlarms(node: AlarmsNode): Pick<Alarms, 'list' | 'acknowledge' | 'clear'> {
   return {
     list: async (query) => list(node, readQuery(query)),
@@ -45,7 +51,7 @@ export function activeAlarms(node: AlarmsNode): Pick<Alarms, 'list' | 'acknowled
   };
 }
 
-/** Throws `invalid-value`. */
+/** Validates an alarm query. Throws `invalid-value`. */
 export function readQuery(given: unknown): AlarmQuery & { readonly limit: number } {
   const limit = readField(given, 'limit') ?? 100;
   if (typeof limit !== 'number' || !Number.isInteger(limit) || limit < 1 || limit > pageMax) {
@@ -54,7 +60,7 @@ export function readQuery(given: unknown): AlarmQuery & { readonly limit: number
   return { rule: findText(given, 'rule', 64), after: findText(given, 'after', 512), limit };
 }
 
-/** Throws `invalid-value`. */
+/** Validates a request to acknowledge or clear an alarm. Throws `invalid-value`. */
 export function readWish(wish: unknown, given: unknown): AlarmWish {
   const [rule, key] = [findText(given, 'rule', 64), findText(given, 'key', 256)];
   if (rule === undefined || key === undefined) {
@@ -65,7 +71,8 @@ export function readWish(wish: unknown, given: unknown): AlarmWish {
 
 async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<AlarmPage> {
   const { parts, isComplete, hasErrors } = await askOwners(node, query);
-  // A slot that moves can be in two answers. A space sorts before all characters of a rule's name.
+  // A moving slot can appear in two responses, so the newest alarm wins. In the sort key, the space sorts before all
+  // characters of a rule name.
   const newestLast = parts.flatMap(({ alarms }) => alarms).toSorted((left, right) => left.atMs - right.atMs);
   const found = new Map(newestLast.map((alarm) => [`${alarm.rule} ${alarm.key}`, alarm]));
   const [cut] = parts
@@ -75,7 +82,7 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
     .filter((place) => cut === undefined || place < cut)
     .toSorted()
     .slice(0, query.limit);
-  // Nobody can tell a dead node from one that raises alarms on the other side of a partition.
+  // A lost node makes the list partial: it may be raising alarms on the other side of a partition.
   const partial =
     !isComplete || hasErrors || parts.some((part) => part.partial) || node.cluster.partition.lostCount > 0;
   const next = found.size > places.length ? { next: places.at(-1) ?? '' } : {};
@@ -89,8 +96,8 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
 }
 
 /**
- * During its handover a slot is in no answer, so the nodes are asked again. The answers of all rounds count, because some slot may be moving in
- * each of them.
+ * Queries all nodes for their alarms, and retries while a slot is in no response because of its handover. The responses
+ * of all rounds are combined, because a different slot may be moving in each round.
  */
 async function askOwners({ rpc, parts: own }: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<Answers> {
   const clock = own?.clock;
@@ -115,7 +122,7 @@ function countAlarms(parts: readonly OwnAlarms[]): number {
   return total;
 }
 
-/** The last count of each slot, by the name of its rule. */
+/** Returns the most recent alarm count of each slot, by rule name. */
 function countBySlot(parts: readonly OwnAlarms[]): ReadonlyMap<string, ReadonlyMap<number, number>> {
   const rules = new Map<string, Map<number, number>>();
   for (const { rule, served } of parts) {
