@@ -22,10 +22,16 @@ import {
 import type { DeviceInfo } from '../../devices/api.js';
 import type { PresentEvent, PresentTopic } from '../state/rule-host.js';
 
-/** The directory compares each device with each selector. With more, it gives all devices. */
+/**
+ * Maximum number of selectors in a directory query, which compares each device with each selector. With more, all
+ * devices are listed.
+ */
 const selectorsMax = 50;
 
-/** See `RuleHost.eachPresent`. Topics have the names that the tenant uses. */
+/**
+ * Yields the topics that match the patterns and have a current value: the states and reports of devices, and retained
+ * MQTT messages. Topics use the tenant's own names. Implements `RuleHost.eachPresent`.
+ */
 export async function* eachPresent(
   node: HostNode,
   tenant: string | undefined,
@@ -58,7 +64,7 @@ export async function* eachPresent(
   }
 }
 
-/** See `RuleHost.readReports`. */
+/** Returns the latest values of a device as reports. Implements `RuleHost.readReports`. */
 export async function readReports(node: HostNode, device: string): Promise<readonly PresentEvent[]> {
   return hasDirectory(node) ? toReports(device, await readLatest(node, device)).parts : [];
 }
@@ -68,20 +74,26 @@ function toSelector({ segments: [, product = '*', id = '*'] }: TopicPattern): st
   return refToName({ product: segmentToText(product), id: id.startsWith('*') ? '*' : segmentToText(id) });
 }
 
-/** It may select more than the pattern. */
+/** Converts a bus pattern to an MQTT filter, which may match more than the pattern. */
 function toFilter({ segments: [, ...segments] }: TopicPattern): string {
   const end = segments.indexOf('**');
   const levels = (end < 0 ? segments : segments.slice(0, end)).map((one) => (one === '*' ? '+' : segmentToText(one)));
   return (end < 0 && levels.length > 0 ? levels : [...levels, '#']).join('/');
 }
 
-/** A child goes offline with its parent, also if the node of both has stopped. */
+/**
+ * True if the device is offline only because its node has gone, so that it may reconnect. A child goes offline with its
+ * parent, also if the node of both has stopped.
+ */
 function mayReturn({ reason, via }: DeviceInfo, goneParents: ReadonlySet<string>): boolean {
   if (reason === 'parent-offline') return via !== undefined && !goneParents.has(via);
   return reason === 'stopping' || reason === 'node-lost';
 }
 
-/** Of the parents with which these devices have gone offline, those that are away for a reason of their own. */
+/**
+ * Returns the parents with which these devices went offline, except for those that are offline only because their node
+ * has gone.
+ */
 async function findGoneParents(node: HostNode, devices: readonly DeviceInfo[]): Promise<ReadonlySet<string>> {
   const parents = [...new Set(devices.flatMap(({ reason, via }) => (reason === 'parent-offline' ? (via ?? []) : [])))];
   const gone = new Set<string>();
@@ -125,7 +137,7 @@ function toTopics(
       read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
     });
   }
-  // The reports of an edge with a prefix come on other topics.
+  // The reports of an edge with a prefix arrive on other topics.
   if (findTenant(info.device) === tenant && !id.includes('/')) {
     const read = async () => toReports(info.device, await readLatest(node, info.device));
     topics.push({ topic: reportTopic({ product, id }), read });
@@ -133,7 +145,7 @@ function toTopics(
   return topics;
 }
 
-/** The values of one time and order have come in one report. */
+/** Reconstructs reports from the latest values. Values with the same time and order came from one report. */
 function toReports(
   name: string,
   { properties, timesMs, orders, replaced = [] }: OrderedValues,

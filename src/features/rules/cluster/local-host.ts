@@ -9,7 +9,10 @@ import { readTable } from './rule-tables.js';
 
 let codec: Codec | undefined;
 
-/** A host without a cluster. Tables lie beside their rule file and are read again when they change. Maps are empty. */
+/**
+ * Creates a rule host without a cluster. Table paths are relative to the rule file, and tables are reloaded when they
+ * change. Shared maps are empty.
+ */
 export function createLocalHost(parts: Pick<HostParts, 'clock' | 'logger'>): RuleHost {
   return {
     codec: (codec ??= createMsgpackCodec({ codeGeneration: false })),

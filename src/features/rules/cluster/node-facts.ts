@@ -12,10 +12,12 @@ import { productsOf } from '../../devices/api/node-products.js';
 import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 
-/** Created with the first rule of a node that reads its device. */
+/** Returns the device attribute caches of a node. They are created for the first rule that reads device attributes. */
 export const nodeFactsOf = perNode('facts of devices', (node) => new NodeFacts(node));
 
-/** One cache for the rules of the operator, and one for each tenant, so that none can push out the devices of another. */
+/**
+ * Holds one `DeviceCache` for the operator's rules and one per tenant, so that none can evict the devices of another.
+ */
 class NodeFacts {
   readonly #node: HostNode;
   readonly #caches = new Map<string | undefined, { readonly cache: DeviceCache; leaseCount: number }>();
@@ -73,7 +75,10 @@ class NodeFacts {
     });
   }
 
-  /** A node can die between a change and its announcement. */
+  /**
+   * Subscribes to device changes. A membership change marks all caches as stale, because a node can die between a
+   * change and its announcement.
+   */
   #follow(): { readonly states: BusSubscription; stop(): void } {
     const { bus, members$ } = this.#node;
     const doubt = (): void => {
@@ -81,7 +86,7 @@ class NodeFacts {
     };
     const options = { id: 'devices of rules', onGap: doubt, onDropped: doubt };
     const states = bus.subscribe('/device-state/*/*', (event) => this.#onState(event), options);
-    // The types of settings come from the product.
+    // The types of settings come from the product, so a product change makes the caches stale.
     const unlisten = productsOf(this.#node).added.add(doubt);
     let members = '';
     const following = members$.subscribe(() => {

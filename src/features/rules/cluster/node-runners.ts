@@ -33,11 +33,11 @@ import { uptimeOf } from '../../devices/api/uptime.js';
 /** Rules that run on a node, with their metrics. */
 export interface StartedRunner {
   readonly runner: RuleRunner;
-  /** See `RuleRunner.stop`. */
+  /** Stops the rules. See `RuleRunner.stop` for the reasons. */
   stop(reason?: string): Promise<void>;
 }
 
-/** What the rules of a node share, from files and resources alike. */
+/** The state that all rules of a node share, whether they come from files or resources. */
 interface NodeRunners {
   readonly runners: Set<RuleRunner>;
   readonly host: Required<
@@ -59,7 +59,7 @@ interface NodeRunners {
   >;
 }
 
-/** Created with the first rule of a node. */
+/** Returns the `NodeRunners` of a node, which are created for its first rule. */
 export const nodeRunners = perNode('runners of rules', (node): NodeRunners => {
   const runners = new Set<RuleRunner>();
   let joining: Promise<RuleCluster> | undefined;
@@ -71,7 +71,10 @@ export const nodeRunners = perNode('runners of rules', (node): NodeRunners => {
   return { runners, host };
 });
 
-/** Starts rules on a running node. `ownHost` replaces parts of the node's host. Rules of a `tenant` reach only its things. */
+/**
+ * Starts rules on a running node. `ownHost` overrides parts of the node's rule host. The rules of a `tenant` can access
+ * only that tenant's data.
+ */
 export async function startRunner(
   node: HostNode,
   rules: readonly CompiledRule[],
@@ -129,7 +132,7 @@ export async function startRunner(
   return { runner, stop };
 }
 
-/** The rule of a tenant has the tenant's own names of its products. */
+/** A tenant's rule uses the tenant's own product names, so they are translated to cluster names. */
 function createFindRemovals(node: HostNode, tenant: string | undefined): FindRemovals {
   return (devices) =>
     findRemovals(
@@ -146,13 +149,17 @@ function forgetSeries({ parts: { metrics } }: HostNode, runner: RuleRunner): voi
   }
 }
 
-/** Copying the counters of 10,000 idle rules would take half a core. */
+/**
+ * Reads the metrics of a runner, and skips counters that have not changed. Copying the counters of 10,000 idle rules
+ * would take half a core.
+ */
 function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
   const totals = new Map<string, number>();
   return () =>
     runner.stats().flatMap((stats) => {
       const { name, counters } = stats;
-      // `out` falls when an action fails, and a counter of Prometheus must not. In the sum it would hide that failure.
+      // `out` is omitted: it decreases when an action fails, which a Prometheus counter must not do. In the sum it
+      // would also cancel out that failure.
       const total = Object.values(counters).reduce((sum, count) => sum + count, -counters.out);
       if (totals.get(name) === total) return stateToReadings(stats);
       totals.set(name, total);

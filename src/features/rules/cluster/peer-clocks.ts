@@ -7,26 +7,29 @@ import type { HostNode } from '../../../host/host-node.js';
 import { peersContract } from './peers-contract.js';
 
 const askEveryMs = 30_000;
-/** A slower answer says too little about a clock. */
+/** Timeout of a clock query. A slower response gives too inaccurate an offset. */
 const answerMsMax = 500;
-/** Clocks that are closer than this count as equal. */
+/** Clocks that differ by less than this, plus the measurement error, count as equal. */
 const equalMs = 20;
 const clocksMax = 4096;
 
-/** The tag of the service of a node that reads the held events of a key. */
+/** The service tag of a node that can read the held events in the state of a key. Earlier releases do not set it. */
 export const holdsTag = 'holds-events';
 
-/** The id of a node's clock in the records of rules. */
+/** Returns the id of a node's clock, as stored in the records of rules. */
 export function nameToClockId(name: string): number {
   return hashText(name) >>> 0;
 }
 
-/** Knows what the clocks of the other nodes with rules show, also after their death. So an adopted timer keeps its remaining time. */
+/**
+ * Tracks the clock offsets of the other nodes that run rules, and remembers them after a node dies. A timer that this
+ * node takes over can then keep its remaining time.
+ */
 export class PeerClocks {
-  /** The nodes of an earlier release. */
+  /** The nodes that run an earlier release, which has no `holdsTag`. */
   readonly oldNodes: Set<string> = new Set();
   readonly #node: HostNode;
-  /** `baseMs` is the other wall clock minus this node's monotonic clock. */
+  /** The measured clocks, by clock id. `baseMs` is the other node's wall clock minus this node's monotonic clock. */
   readonly #clocks = new BoundedMap<number, { readonly baseMs: number; readonly errorMs: number }>(clocksMax);
   readonly #timers = new Map<string, CancelTimer>();
   readonly #subscription: Subscription;
@@ -42,7 +45,10 @@ export class PeerClocks {
     });
   }
 
-  /** See `RuleCluster.aheadOf`. */
+  /**
+   * Returns the milliseconds by which this node's wall clock is ahead of another clock, or 0 if that is unknown or
+   * within the measurement error.
+   */
   aheadOf(clockId: number): number {
     const { clock } = this.#node.parts;
     const other = this.#clocks.get(clockId);

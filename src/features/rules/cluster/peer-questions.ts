@@ -9,19 +9,22 @@ import type { Placement } from '../../../state/placement/api.js';
 import type { ChangeAnswer } from '../state/change-questions.js';
 import type { RuleQuestions } from '../state/rule-host.js';
 
-/** Nodes of earlier releases do not have it. */
+/** Nodes of earlier releases do not have this service. */
 const changesContract = defineService('scalebus.rule-changes', {
   version: '1.0.0',
   methods: {
-    /** Which of these events would change nothing. */
+    /** Returns which of these events would not change the state. */
     judge: call<{ readonly role: string; readonly events: Uint8Array }, ChangeAnswer>(),
   },
 });
 
-/** An owner answers at once. If it is only busy, an earlier end would give it more work. */
+/**
+ * Base timeout of a query. An owner responds immediately. If it is only busy, a shorter timeout would add to its load,
+ * because the events are then forwarded to it.
+ */
 const answerMs = 1000;
 
-/** Carries the questions of `ChangeQuestions` to the rules of this node and of others. */
+/** Transports the queries of `ChangeQuestions` to the owner of a key, which may be this node or another. */
 export class PeerQuestions implements RuleQuestions {
   readonly #node: HostNode;
   readonly #placement: Placement;

@@ -3,19 +3,25 @@ import type { MuteRecord } from '../mutes/mute-table.js';
 import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmQuery, AlarmRequest } from '../api/rule-state.js';
 
-/** A request with what it asks for. */
+/** A request to acknowledge or clear an alarm. `wish` selects the action. */
 export type AlarmWish = AlarmRequest & { readonly wish: 'acknowledge' | 'clear' };
 
-/** What the nodes with rule state ask each other. */
+/** The service that nodes with stateful rules call on each other. */
 export const peersContract = defineService('scalebus.rule-state', {
   version: '1.0.0',
   methods: {
-    /** The wall clock. */
+    /** Returns the node's wall-clock time. */
     clock: call<void, number>(),
-    /** `mayCut`: the caller knows `OwnAlarms.isCut`. An earlier release does not. */
+    /**
+     * Returns the alarms that the node owns. `mayCut` means that the caller understands `OwnAlarms.isCut`, which
+     * earlier releases do not.
+     */
     alarms: call<AlarmQuery & { readonly mayCut?: boolean }, readonly OwnAlarms[]>({ idempotent: true }),
     change: call<AlarmWish, Alarm>(),
-    /** A page of the mutes; `undefined` if they have this digest. An earlier release lacks it and the next method. */
+    /**
+     * Returns a page of the mutes, or `undefined` if they match `digest`. Earlier releases have neither this method nor
+     * `tellMutes`.
+     */
     readMutes: call<{ readonly after: string; readonly digest?: number }, readonly MuteRecord[] | undefined>({
       idempotent: true,
     }),

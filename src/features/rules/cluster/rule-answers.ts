@@ -11,18 +11,21 @@ export interface RuleRow {
   readonly nodes: readonly string[];
   readonly pausedOn: readonly string[];
   readonly counters: Readonly<Record<string, number>>;
-  /** `event` is its topic and the first 1000 characters of its value. */
+  /** The last failure. `event` is the topic and the first 1000 characters of the value. */
   readonly lastError?: {
     readonly timeMs: number;
     readonly node: string;
     readonly message: string;
     readonly event?: string;
   };
-  /** Present if the rule does not fit its product, has never matched, or nobody gets what it publishes. */
+  /**
+   * Present if the rule does not match its product's model, has never matched an event, or publishes without
+   * subscribers.
+   */
   readonly hint?: string;
 }
 
-/** A row on its way to the node that adds up all rows. Earlier releases do not send these fields. */
+/** A row as one node sends it to the node that sums all rows. Earlier releases do not send the extra fields. */
 export interface ServedRow extends RuleRow {
   readonly hasAlarm?: boolean;
   readonly missingField?: string;
@@ -33,26 +36,26 @@ export interface RulePage {
   readonly rules: readonly RuleRow[];
   /** Present if more rules follow: `after` for the next page. */
   readonly next?: string;
-  /** Nodes that did not answer. */
+  /** Nodes that did not respond. */
   readonly missing: readonly string[];
 }
 
-/** One rule in full. Its text may hold passwords. */
+/** The details of one rule. Its `text` may contain passwords. */
 export interface RuleInfo extends RuleRow {
   readonly text: string;
   readonly flow: RuleFlow;
-  /** What the rule remembers of the key that was asked for. */
+  /** The state that the rule has for the requested key. */
   readonly state?: RuleKeyInfo;
   readonly missing: readonly string[];
 }
 
-/** The mistakes of a text, or else its rules. */
+/** The result of validating rule YAML: its errors, or else its rules. */
 export interface RuleCheck {
   readonly faults: readonly RuleFault[];
   readonly rules: readonly { readonly name: string; readonly flow: RuleFlow }[];
 }
 
-/** Rules and at most 1000 events to try them on. Nothing leaves the dry run. */
+/** A dry run of rules on at most 1000 events. It sends nothing. */
 export interface TrialRequest {
   readonly text: string;
   readonly events: readonly TrialEvent[];
@@ -60,11 +63,11 @@ export interface TrialRequest {
   readonly waitMs?: number;
   /** The results of named steps. */
   readonly answers?: Readonly<Record<string, unknown>>;
-  /** By `product/id`. Other devices have no labels, settings or values. */
+  /** Device attributes by `product/id`. Other devices have no labels, settings or values. */
   readonly devices?: Readonly<Record<string, TrialDevice>>;
 }
 
-/** What happened in a dry run, in order. `isCut`: it was ended at 5000 entries. */
+/** What happened in a dry run, in order. `isCut` means that the run was ended early, such as at 5000 entries. */
 export interface TrialResult {
   readonly faults: readonly RuleFault[];
   readonly activity: readonly RuleActivity[];

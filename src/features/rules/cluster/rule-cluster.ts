@@ -16,12 +16,12 @@ import { peersContract } from './peers-contract.js';
 import { placementOf } from '../../../state/placement/feature.js';
 import { sparedRecordsOf } from '../../../state/placement/api/spared-records.js';
 
-/** Each rule is a role, and a node can have hundreds. So a rule has few slots. */
+/** Number of placement slots per rule. It is small, because each rule is a role and a node can have hundreds. */
 const slots = 64;
-/** A list waits this long for keys that are being read. Its caller waits two seconds. */
+/** How long an alarm list waits for keys that are being loaded. It is below the caller's timeout of two seconds. */
 const readingMs = 1500;
 
-/** Lets a node keep the state of rules, and answer for their alarms. */
+/** Lets a node store the state of rules, and serve requests for their alarms. */
 export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleRunner>): Promise<RuleCluster> {
   const { parts, rpc } = node;
   const placement = await placementOf(node);
@@ -59,7 +59,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   rpc.register(alarmsContract, { ...alarms, list }, { id: 'node' });
   const clocks = new PeerClocks(node);
   const questions = new PeerQuestions(node, placement);
-  // Rules with state read these clocks, so they stop first.
+  // Stateful rules read these clocks, so they stop first.
   parts.onStop('rule state', async () => {
     const withState = [...runners].filter((runner) => runner.stats().some(({ state }) => state !== undefined));
     await Promise.all(withState.map((runner) => runner.stop()));
@@ -80,7 +80,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   };
 }
 
-/** One alarm more than a page, which shows that another page follows. */
+/** Lists the alarms that this node owns. It returns one more than `limit`, which shows whether another page follows. */
 function listOwn(
   rules: ReadonlyMap<string, KeyedRule>,
   { rule, after = '', limit }: ReturnType<typeof readQuery>,

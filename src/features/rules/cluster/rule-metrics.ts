@@ -1,6 +1,5 @@
 import { declareCounter, declareGauge } from '../../../io/metrics/declared-metric.js';
 
-/** The metrics of rules. */
 export const ruleMetrics = {
   /**
    * `in`, `matched`, `filtered`, `throttled`, `held`, `unknown`, `late`, `failed`, `fired`, `published`, `unheard`, `commands`, `answered`, `retried`,
@@ -10,7 +9,7 @@ export const ruleMetrics = {
   keys: declareGauge<'rule'>('scalebus_rule_keys', 'Keys that a rule remembers at this node'),
   alarms: declareGauge<'rule'>('scalebus_rule_alarms', 'Active alarms of a rule that this node owns'),
   pending: declareGauge<'rule'>('scalebus_rule_pending', 'Outputs of a rule whose actions have not ended'),
-  /** Only the node with its queue counts them. */
+  /** Only the node that owns the receiver's queue counts them. */
   receiverFailures: declareGauge<'receiver'>(
     'scalebus_receiver_failures',
     'Consecutive failed attempts to send the waiting messages of a receiver',
@@ -20,7 +19,7 @@ export const ruleMetrics = {
     'scalebus_tenant_rule_bytes',
     'Memory of the rules of a tenant at this node, by part',
   ),
-  /** `event` is the part. */
+  /** The label `event` names the part of the memory. */
   tenantOverflows: declareCounter<'tenant' | 'event'>(
     'scalebus_tenant_rule_overflows_total',
     'What the rules of a tenant have refused or forgotten for lack of memory',

@@ -34,10 +34,10 @@ import { hostOf, perNode } from '../../../host/host-of.js';
 import type { PastRequest, PastResult } from '../trial/past-answers.js';
 import { hiddenText } from '../../../state/resources/api/hide-secrets.js';
 
-/** Registers the service `scalebus.rules` with the first call for a node. */
+/** Returns the `ServedRules` of a node. The first call registers the service `scalebus.rules`. */
 export const serveRules = perNode('service of rules', (node): ServedRules => {
   const rules = new ServedRules(node);
-  // Apart from the capacity of the running rules, so that a full node still checks and tries.
+  // This pool is separate from that of the running rules, so that a full node can still validate rules and do dry runs.
   const pool = {
     freeBytes: shareOfHeap('ruleChecks', hostOf(node).environment.readHeap?.().limitBytes ?? Infinity),
     remedy: 'wait for other checks and dry runs, or raise --max-old-space-size',
@@ -85,7 +85,8 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         ),
       try: (request, context) =>
         withHeap(pool, async (heap) => {
-          // In a list, so that the parsed text is not held during the dry run.
+          // The promise is wrapped in an array, so that `withSources` does not await it and retain the parsed YAML
+          // during the dry run.
           const [trial] = await withSources(
             node,
             { text: request.text, heap },
@@ -114,7 +115,10 @@ function nodesOf({ rpc }: HostNode): string[] {
     .toSorted();
 }
 
-/** A node without the rule gives no answer, and is not missing. */
+/**
+ * Calls every node that has the service. A node that responds with `not-found` does not have the rule, and does not
+ * count as missing.
+ */
 async function askAll<T>(
   self: HostNode,
   ask: (options: { node: string; timeoutMs: number }) => Promise<T>,
@@ -183,21 +187,21 @@ function addRows<Row extends ServedRow>(sum: Row, row: Row): Row {
     ...(isNewer ? { lastError } : {}),
     ...(hint === undefined ? {} : { hint }),
     ...(missingField === undefined ? {} : { missingField }),
-    // A node of an earlier release does not say it, and may be the first to answer.
+    // A node of an earlier release does not send `hasAlarm`, and may be the first to respond.
     ...(hasAlarm === true ? { hasAlarm } : {}),
   };
 }
 
 function withHint<Row extends ServedRow>(served: Row): Omit<Row, 'hasAlarm' | 'missingField'> {
   const { hasAlarm = false, missingField, ...row } = served;
-  // An alarm is listed whether or not somebody subscribes to its changes.
+  // Ignore `unheard` for an alarm, which is listed whether or not anyone subscribes to its changes.
   const counters = hasAlarm ? { ...served.counters, unheard: 0 } : served.counters;
   const hint =
     served.hint ?? (served.pausedOn.length === 0 ? findHint(served.from, counters, [], missingField) : undefined);
   return hint === undefined ? row : { ...row, hint };
 }
 
-/** Goes on while one of the nodes that ran the rule at the beginning still runs it. */
+/** Merges the taps of all nodes. It continues while any node that ran the rule at the start still runs it. */
 function tapAll(self: HostNode, name: string, summary: boolean): Observable<RuleActivity> {
   return new Observable((subscriber) => {
     const abort = new AbortController();
@@ -224,7 +228,10 @@ async function withHeap<Result>(pool: HeapPool, use: (heap: HeapShare) => Promis
   }
 }
 
-/** Parses the text of a request in slices, so that the compiler need not parse it. Throws `too-large` or `overloaded`. */
+/**
+ * Parses the YAML of a request in time slices, so that the compiler does not have to. Throws `too-large` or
+ * `overloaded`.
+ */
 async function withSources<Result>(
   node: HostNode,
   { text: given, heap }: { readonly text: unknown; readonly heap: HeapShare },
@@ -233,9 +240,10 @@ async function withSources<Result>(
   if (typeof given !== 'string' || given.length > textLengthMax) {
     throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
   }
-  // Nothing is sent in a check or a dry run. This stand-in fits every secret, and keeps the columns of the text.
+  // Replace masked secrets, which is safe because a check or dry run sends nothing. This placeholder is valid for every
+  // secret, and has the same length, so columns do not shift.
   const text = given.replaceAll(hiddenText, 'https://hidden');
-  // The compiler has no limits, because it also reads stored rules.
+  // Apply the YAML limits here. The compiler has none, because it also reads stored rules.
   const options = { file: 'rule', limits: findYamlLimits(0) };
   const sources = [{ file: 'rule', text, otherFields: resourceFields, heap }];
   return withYaml(node.parts.clock, text, () => use(sources), options);

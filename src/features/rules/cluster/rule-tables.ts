@@ -5,10 +5,13 @@ import { textToValue } from './text-to-value.js';
 const rowsMax = 100_000;
 const lengthMax = 16 * 1024 * 1024;
 
-/** The rows of a CSV file by the column `keyName`, or else by the first one. The first line names the columns. Throws `invalid-options`. */
+/**
+ * Parses a CSV file into rows, keyed by the column `keyName` or else by the first column. The first line names the
+ * columns. Throws `invalid-options`.
+ */
 export function readTable(given: string, keyName?: string): ReadonlyMap<string, unknown> {
   if (given.length > lengthMax) throw refusal(`a table has at most ${lengthMax} characters`);
-  // Excel may name the separator in a line of its own.
+  // Remove a byte order mark, and the `sep=` line with which Excel may declare the separator.
   const text = given.replace(/^\uFEFF?(?:sep=.(?=\r|\n))?/i, '');
   const delimiter = /[,;\t]/.exec(/\S.*/.exec(text)?.[0].replaceAll(/"[^"]*"/g, '') ?? '')?.[0] ?? ',';
   const [names, ...lines] = parseLines(text, delimiter);
@@ -49,7 +52,10 @@ function linesToRows(
   return rows;
 }
 
-/** The names that a rule may write for a title such as `MAX` or `Max Temp`: `max`; `max_temp` and `maxTemp`. Each has its column. */
+/**
+ * Maps alternative spellings of the column titles to column indexes: `max` for `MAX`, and `max_temp` and `maxTemp` for
+ * `Max Temp`.
+ */
 function findAliases(names: readonly string[]): ReadonlyMap<string, number> {
   const aliases = new Map<string, number>();
   for (const [index, name] of names.entries()) {
@@ -77,7 +83,10 @@ function parseLines(text: string, delimiter: string): string[][] {
   }
 }
 
-/** `007` and long ids stay texts. Where `;` separates the cells, a number may have a decimal comma. */
+/**
+ * Infers the type of a cell. `007` and long ids stay strings. If the separator is `;`, a number may have a decimal
+ * comma.
+ */
 function cellToValue(cell: string, delimiter: string): unknown {
   if (delimiter === ';' && /^-?[1-9]\d{0,2}\.\d{3}$/.test(cell)) {
     throw refusal(

@@ -18,7 +18,7 @@ export async function sendHttp(
     const answer = await client.request({ ...urlToRequest(url, headers, tls), method, body, signal, answers });
     const { status, bytes, contentType, retryAfter } = answer;
     const pause = (status === 429 || status === 503) && retryAfter !== undefined && { retryAfter };
-    // The body of a failure goes into an error, and secrets can be hidden only in a text.
+    // The body of a failed request goes into an error message, and secrets can be masked only in a string.
     const isBinary = status < 300 && !isTextAnswer(bytes, contentType);
     return { status, body: isBinary ? new Uint8Array(bytes) : readBody(answer), ...pause };
   } catch (error) {
@@ -32,7 +32,7 @@ function readBody({ text, contentType }: TextAnswer): unknown {
   try {
     return /\bjson\b/i.test(contentType) ? parseJson(text) : text;
   } catch {
-    // The request has had its effect, so a wrong content type must not cause a retry.
+    // The request has already taken effect, so a wrong content type must not cause a retry.
     return text;
   }
 }

@@ -6,15 +6,16 @@ import { loadPeer } from '../../../io/nodejs/optional-peers.js';
 import type { Mail } from '../api/rule-services.js';
 
 /**
- * Sends a mail over its own connection, and calls `onWritten` when only the server's confirmation is missing. Rejects with `rejected` if the server
- * refuses it for good, or takes it for only some addresses; that error has `ran`, and see `readDeferred`.
+ * Sends a mail over a new connection, and calls `onWritten` when only the server's confirmation is outstanding. Rejects
+ * with `rejected` if the server refuses the mail permanently, or accepts it for only some addresses. In the latter case
+ * the error has `ran`, and `readDeferred` returns the addresses to retry.
  */
 export async function sendMail(mail: Mail, signal: AbortSignal, onWritten?: () => void): Promise<void> {
   const { createTransport } = await loadPeer('nodemailer', 'mail');
   signal.throwIfAborted();
   const { user, password = '', tls, from, to, subject, text, id } = mail;
   const server = readServer(mail.server);
-  // A password leaves this machine only with TLS.
+  // A password is sent to another machine only over TLS.
   const requireTLS = !['localhost', '127.0.0.1', '::1'].includes(server.host);
   const login = user === undefined ? {} : { auth: { user, pass: password }, requireTLS };
   const socket = new Socket();
@@ -41,12 +42,14 @@ function toPartialFailure(to: readonly string[], rejected: readonly string[], la
   return new ClusterError('rejected', `the mail server ${parts.join(', and ')}`, { ran: true, details });
 }
 
-/** The client reports an address as it has sent it, with the domain in lower case or Punycode. */
+/**
+ * Normalizes an address. The mail client reports addresses as it sent them, with the domain in lower case or Punycode.
+ */
 function toComparable(address: string): string {
   return address.replace(/[^@]*$/, (domain) => domainToASCII(domain) || domain);
 }
 
-/** A reply of 4xx is temporary (RFC 5321, 4.2.1). */
+/** A 5xx reply is permanent, and a 4xx reply is temporary (RFC 5321, 4.2.1). */
 function isPermanent(error: unknown): boolean {
   return Number(readField(error, 'responseCode')) >= 500;
 }

@@ -32,15 +32,18 @@ interface Served {
   readonly ended: Listeners<undefined>;
 }
 
-/** The rules of one node, as its service shows them. */
+/** The rules of one node, as the service `scalebus.rules` exposes them. */
 export class ServedRules {
   language: RuleLanguage;
-  /** Why the rule of a resource cannot do its work. */
+  /** For the runner of a resource, a function that returns why its rule cannot work. */
   readonly troubles: WeakMap<RuleRunner, () => string | undefined> = new WeakMap();
   readonly #node: HostNode;
-  /** A file and a resource may have a rule of the same name. */
+  /** The runners by rule name, newest first. A file and a resource may have a rule of the same name. */
   readonly #rules = new Map<string, readonly Served[]>();
-  /** All nodes see a responder. So a node that starts a rule knows at once that it is paused. */
+  /**
+   * One bus responder for each paused rule. All nodes see responders, so a node that starts the rule knows immediately
+   * that it is paused.
+   */
   readonly #pauseMarks = new Map<string, BusSubscription>();
 
   constructor(node: HostNode) {
@@ -48,7 +51,10 @@ export class ServedRules {
     this.language = { findModel: (product) => productsOf(node).find(product)?.model };
   }
 
-  /** Checks and dry runs know all steps and functions that rules of this node have. */
+  /**
+   * Adds custom steps and functions to `language`, so that checks and dry runs know all that the rules of this node
+   * have.
+   */
   extend({ steps, functions, expressionStepsMax }: RuleExtensions): void {
     const { language } = this;
     this.language = {
@@ -59,7 +65,7 @@ export class ServedRules {
     };
   }
 
-  /** Call it before the runner starts. */
+  /** Registers a runner. Call it before the runner starts. */
   add(runner: RuleRunner, host: RuleHost): Unlisten {
     const served: Served = { runner, host, ended: new Listeners() };
     const names = runner.compiled().map(({ name }) => name);
@@ -115,7 +121,7 @@ export class ServedRules {
     }
   }
 
-  /** Completes when the rule stops here. */
+  /** Streams the activity of a rule. Completes when the rule stops on this node. */
   tap(name: string, isSummary: boolean): Observable<RuleActivity> {
     const { runner, ended } = this.#find(name);
     const {
@@ -131,7 +137,10 @@ export class ServedRules {
     });
   }
 
-  /** A dry run must not read other files of the node than the tables that its rules use. */
+  /**
+   * Opens a table for a dry run. Only tables that a rule of this node uses are allowed, because a dry run must not read
+   * other files of the node.
+   */
   async openTable(
     table: string,
     preferred: readonly string[],
@@ -204,12 +213,12 @@ export class ServedRules {
   }
 }
 
-/** The error for a name that no rule has. */
+/** The error for an unknown rule name. */
 export function unknownRule(name: string): ClusterError {
   return new ClusterError('not-found', `there is no rule ${name}; see scalebus rule ls`);
 }
 
-/** Makes the values of an entry plain and short enough to send. */
+/** Converts the values of an entry to plain data, and truncates them for sending. */
 export function shortenActivity(activity: RuleActivity): RuleActivity {
   if ('value' in activity) return { ...activity, value: shorten(activity.value) };
   return 'result' in activity ? { ...activity, result: shorten(activity.result) } : activity;

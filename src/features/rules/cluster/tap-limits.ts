@@ -18,7 +18,7 @@ interface TapParts {
 const entriesMax = 200;
 const periodMs = 1000;
 
-/** Sends the first 200 entries of each second, and the number of the others. */
+/** Sends the first 200 entries of each second, and a count of the omitted ones. */
 export function createExcerpt({ clock, shorten, send }: TapParts): TapLimit {
   const budget = new WindowLimit(entriesMax, periodMs);
   let count = 0;
@@ -33,7 +33,10 @@ export function createExcerpt({ clock, shorten, send }: TapParts): TapLimit {
   };
 }
 
-/** Sends once a second the first entry of each step and outcome, with their count. What does not fit among 200 entries is `omitted`. */
+/**
+ * Once a second, sends the first entry of each step and outcome, with their count. Anything beyond 200 entries is
+ * counted as `omitted`.
+ */
 export function createSummary({ clock, shorten, send }: TapParts): TapLimit {
   const steps = new Map<string, Map<string, { readonly first: RuleActivity; count: number }>>();
   let [size, omitted] = [0, 0];

@@ -23,7 +23,10 @@ const idsText =
 
 const watchesOf = perNode('memory of the rules of tenants', () => new Map<string, Watch>());
 
-/** Gives the rules of a tenant their limit, and reports their memory and what they wait for, until each caller has called the result. */
+/**
+ * Applies the memory limit of a tenant's rules, and reports their memory use and stuck steps. The watch is
+ * reference-counted: it ends when every caller has called the returned function.
+ */
 export function limitTenantMemory(node: HostNode, tenant: string): () => void {
   const watches = watchesOf(node);
   const watch = watches.get(tenant) ?? { stop: startWatch(node, tenant), ruleCount: 0 };
@@ -43,7 +46,7 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   const unlisten = parts.access.whenTenants(() =>
     quota.suspension.set(parts.access.findTenant(tenant)?.phase !== undefined),
   );
-  // The metrics still have the counts of the tenant's earlier rules.
+  // Reset the counts, because the metrics already include those of the tenant's earlier rules.
   for (const account of quota.accounts) account.overCount = 0;
   const log = new LimitedLog(parts.logger, parts.clock, 1);
   const told = new Map<string, number>();

@@ -15,10 +15,13 @@ import { type LimitedRequest, tenantRequestsOf } from '../quota/tenant-requests.
 import type { RuleHost } from '../state/rule-host.js';
 import { repeatLimitMap } from '../steps/repeat-limit.js';
 
-/** What the rules of a node get. */
+/** The dependencies of the operator's rules on a node. */
 type NodeDeps = RuleRunnerDeps & { readonly services: RuleServices; readonly host: RuleHost };
 
-/** What a rule of a tenant gets in its place. It names each part, so a part that rules get later is missing here until somebody translates it. */
+/**
+ * Restricts the dependencies of a rule to one tenant. It lists each dependency explicitly, so that a new one is
+ * unavailable to tenants until it is translated here.
+ */
 export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access, 'findTenant'>): RuleRunnerDeps {
   const { bus, clock, logger, services, sinks, isPlain = false, isStrict = false, host } = deps;
   return {
@@ -35,14 +38,18 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
   };
 }
 
-/** A rule has its name of the cluster already. The stream of a step does not. */
+/**
+ * Translates topics and names for a tenant. The name of a rule is already a cluster name, but the stream name of a step
+ * is not.
+ */
 function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
   return {
     claim: ({ patterns, take, ...sink }) =>
       sinks.claim({
         ...sink,
         patterns: toClusterPatterns(tenant, patterns),
-        // A tenant has no quota of disk space. Its events wait within `ruleMax`, and then hold back its own devices.
+        // Tenants have no disk quota, so they get no backlog. Their events are queued within `ruleMax`, and then apply
+        // backpressure to their own devices.
         takesBacklog: undefined,
         take: (event) => {
           const topic = findOwnTopic(tenant, event.topic);
@@ -58,7 +65,10 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
 
 type LimitRequest = <Answer>(request: LimitedRequest, send: () => Promise<Answer>) => Promise<Answer>;
 
-/** The services with the guards of a tenant. Receivers give no `limit`, so that no alarm waits behind the requests of rules. */
+/**
+ * Wraps the services with the restrictions of a tenant. Receivers pass no `limit`, so that an alarm never waits behind
+ * the requests of rules.
+ */
 export function toTenantServices(
   services: RuleServices,
   tenant: string,
@@ -76,7 +86,7 @@ export function toTenantServices(
   ): Promise<Answer> => {
     checkOrigin(url);
     return limit({ ...wait, origin: toOrigin(url) ?? '' }, async () => {
-      // The operator may withdraw an origin while a request waits.
+      // Check again, because the operator may disallow an origin while the request is queued.
       checkOrigin(url);
       return send();
     });
@@ -88,10 +98,10 @@ export function toTenantServices(
     command: ({ product, id }, ...rest) => services.command({ product: toClusterName(tenant, product), id }, ...rest),
     append: async (stream, event) =>
       services.append(toClusterName(tenant, stream), { ...event, topic: toClusterTopic(tenant, event.topic) }),
-    // The keys of that map begin with the name that the rule has in the cluster.
+    // This map is safe to share, because its keys begin with the cluster name of the rule.
     map: (name) => (name === repeatLimitMap ? services.map(name) : refuse('write a shared map')),
     fetch: async (request, cancel) => {
-      // The header would choose another site of an allowed server.
+      // The header could select another virtual host on an allowed server.
       if ('host' in request.headers) refuse('set the header host');
       return sendIfAllowed(request.url, { timeoutMs: request.timeoutMs, cancel }, () =>
         services.fetch(request, cancel),
@@ -106,7 +116,7 @@ export function toTenantServices(
   };
 }
 
-/** Says whether a URL is at one of the `allowedOrigins` of a tenant. */
+/** True if the origin of a URL is among the `allowedOrigins` of a tenant. */
 export function isAllowedOrigin(allowed: readonly string[], url: string): boolean {
   const origin = toOrigin(url);
   return origin !== undefined && allowed.some((one) => toOrigin(one) === origin);

@@ -4,15 +4,18 @@ import { toLiveBytes } from '../../../base/heap-bytes.js';
 import { toJson } from '../../../base/plain-json.js';
 import { bytesToText } from '../../../base/text.js';
 
-/** The value of an event for a person: JSON, or the text of a payload. */
+/** Formats the value of an event for display: as JSON, or as the text of a payload. */
 export function valueToText(value: unknown): string {
   return value instanceof Uint8Array && isUtf8(value) ? `bytes ${bytesToText(value)}` : toJson(value);
 }
 
-/** A value that takes less memory is written within a millisecond. */
+/** A value up to this heap size can be serialized within a millisecond. */
 const lightBytes = 131_072;
 
-/** A light value, or a copy of the first `count` items and fields of a heavy one. So a short text about it needs no walk through all of it. */
+/**
+ * Returns a small value unchanged, and for a large one a copy with only its first `count` items and fields. A short
+ * preview then does not have to traverse all of it.
+ */
 export function keepFirstParts(value: unknown, count: number): unknown {
   let left = count;
   const take = <Member, Copy>(members: Iterable<Member>, toCopy: (member: Member) => Copy): Copy[] => {

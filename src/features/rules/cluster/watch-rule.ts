@@ -12,7 +12,10 @@ export interface RuleSources {
   readonly services: { watchSteps(watcher: (report: StepReport) => void): Unlisten };
 }
 
-/** Takes an entry as a function, so that what it omits costs little. `step` is empty for an event. */
+/**
+ * Offers an activity entry to a tap. The entry is created lazily, so that omitted ones cost little. `step` is empty for
+ * an event.
+ */
 export type OfferActivity = (create: () => RuleActivity, step: string, outcome: string) => void;
 
 /** Reports the events and steps of one rule. */
@@ -28,7 +31,7 @@ export function watchRule({ runner, clock, services }: RuleSources, rule: string
   };
   const endEvents = runner.watch(rule, (trace) => {
     const { outcome, message } = trace;
-    // The runner reports the failure of a step again.
+    // Skip this trace if a step has just failed, because the runner reports that failure a second time.
     if (hasStepFailed) hasStepFailed = false;
     else {
       offer(

@@ -5,7 +5,7 @@ import { addsToReason, findReasonText, findValueText } from '../api/alarm-value.
 import type { Alarm, AlarmDelivery, Mute, ReceiverInfo } from '../api/rule-state.js';
 import { escapeControls } from '../../../base/log-text.js';
 
-/** An alarm for a person. */
+/** Formats an alarm for the terminal, with one further line per delivery. */
 export function alarmToLine(alarm: Alarm, displayName?: string): string {
   const { rule, key, severity, active, seen, by, raisedMs, escalation, muted } = alarm;
   const state = active ? (seen ? 'seen' : pc.red('unseen')) : 'cleared';
@@ -34,14 +34,14 @@ function deliveryToText({ receiver, step, state, change, sentMs, failures, error
   return `${who}: ${[told, open, failed].filter(Boolean).join('; ')}`;
 }
 
-/** A receiver for a person. */
+/** Formats a receiver for the terminal. */
 export function receiverToLine({ name, type, state, waiting, failures, error }: ReceiverInfo): string {
   const failed = error && `failures: ${failures}, last error: ${escapeControls(error)}`;
   const parts = [pc.cyan(name), type, state === 'ready' ? state : pc.red(state), `waiting: ${waiting}`, failed];
   return parts.filter(Boolean).join('  ');
 }
 
-/** A mute for a person. */
+/** Formats a mute for the terminal. */
 export function muteToLine(mute: Mute): string {
   const { id, fromMs, untilMs, by, note } = mute;
   const names = (['tenant', 'rule', 'device', 'product', 'label'] as const).filter((name) => mute[name] !== undefined);

@@ -9,7 +9,7 @@ import { escapeControls } from '../../../base/log-text.js';
 
 const outcomes = ['filtered', 'throttled', 'held', 'late', 'failed', 'out'];
 
-/** The sum first, as `in 5 = held 3 + out 2`, and then the other counters that are not 0. */
+/** Formats counters: first the sum, as `in 5 = held 3 + out 2`, and then the other counters that are not 0. */
 export function countersToText(counters: RuleRow['counters']): string {
   const show = (names: readonly string[]): string[] =>
     names.filter((name) => (counters[name] ?? 0) > 0).map((name) => [name, counters[name]].join(' '));
@@ -18,7 +18,7 @@ export function countersToText(counters: RuleRow['counters']): string {
   return [sum, others.join(', ')].filter(Boolean).join('; ');
 }
 
-/** A rule in a list. */
+/** Formats a rule for `rule ls`. */
 export function rowToLines({ name, nodes, pausedOn, counters, lastError, hint }: RuleRow): string[] {
   const paused = pausedOn.length === 0 ? '' : pc.yellow(` (paused on ${pausedOn.join(', ')})`);
   const lines = [`${pc.cyan(name)} on ${nodes.join(', ')}${paused}: ${countersToText(counters)}`];
@@ -31,7 +31,7 @@ export function rowToLines({ name, nodes, pausedOn, counters, lastError, hint }:
   return hint === undefined ? lines : [...lines, pc.yellow(`  hint: ${hint}`)];
 }
 
-/** A rule with its flow. */
+/** Formats a rule with its flow, for `rule info`. */
 export function infoToLines(info: RuleInfo): string[] {
   const { stages, actions, onFailure } = info.flow;
   return [
@@ -42,7 +42,7 @@ export function infoToLines(info: RuleInfo): string[] {
   ];
 }
 
-/** What a rule remembers of a key. */
+/** Formats the state that a rule has for one key. */
 export function stateToLines({ timers, windows, alarm, previous, published, pending }: RuleKeyInfo): string[] {
   const values = Object.entries({ alarm, previous, published }).filter(([, value]) => (value ?? null) !== null);
   return [
@@ -53,7 +53,7 @@ export function stateToLines({ timers, windows, alarm, previous, published, pend
   ].map((line) => escapeControls(line));
 }
 
-/** One entry of a dry run or a tap. */
+/** Formats one entry of a dry run or a tap. */
 export function activityToLine(activity: RuleActivity): string {
   const head = [timeToText(activity.atMs).slice(11, 23), activity.node].filter(Boolean).join(' ');
   const why = 'why' in activity ? ` (${activity.why})` : '';

@@ -12,7 +12,7 @@ import { type fillWire, toTimeout, type tryPastWire } from '../trial/past-wires.
 import { readText } from './try-rules.js';
 import { countersToText } from './rule-lines.js';
 
-/** What `rule try --from` and `rule fill` are given. */
+/** The arguments of `rule try --from` and `rule fill`. */
 export interface PastInput {
   readonly file: string;
   readonly from: string;
@@ -22,10 +22,16 @@ export interface PastInput {
   readonly rule?: string;
 }
 
-/** The most that a node allows. A command has no proxy before it, unless it uses a login. */
+/**
+ * The longest deadline that a node allows. A command can use it because it does not go through a proxy, unless it uses
+ * a login.
+ */
 const commandDeadlineMs = 600_000;
 
-/** Lets a node run a rule file over the history. It ends with exit code 1 if an event has failed, and fails if the run was cut. */
+/**
+ * Has a node run a rule file over the history. Exits with code 1 if an event or an action failed, and throws if the run
+ * did not reach its end.
+ */
 export async function runPast(
   work: GuestWork,
   wire: typeof tryPastWire | typeof fillWire,
@@ -47,7 +53,7 @@ export async function runPast(
   if (failed + actionsFailed > 0) throw new CommandFailure(exitCodes.failed);
 }
 
-/** The alarms that differ, and then the sums. */
+/** Formats the alarms that differ, followed by the totals. */
 function runToLines(run: PastRun, isStored: boolean): string[] {
   const { rule, fromMs, reachedMs, events, edited, stored, counts, points, notes } = run;
   const differing = run.alarms.filter(({ difference }) => difference !== 'same');

@@ -6,7 +6,7 @@ import { pastFlags } from '../trial/past-operations.js';
 import { tryPastWire } from '../trial/past-wires.js';
 import type { tryRules } from './try-rules.js';
 
-/** Loads the modules of the user and the models of products. */
+/** Loads the user's modules and the models of products. */
 export type LoadLanguage = (
   modules: readonly string[],
   products: readonly string[],
@@ -15,7 +15,10 @@ export type LoadLanguage = (
 const pastNames = Object.keys(pastFlags);
 const localNames = ['event', 'replay', 'wait', 'answer', 'device', 'load', 'product'];
 
-/** `scalebus rule try`. Its modules are those of `scalebus node`, so the command line says how they are loaded. */
+/**
+ * Creates `scalebus rule try`. It takes the same modules as `scalebus node`, so the command line supplies the function
+ * that loads them.
+ */
 export function createTryCommand(loadLanguage: LoadLanguage): Command {
   return defineNodeCommand({
     usage: 'rule try <file...>',

@@ -16,7 +16,7 @@ import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
 import type { Work } from '../../../host/commands/command.js';
 import { activityToLine, countersToText } from './rule-lines.js';
 
-/** What `scalebus rule try` is given. */
+/** The arguments of `scalebus rule try`. */
 export interface TrialInput {
   readonly file: readonly string[];
   readonly event: readonly string[];
@@ -26,7 +26,10 @@ export interface TrialInput {
   readonly answers: Readonly<Record<string, string>>;
 }
 
-/** Runs rule files on given events, without a cluster. It ends with exit code 1 if an event or an action failed, or if every event of a rule lacks a field that it needs. */
+/**
+ * Runs rule files on given events, without a cluster. Exits with code 1 if an event or an action failed, or if every
+ * event of a rule is missing a field that it needs.
+ */
 export async function tryRules(
   work: Work,
   input: TrialInput,
@@ -66,7 +69,7 @@ export async function tryRules(
 }
 
 function printActivity({ print }: Work, activity: RuleActivity): void {
-  // The output of a step says that it is done.
+  // Print no line for a successful step, because its output already shows that.
   print(activity, activity.kind === 'step' && activity.outcome === 'done' ? [] : activityToLine(activity));
 }
 
@@ -86,7 +89,7 @@ function printEnd({ print, terminal }: Work, { faults, rules, lacking }: TrialEn
   }
 }
 
-/** The payload of an MQTT client is bytes, so it is bytes in a dry run too. */
+/** Parses `--event`. The payload of an MQTT client is bytes, so it is bytes in a dry run too. */
 function readEventFlag(text: string, toValue: (text: string | undefined) => unknown): TrialEvent {
   const [, topic, rest] = /^([^\s{["]\S*)(?:\s+(.*))?$/s.exec(text.trim()) ?? [];
   if (topic === undefined) {
@@ -123,7 +126,7 @@ async function readReplay(file: string): Promise<TrialEvent[]> {
 
 const fileBytesMax = 256 * 2 ** 20;
 
-/** The text of a file that a person has named. Throws `invalid-options`. */
+/** Reads a text file that the user has named. Throws `invalid-options`. */
 export async function readText(file: string): Promise<string> {
   const bytes = await readFile(file).catch((cause: unknown) => {
     throw new ClusterError('invalid-options', `${file} cannot be read: ${errorText(cause)}`, { cause });
