@@ -19,25 +19,24 @@ import {
   weighKnown,
 } from './known-device.js';
 
-/** The directory of devices. Each promise MUST settle in a limited time. */
+/** Reads from the device directory. Each promise MUST settle in a bounded time. */
 export interface FactsSource {
   readDevice(name: string): Promise<ReadDevice>;
   readValues(name: string): Promise<readonly LastValue[]>;
 }
 
-/** What a cache needs. */
 export interface DeviceCacheDeps extends FactsSource {
   readonly clock: Clock;
   readonly logger: Logger;
   findBytesMax(): number;
-  /** The memory of a tenant, in which the cache counts. */
+  /** The tenant's memory account, against which the cache counts. */
   readonly account?: MemoryAccount | undefined;
 }
 
-/** The use of a cache by one rule. */
+/** One rule's reference to a shared cache. */
 export interface FactsLease {
   readonly cache: DeviceCache;
-  /** Resolves when the cache hears of all later changes. It never rejects. */
+  /** Resolves when the cache is subscribed to all later changes. Never rejects. */
   ready(): Promise<void>;
   close(): void;
 }
@@ -45,62 +44,95 @@ export interface FactsLease {
 interface Entry {
   known: KnownDevice;
   bytes: number;
-  /** The state and the node after the last change that was announced. */
+  /** The connection state and node of the device, as of the last announced change. */
   place: string;
   version: number;
-  /** The desired values can change in one write with the connection. */
+  /**
+   * Version of the desired values. It is compared separately, because they can change in the same write as the
+   * connection.
+   */
   readonly wantedVersion: unknown;
-  /** Its entry in the directory has changed since it was read. */
+  /** True if the directory entry has changed since it was read. */
   isOutdated: boolean;
-  /** When its reading began. */
+  /** Time at which the read began. */
   readonly readAt: number;
+  /** The cache's `#doubtCount` when the read began. */
   readonly doubtCount: number;
-  /** It is in the queue of repairs. */
+  /** True while the device is in the queue for a background refresh. */
   awaitsRepair: boolean;
 }
 
-/** What is heard of a device while it is read. */
+/** The changes and reports that arrive for a device while it is being read. */
 interface Reading {
   changeCount: number;
   values: readonly LastValue[];
 }
 
-/** A fleet that connects brings hundreds of new devices a second, and a busy directory needs half a second for an answer. */
+/**
+ * Maximum number of concurrent reads. A connecting fleet brings hundreds of new devices per second, and a busy
+ * directory takes half a second to respond.
+ */
 const readingsMax = 256;
-/** A failed reading keeps its place this long, which limits the calls during an outage. */
+/** A failed read holds its concurrency slot for this long, which limits the call rate during an outage. */
 const failureMs = 100;
-/** A device that changes all the time is still judged. */
+/** Maximum number of reads in a row, so that the events of a device that changes constantly are still evaluated. */
 const readsMax = 3;
-/** A change can be lost without any sign. */
+/** An entry becomes stale at this age, because a change notification can be lost undetected. */
 const trustMs = 3_600_000;
-/** Facts in doubt serve this long without a wait, and as long after a failed reading. */
+/** How long a stale entry is still served without waiting. It is also served for this long after any failed read. */
 const graceMs = 60_000;
 const repairsMax = 2 ** 20;
 const entryBytes = 300;
 const takenMax = 2048;
 
-/** The devices that the rules of one owner have read on this node. It follows their changes, so that an event needs no call. */
+/**
+ * Caches the attributes of devices for the rules of one owner (the operator or a tenant) on this node, so that an event
+ * normally needs no call to the directory. Rules try `find`, and call `load` on a miss. Changes arrive through
+ * `onState` and `onReport`.
+ *
+ * An entry is in one of these states:
+ * - Fresh: `find` returns it.
+ * - Stale: a change may have been missed, because `doubt` was called or the entry is older than `trustMs`. `find`
+ *   returns it and refreshes it in the background.
+ * - Overdue: stale for longer than `graceMs`. It must be read again first, unless the directory is failing.
+ * - Outdated: known to have changed. It is never served from the cache.
+ *
+ * A device has at most one read in flight, and at most `readingsMax` run concurrently. Reports that arrive during a
+ * read are merged into its result, and a state change repeats the read. Above the size limit, the entries that were
+ * read longest ago are evicted.
+ */
 export class DeviceCache {
-  /** Hears the name of each device whose entry or state has changed, when the cache knows of it. */
+  /**
+   * Receives the name of each device whose directory entry or state has changed, after the cache has processed the
+   * change.
+   */
   readonly changes: Listeners<string> = new Listeners();
   readonly #deps: DeviceCacheDeps;
-  /** The oldest first. */
+  /** The entries by device name, in the order in which they were read. */
   readonly #entries = new Map<string, Entry>();
   readonly #readings = new Map<string, Reading & { readonly end: Promise<KnownDevice> }>();
-  /** The waiting events limit their number. */
+  /** Reads that wait for a concurrency slot. Their number is bounded by that of the waiting events. */
   readonly #turns = new BoundedQueue<() => void>(2 ** 30);
-  /** Devices in doubt that had an event. */
+  /** Stale devices that have had an event, and are waiting for a background refresh. */
   readonly #repairs = new BoundedQueue<string>(repairsMax);
-  /** The time and device of each report that was taken. Each rule hands it over, and a tenant chooses their number. */
+  /**
+   * The time and device of each report that was applied, for deduplication. Every rule passes in the same report, and a
+   * tenant controls the number of its rules.
+   */
   #taken = new WeakMap<object, string>();
   #takenCount = 0;
+  /** Number of reads that hold a concurrency slot. */
   #runningCount = 0;
   #bytes = 0;
+  /** Number of calls of `doubt`. An entry that was read at a lower count is stale. */
   #doubtCount = 0;
-  /** The doubts whose grace is over, and the time of the first other one. */
+  /** The value of `#doubtCount` when the last grace period ended. Entries with a lower count are overdue. */
   #overdueCount = 0;
+  /** Start of the current grace period, or `Infinity` if there is none. */
   #doubtAt = Infinity;
+  /** Time of the last failed read. */
   #failedAt = -Infinity;
+  /** Number of calls of `forgetValues`. The result of a read that overlaps such a call is not cached. */
   #valuesCount = 0;
   #isClosed = false;
 
@@ -108,7 +140,10 @@ export class DeviceCache {
     this.#deps = deps;
   }
 
-  /** `undefined` if the device must be read first. One that may have missed a change is given for `graceMs`, and is read again for later events. */
+  /**
+   * Returns the cached device, or `undefined` if it must be read first. A stale entry is returned for `graceMs`, and is
+   * refreshed for later events.
+   */
   find(name: string, needsValues: boolean): KnownDevice | undefined {
     const entry = this.#findUsable(name, needsValues);
     if (entry === undefined || !this.#isInDoubt(entry)) return entry?.known;
@@ -117,7 +152,10 @@ export class DeviceCache {
     return entry.known;
   }
 
-  /** Reads a device, or joins its reading. It asks the directory only after `ready`, and rejects while that is out of reach, unless it has facts in doubt. */
+  /**
+   * Reads a device, or joins a read in flight. The directory is called only after `ready`. Rejects if the directory is
+   * unreachable, unless there is a stale entry to return.
+   */
   async load(name: string, needsValues: boolean, ready?: Promise<unknown>): Promise<KnownDevice> {
     for (;;) {
       const read = (own: string, reading: Reading): Promise<KnownDevice> =>
@@ -131,7 +169,7 @@ export class DeviceCache {
     }
   }
 
-  /** Begins a reading that nobody waits for, unless many others wait. */
+  /** Starts a background read, unless one is in flight or many others are queued. */
   prepare(name: string, needsValues: boolean): void {
     if (this.#readings.has(name) || this.#turns.size > 4 * readingsMax) return;
     this.#begin(name, (own, reading) => this.#read(own, reading, needsValues)).catch((error: unknown) => {
@@ -140,8 +178,9 @@ export class DeviceCache {
   }
 
   /**
-   * Takes an event of `/device-state`. The directory changes either the entry or the connection in one write, so an event that changes neither
-   * state nor node is about the entry. A device that connects for each report then costs no call.
+   * Applies a `/device-state` event. One write of the directory changes either the entry or the connection, so an event
+   * that changes neither state nor node means that the entry has changed. A device that connects for each report
+   * therefore causes no read.
    */
   onState(name: string, event: unknown): void {
     this.#takeState(name, event);
@@ -154,20 +193,20 @@ export class DeviceCache {
     const entry = this.#entries.get(name);
     if (entry === undefined) return;
     const [place, version] = [toPlace(event), Number(readField(event, 'version'))];
-    // A device that was seen and is unknown now may have been removed, together with its values.
+    // A known device that is now `unknown` may have been removed, together with its values.
     if (readField(event, 'state') === 'unknown' && place !== entry.place) return this.#delete(name);
     const hasOtherWanted = readField(readField(event, 'wanted'), 'version') !== entry.wantedVersion;
     entry.isOutdated ||= place === entry.place || hasOtherWanted || !(version > entry.version);
     [entry.place, entry.version] = [place, version];
   }
 
-  /** Takes a report. A second call for it changes nothing. */
+  /** Merges a report into the latest values. A second call with the same report has no effect. */
   onReport(name: string, report: unknown, order?: ReportOrder): void {
     const [entry, reading] = [this.#entries.get(name), this.#readings.get(name)];
     if ((entry?.known.values ?? reading) === undefined) return;
     const timeMs = findReportMs(report, this.#deps.clock.wallMs());
     if (!hasFields(report) || this.#taken.get(report) === `${timeMs} ${name}`) return;
-    // A large weak map makes the garbage collector pause for long.
+    // Replace the weak map regularly, because a large one causes long garbage collection pauses.
     this.#takenCount += 1;
     if (this.#takenCount % takenMax === 0) this.#taken = new WeakMap();
     this.#taken.set(report, `${timeMs} ${name}`);
@@ -177,14 +216,14 @@ export class DeviceCache {
     this.#change(name, entry, { ...entry.known, values: mergeValues(entry.known.values, values) });
   }
 
-  /** Changes may have been lost. */
+  /** Marks all entries as stale, because changes may have been missed. */
   doubt(): void {
     this.#endGrace();
     this.#doubtCount += 1;
     this.#doubtAt = Math.min(this.#doubtAt, this.#deps.clock.now());
   }
 
-  /** Some reports are no longer followed. */
+  /** Clears the cache, because some reports are no longer subscribed to and their values would become wrong. */
   forgetValues(): void {
     this.#valuesCount += 1;
     this.#clear();
@@ -221,7 +260,7 @@ export class DeviceCache {
     this.#repairSome();
   }
 
-  /** Repairs leave most of the readings to events that wait. */
+  /** Starts queued refreshes. They use only an eighth of the concurrency, and leave the rest to waiting events. */
   #repairSome(): void {
     while (this.#runningCount < readingsMax / 8) {
       const name = this.#repairs.shift();
@@ -262,7 +301,10 @@ export class DeviceCache {
     }
   }
 
-  /** In an outage, events that wait only because of a doubt must not wait for one deadline after the other. */
+  /**
+   * Reads a device, but returns a stale entry while the directory is failing. Events would otherwise wait for one
+   * timeout after another during an outage.
+   */
   async #readUnlessFailing(name: string, reading: Reading, needsValues: boolean): Promise<KnownDevice> {
     if (this.#isFailing) await nextTurn(this.#deps.clock);
     const entry = this.#isFailing ? this.#findUsable(name, needsValues) : undefined;
@@ -300,7 +342,7 @@ export class DeviceCache {
     [entry.known, entry.bytes] = [known, bytes];
     const bytesMax = this.#deps.findBytesMax();
     if (this.#bytes <= bytesMax) return;
-    // Many go at once, because each new walk passes the places of those that went before.
+    // Evict in batches, because each new iteration of the map has to skip the slots of the entries deleted before.
     for (const oldest of this.#entries.keys()) {
       if (this.#bytes <= bytesMax * (31 / 32)) break;
       this.#delete(oldest);

@@ -6,15 +6,15 @@ import { nameToRef } from '../../devices/api/device-names.js';
 import { deviceTopic } from '../../devices/api/device-topic.js';
 import { findReportPattern, reportEnd } from './fact-names.js';
 
-/** A device as the events of a rule name it. */
+/** A device, as it is named in the events of a rule. */
 export interface SeenDevice {
-  /** All its topics lie below this one. */
+  /** The common prefix of all topics of the device. */
   readonly root: string;
   readonly product: string;
   readonly id: string;
 }
 
-/** The opposite of `findTopicDevice`. `undefined` for a device that the rules of this tenant cannot see. */
+/** The inverse of `findTopicDevice`. Returns `undefined` for a device that the rules of this tenant cannot see. */
 export function findSeenDevice(
   { parts }: Pick<HostNode, 'parts'>,
   tenant: string | undefined,
@@ -27,13 +27,13 @@ export function findSeenDevice(
   return { root: prefix + deviceTopic({ product: tenant === undefined ? ref.product : product, id }), product, id };
 }
 
-/** The segments of a pattern up to the id of its devices. `undefined` if it is not below `/device`. */
+/** Returns the segments of a pattern up to the device id, or `undefined` if the pattern is not below `/device`. */
 export function findDeviceSegments(pattern: TopicPattern): readonly string[] | undefined {
   const reports = pattern.segments[0] === 'device-state' ? undefined : findReportPattern(pattern);
   return reports?.slice(1, -reportEnd.length).split('/');
 }
 
-/** The products that patterns name. `undefined` if they may select any. */
+/** Returns the products that the patterns name, or `undefined` if they can match any product or name too many. */
 export function findProducts(patterns: readonly TopicPattern[]): readonly string[] | undefined {
   const products = patterns.map((pattern) => {
     const segments = findDeviceSegments(pattern) ?? [];
@@ -43,5 +43,8 @@ export function findProducts(patterns: readonly TopicPattern[]): readonly string
   return named.includes('*') || named.length > productsMax ? undefined : named.map((one) => segmentToText(one));
 }
 
-/** Each product costs a question or a comparison of its own. With more, all devices are read. */
+/**
+ * Maximum number of products that are handled individually, because each costs a query or a comparison. With more, all
+ * devices are read.
+ */
 const productsMax = 50;

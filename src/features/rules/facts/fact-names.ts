@@ -4,7 +4,7 @@ import { findCapturedName } from '../../devices/api/device-facts.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { RuleMessage } from '../api.js';
 
-/** What expressions can read of the device of an event, with the types that the names have for the compiler. */
+/** The device attributes that expressions can read, with their types for the expression compiler. */
 export const factTypes: Readonly<Record<string, string>> = {
   labels: 'map<string, string>',
   settings: 'dyn',
@@ -12,15 +12,18 @@ export const factTypes: Readonly<Record<string, string>> = {
   latest: 'dyn',
 };
 
-/** The beginning of a device's topic: the tenant, the prefix of an edge, the product and the id. */
+/** Matches the beginning of a device's topic: the tenant, the prefix of an edge, the product and the id. */
 const deviceStart = /^(?:\/\$tenant\/([^/]+))?((?:\/[^/]+)*?)\/device\/([^/]+)\/([^/]+)/;
 
 const stateTopic = /^\/device-state\/([^/]+)\/([^/]+)$/;
 
-/** The usual case: nothing in the names is escaped, and the product is not that of a tenant. */
+/** Fast path for the common case: the names contain no escapes, and the product does not belong to a tenant. */
 const plainStart = /^\/device\/(?!tenant--)([\w.:-]+\/[\w.:-]+)(?:\/|$)/;
 
-/** The name in the cluster of the device that a topic belongs to. The rule of a tenant gets only devices of that tenant, whatever the topic says. */
+/**
+ * Returns the cluster name of the device to which a topic belongs. For a tenant's rule it is always a device of that
+ * tenant, whatever the topic says.
+ */
 export function findTopicDevice(rule: string, topic: string): string | undefined {
   const plain = plainStart.exec(topic)?.[1];
   if (plain !== undefined) return toClusterName(findTenant(rule), plain);
@@ -37,7 +40,10 @@ export function findTopicDevice(rule: string, topic: string): string | undefined
   return findCapturedName({ tenant: own ?? named, product, device });
 }
 
-/** The pattern of the reports of all devices that a pattern selects; `undefined` if it does not select devices. */
+/**
+ * Returns the pattern for the reports of all devices that a pattern selects, or `undefined` if it does not select
+ * devices.
+ */
 export function findReportPattern({ segments: given }: TopicPattern): string | undefined {
   const segments = given[0] === 'device-state' ? given.with(0, 'device') : given;
   const at = segments.indexOf('device');
@@ -48,10 +54,10 @@ export function findReportPattern({ segments: given }: TopicPattern): string | u
   return `/${[...segments.slice(0, at + 1), ...device].join('/')}${reportEnd}`;
 }
 
-/** The end of the topic of a report. */
+/** The suffix of a report's topic. */
 export const reportEnd = '/message/property/report';
 
-/** True if a message has all these facts. */
+/** True if a message has all of these device attributes. */
 export function hasFacts({ facts }: RuleMessage, names: readonly string[]): boolean {
   for (const name of names) if (facts?.[name] === undefined) return false;
   return true;

@@ -12,26 +12,25 @@ import type { RuleMonitor } from '../rule-monitor.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import type { KnownDevice } from './known-device.js';
 
-/** What a queue needs. */
 export interface FactsQueueDeps {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
-  /** The capacity for the waiting events of a tenant. */
+  /** The tenant's memory account for waiting events. */
   readonly account: MemoryAccount | undefined;
-  /** Rejects while the directory is out of reach. */
+  /** Reads a device. Rejects while the directory is unreachable. */
   load(device: string): Promise<KnownDevice>;
-  /** True if the rule handles as many events as it may. */
+  /** True if the rule has reached its concurrency limit. */
   isFull(): boolean;
 }
 
-/** An event or an output that waits. */
+/** A queued event or output. */
 export interface QueueItem {
   readonly bytes: number;
-  /** Its sender hears how it ends. */
+  /** True if the sender waits for the result. */
   readonly isAwaited: boolean;
-  /** What was known of its device when it came, or at the end of the next reading. */
+  /** The attributes of its device: from the cache when the item was queued, or else from the next completed read. */
   known: KnownDevice | undefined;
-  /** Only an awaited item makes it throw or reject. */
+  /** Processes the item. It throws or rejects only if `isAwaited` is set. */
   run(known: KnownDevice): void | Promise<void>;
 }
 
@@ -46,30 +45,37 @@ interface DeviceQueue {
   readonly items: BoundedQueue<Waiting>;
 }
 
-// These values come from 044d3ad12, which records no measurement for them.
-/** A device sends its report again after this time, so a longer wait is of no use. */
+/** Maximum wait of an awaited item. A device resends its report after this time, so a longer wait is useless. */
 const awaitedMsMax = 20_000;
-/** Nobody sends a plain event again, so it waits longer. */
+/** Maximum wait of a plain event. It is longer, because such an event is never resent. */
 const plainMsMax = 600_000;
 const loadBackoff: Backoff = { backoffMs: 100, backoffMaxMs: 2000 };
-/** Many devices can become ready together, and small events use none of the node's steps. So their number ends a turn too. */
+/**
+ * Maximum number of items per event loop turn. Many devices can become ready together, and small events use none of the
+ * node's step budget.
+ */
 const turnItemsMax = 200;
-/** How often ready items ask again while the rule is full. */
+/** How often ready items are retried while the rule is full. */
 const fullRetryMs = 10;
-/** An estimate of the heap for the queue of a device, and the promises of its reading. */
+/** Estimated heap size of a device's queue and the promises of its read. */
 const deviceBytes = 2000;
 
 /**
- * Holds events or outputs until their device is read. It is stages 1, 3 and 9 in the comment of `RunningRule`.
+ * Holds events or outputs until the attributes of their device have been read. It implements stages 1, 3 and 9 in the
+ * comment of `RunningRule`.
  *
- * Expressions can use the *facts* of a device, such as its labels, but cannot wait. So a device that the cache lacks is read from the directory
- * first. Each device has its own queue, which keeps its events in order, while a device that cannot be read holds up no other. Such a queue is:
+ * Expressions can use the attributes of a device, such as its labels, but they are synchronous. A device that is not
+ * cached is therefore read from the directory first. Each device has its own queue, so that its events stay in order
+ * and an unreadable device blocks no other. A device's queue is in one of these states:
  *
- * - Loading: its first item lacks the device. One read serves all its items. A failed read is retried with backoff, and only then do items expire.
- * - Ready: its first item can run. The ready queues run one item each, round-robin, in a later turn and while the rule is not full.
+ * - Loading: its first item has no attributes. One read serves all its items. A failed read is retried with backoff,
+ *   and only then do items expire.
+ * - Ready: its first item can run. The ready queues run one item each, round-robin, in a later turn and while the rule
+ *   is not full.
  * - Empty: it is deleted.
  *
- * The bytes count in the tenant's quota, or else together with those of the node's `OperatorQueue`s.
+ * The queued bytes count against the tenant's quota, or else against the limit that is shared with the node's
+ * `OperatorQueue`s.
  */
 export class FactsQueue {
   readonly #deps: FactsQueueDeps;
@@ -88,12 +94,15 @@ export class FactsQueue {
     return this.#queues.size === 0;
   }
 
-  /** True if the next item of a device must go behind others. */
+  /** True if the device has queued items, behind which its next item must wait. */
   has(device: string): boolean {
     return this.#queues.has(device);
   }
 
-  /** For an awaited item it returns a promise, which rejects if the item is given up. Other items then count as lost. */
+  /**
+   * Queues an item. For an awaited item it returns a promise, which rejects if the item is dropped. Other dropped items
+   * count as lost.
+   */
   add(device: string, item: QueueItem): Promise<void> | undefined {
     const { clock, monitor } = this.#deps;
     const end = item.isAwaited ? new Pending() : undefined;
@@ -115,7 +124,7 @@ export class FactsQueue {
     return end?.promise;
   }
 
-  /** Gives up all items. */
+  /** Drops all items. */
   drop(): void {
     if (this.isEmpty) return;
     const error = new ClusterError('stopped', 'the rule has stopped or changed before it took the event');
@@ -127,7 +136,10 @@ export class FactsQueue {
     this.#ready.clear();
   }
 
-  /** An awaited event needs only one free byte. Otherwise one that is larger than the whole capacity could never pass. */
+  /**
+   * Returns an error if there is no capacity for the item. An awaited event needs only one free byte, because one that
+   * is larger than the whole capacity could otherwise never pass.
+   */
   #findRefusal({ bytes, isAwaited }: QueueItem): ClusterError | undefined {
     const { account } = this.#deps;
     if (account !== undefined) return account.hasCapacity(isAwaited ? 1 : bytes) ? undefined : account.refuse();
@@ -135,7 +147,7 @@ export class FactsQueue {
     return new ClusterError('overloaded', 'too many events wait for the directory of devices');
   }
 
-  /** Puts a queue into the state that its first item calls for, unless it was dropped meanwhile. */
+  /** Moves a queue to the state that its first item requires, unless the queue was dropped in the meantime. */
   #advance(queue: DeviceQueue, failures = 0): void {
     if (this.#queues.get(queue.device) !== queue) return;
     const first = queue.items.peek();
@@ -186,7 +198,7 @@ export class FactsQueue {
     });
   }
 
-  /** A queue with more items goes to the end of the set, so this loop meets it again. */
+  /** Runs ready items. A queue with more items is added to the end of the set again, so this loop revisits it. */
   readonly #runSome = (): void => {
     let left = turnItemsMax;
     for (const queue of this.#ready) {

@@ -17,27 +17,33 @@ import { reportEnd } from './fact-names.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** What the directory says of a device. */
+/** A device, as it is read from the directory. */
 export type ReadDevice = Pick<DeviceInfo, 'state' | 'node' | 'labels' | 'settings'> & {
   readonly wanted?: Pick<DeviceWanted, 'values' | 'version'>;
-  /** The owner of its record cannot tell yet what is wanted. */
+  /** True if the owner of the device's record has not loaded its desired values yet. */
   readonly isWantedUnknown?: boolean;
   readonly model?: Pick<ProductModel, 'settings'> | undefined;
 };
 
-/** What rules know of a device at one moment. It is built field by field, so nothing else of an entry can reach an expression. */
+/**
+ * A snapshot of the device attributes that rules can read. It is built field by field, so that nothing else in a
+ * directory entry can reach an expression.
+ */
 export interface KnownDevice {
   readonly labels: Fields;
   readonly settings: Fields;
-  /** `undefined` if the directory could not tell. */
+  /** The desired values, or `undefined` if the directory does not know them yet. */
   readonly wanted: Fields | undefined;
-  /** Only if a rule reads them. */
+  /** The latest values. They are loaded only if a rule reads them. */
   readonly values: readonly LastValue[] | undefined;
 }
 
 const none: Readonly<Record<string, never>> = Object.freeze({});
 
-/** The command line and the import store a setting without a type as a text. So a text gets its type like the cell of a table, unless it is declared as one. */
+/**
+ * Builds the snapshot. The command line and the import store untyped settings as strings, so their types are inferred
+ * as for a table cell, unless the model declares them as text.
+ */
 export function toKnown(device: ReadDevice, values: KnownDevice['values']): KnownDevice {
   const { labels = none, settings, isWantedUnknown, model } = device;
   const wanted = isWantedUnknown === true ? undefined : (device.wanted?.values ?? none);
@@ -51,18 +57,21 @@ export function toKnown(device: ReadDevice, values: KnownDevice['values']): Know
   return { labels, settings: settings ? Object.fromEntries(typed) : none, wanted, values };
 }
 
-/** At least the heap that it takes. */
+/** Returns an upper bound for the heap size of a snapshot. */
 export function weighKnown(known: KnownDevice): number {
   return toLiveBytes(known, Infinity, true);
 }
 
-/** The time of the values of a report. A device whose clock is ahead must not hide its later values. */
+/**
+ * Returns the time of a report's values, capped at `nowMs`. A report from a clock that is ahead must not hide later
+ * values.
+ */
 export function findReportMs(report: unknown, nowMs: number): number {
   const givenMs = readField(report, 'timeMs');
   return typeof givenMs === 'number' && givenMs < nowMs ? givenMs : nowMs;
 }
 
-/** The values of a report that become latest values, all with this time. */
+/** Returns the values of a report that become latest values, all with this time. */
 export function reportToValues(report: unknown, timeMs: number, order?: ReportOrder): readonly LastValue[] {
   const good: Fields = findGoodValues(report) ?? none;
   const isPartial = readField(report, 'partial') === true;
@@ -72,19 +81,22 @@ export function reportToValues(report: unknown, timeMs: number, order?: ReportOr
     .map((name) => toLastValue(name, good[name], isPartial, { timeMs, order }));
 }
 
-/** Joins values as the directory does, with its limits. */
+/** Merges values as the directory does, with the same limits. */
 export function mergeValues(older: readonly LastValue[], newer: readonly LastValue[]): readonly LastValue[] {
   return mergeActivity({ values: older, log: [] }, { values: newer, log: [] }).values;
 }
 
-/** The named facts for a message. In `latest`, the values of a report itself win over those of newer ones. */
+/**
+ * Returns the named attributes for a message. In `latest`, the values of the message's own report take precedence over
+ * those of newer reports.
+ */
 export function toFacts(known: KnownDevice, names: readonly string[], { topic, value }: RuleMessage): Fields {
   const facts: Record<string, unknown> = {};
   for (const name of names) {
     if (name === 'labels' || name === 'settings' || name === 'wanted') facts[name] = known[name];
     else if (known.values !== undefined) {
       const own = topic.endsWith(reportEnd) ? reportToValues(value, Number.MAX_SAFE_INTEGER) : [];
-      // The order does not follow the times, so that equal values give an equal record.
+      // Sort by name instead of time, so that equal values produce an identical record.
       const all = mergeValues(known.values, own).toSorted(([one], [other]) => (one < other ? -1 : 1));
       facts[name] = Object.fromEntries(all.map(([property, , last]) => [property, last]));
     }

@@ -3,22 +3,25 @@ import type { ReportFault, TextPlace } from '../../../expression/api.js';
 import type { OfferedFacts } from '../../../expression/expression-compiler.js';
 import { factTypes, findReportPattern } from './fact-names.js';
 
-/** What a rule reads of the device of an event. */
+/** The device attributes that a rule reads. */
 export interface FactsPlan {
-  /** Empty if it reads nothing. */
+  /** The names of the attributes. Empty if the rule reads none. */
   readonly names: readonly string[];
-  /** The patterns of the reports of its devices. */
+  /** The topic patterns for the reports of the rule's devices. */
   readonly reports: readonly string[];
 }
 
 const noFacts: FactsPlan = { names: [], reports: [] };
 
-/** Collects the facts that the expressions of one rule use. */
+/** Collects the device attributes that the expressions of one rule use. */
 export class FactsReader implements OfferedFacts {
   readonly types = factTypes;
   readonly used: Map<string, TextPlace> = new Map();
 
-  /** To be called after all expressions were compiled. `stepNames` have a value in each step, so they would hide a fact. */
+  /**
+   * Call it after all expressions have been compiled. A name in `stepNames` is an error if it is also used as an
+   * attribute, because the step's result would shadow it.
+   */
   finish(patterns: readonly TopicPattern[], stepNames: readonly string[], report: ReportFault): FactsPlan {
     if (this.used.size === 0) return noFacts;
     const reports = patterns.map((pattern) => findReportPattern(pattern));

@@ -22,39 +22,51 @@ import { findTopicDevice, hasFacts, reportEnd } from './fact-names.js';
 import { FactsQueue } from './facts-queue.js';
 import { type KnownDevice, toFacts } from './known-device.js';
 
-/** What the facts of a rule need. */
 export interface RuleFactsDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
   readonly monitor: RuleMonitor;
   readonly quota: TenantQuota | undefined;
   readonly lease: FactsLease;
-  /** See `FactsQueueDeps`. */
+  /** True if the rule has reached its concurrency limit. */
   isFull(): boolean;
 }
 
-/** A stored event that its queue has given up enters it again after this time. From 044d3ad12. */
+/** Delay before a stored event that its queue has dropped is queued again. */
 const retryMs = 1000;
-// What a tenant pays for joining the latest values of a device to an event. From 46568b3e8, which records no measurement for the values.
+// The steps that a tenant is charged for joining the latest values of a device to an event.
 const latestBytesPerStep = 8;
 const latestStepsMax = 50_000;
 
 type Next<Message> = (message: Message) => void | Promise<void>;
 
 /**
- * Gives the events of one rule the facts of their device, at the node that takes them. The facts then travel with the event, so neither the owner of
- * its key nor a later owner needs the directory. Only what an earlier version of the rule has taken is completed later.
+ * Adds the attributes of their device (`facts`) to the events of one rule, on the node that receives them. The
+ * attributes then travel with the event, so neither the owner of its key nor a later owner needs the directory.
+ * Attributes are added later only to events and outputs that an earlier version of the rule has accepted.
+ *
+ * `RunningRule` creates one instance for all its versions, and calls `use` for each. A message passes synchronously if
+ * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in a `FactsQueue`, which preserves the
+ * order per device. Attributes that a message already has are never overwritten. If the rule reads `latest`, this class
+ * also subscribes to the reports of its devices to keep the cached values current.
  */
 export class RuleFacts {
   readonly #deps: RuleFactsDeps;
-  // The stages 1, 3 and 9 in the comment of `RunningRule`. In one queue, an event that is further on would wait behind later ones.
+  // The queues of stages 1, 3 and 9 in the comment of `RunningRule`. With a single queue, an event in a later stage
+  // would wait behind newer events.
   readonly #newEvents: FactsQueue;
   readonly #takenEvents: FactsQueue;
   readonly #outputs: FactsQueue;
   #name = '';
+  /** The attributes that the current version reads. */
   #names: readonly string[] = [];
+  /** True if the current version reads `latest`. */
   #needsValues = false;
   #isClosed = false;
   #reports: BusSubscription | undefined;
+  /** The patterns of `#reports`, joined into one string for comparison. */
   #followed = '';
+  /**
+   * Resolves when the subscriptions are known throughout the cluster. Reads wait for it, so that they miss no change.
+   */
   #ready: Promise<unknown> = Promise.resolve();
 
   constructor(deps: RuleFactsDeps) {
@@ -67,12 +79,18 @@ export class RuleFacts {
     this.#outputs = create(() => false);
   }
 
-  /** True while events that the rule has taken wait for their facts. The state of a key then says nothing about a later event. */
+  /**
+   * True while accepted events wait for their attributes. The state of a key then cannot predict the effect of a later
+   * event.
+   */
   get holdsTaken(): boolean {
     return !this.#takenEvents.isEmpty;
   }
 
-  /** Works for this version of the rule from now on. It MUST NOT get the events that wait for other topics. */
+  /**
+   * Switches to this version of the rule. If its topics differ, the queued events are dropped, because it MUST NOT
+   * receive them.
+   */
   use(rule: CompiledRule, hasSameTopics: boolean): void {
     const { names, reports } = rule.facts;
     [this.#name, this.#names] = [rule.name, names];
@@ -81,19 +99,19 @@ export class RuleFacts {
     this.#ready = Promise.all([this.#deps.lease.ready(), this.#follow(this.#needsValues ? reports : [])]);
   }
 
-  /** See `DeviceCache.changes`. */
+  /** Calls the listener with the name of each device whose directory entry or state has changed. */
   onChange(listener: (device: string) => void): Unlisten {
     return this.#deps.lease.cache.changes.add(listener);
   }
 
-  /** Gives a new event to `take`, now or when its device is read. */
+  /** Passes a new event to `take`, immediately or once its device has been read. */
   admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { topic, value, headers, source, captures, facts: undefined };
     return this.#pass(this.#newEvents, copy, id !== undefined, (one) => take(one, id, isOwn));
   }
 
-  /** The same for an event that has waited in the rule, perhaps since an earlier version. */
+  /** Like `admit`, for an event that has been queued in the rule, possibly since an earlier version. */
   complete(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const queue = this.#takenEvents;
     if (queue.isEmpty && hasFacts(event, this.#names)) return take(event, id, isOwn);
@@ -103,8 +121,9 @@ export class RuleFacts {
   }
 
   /**
-   * The event of another node with its facts, which a node with an earlier version has not added. `undefined` if they must be read first: then the
-   * sender repeats an event with an id, and `keyed` gets each other one later.
+   * Returns a forwarded event with its attributes, which a node with an earlier version has not added. Returns
+   * `undefined` if they must be read first. An event with an id is then retried by its sender, and any other is passed
+   * to `keyed` later.
    */
   completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
     const { event, id } = taken;
@@ -119,7 +138,10 @@ export class RuleFacts {
     return undefined;
   }
 
-  /** Runs the actions for an output. One without an event, or of an earlier version, gets the present facts. If those cannot be read, only the actions that need them fail. */
+  /**
+   * Runs the actions for an output. An output that has no event, or comes from an earlier version, gets the current
+   * attributes. If they cannot be read, only the actions that need them fail.
+   */
   runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
     const queue = this.#outputs;
     if (queue.isEmpty && hasFacts(output, this.#names)) return run(output);
@@ -129,7 +151,10 @@ export class RuleFacts {
     return running?.catch(() => (this.#isClosed ? undefined : run(output)));
   }
 
-  /** The same for an acknowledged event that a rule without state has stored. It waits as long as the rule runs. */
+  /**
+   * Runs the actions for an acknowledged event that a stateless rule has stored. It waits for the attributes for as
+   * long as the rule runs.
+   */
   runStored(event: RuleMessage, run: RunActions): Promise<void> | undefined {
     const device = this.#findDevice(event);
     if (device === undefined) return run(event);
@@ -142,7 +167,7 @@ export class RuleFacts {
     );
   }
 
-  /** Waits up to this time for the events, and drops the rest. */
+  /** Waits up to `waitMs` for the queues to empty, and then drops the remaining events. */
   async drain(waitMs: number): Promise<void> {
     const { clock } = this.#deps;
     const isEmpty = (): boolean => this.#newEvents.isEmpty && this.#takenEvents.isEmpty && this.#outputs.isEmpty;
@@ -191,7 +216,8 @@ export class RuleFacts {
     const device = this.#findDevice(message);
     if (device === undefined) return next(message);
     const passed = this.#passAs(device, queue, { message, isAwaited }, next);
-    // The subscription to the reports may get this one later, or has got it before its reading began.
+    // Apply the report to the cache here too. The report subscription may receive it later, or may have received it
+    // before the read began.
     if (this.#needsValues && queue === this.#newEvents) this.#onReport(device, message);
     return passed;
   }
@@ -211,7 +237,7 @@ export class RuleFacts {
     return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
   }
 
-  /** A tenant pays for joining the latest values of each event. */
+  /** True if the tenant's budget is too low to pay for joining the latest values to an event. */
   #lacksSteps(): boolean {
     return this.#needsValues && this.#deps.quota?.budget.isLowFor('event') === true;
   }
@@ -228,7 +254,10 @@ export class RuleFacts {
     this.#deps.lease.cache.onReport(device, report.value, findOrder(report, this.#deps.clock.wallMs()));
   }
 
-  /** A device can report through any node, so each node of the rule hears all reports. */
+  /**
+   * Subscribes to the reports that update `latest`. A device can report through any node, so each node of the rule
+   * receives all reports.
+   */
   async #follow(patterns: readonly string[]): Promise<void> {
     const { bus, logger, lease } = this.#deps;
     if (patterns.join('\n') !== this.#followed) {

@@ -18,45 +18,50 @@ import { findChild, pairsOf, textOf } from './yaml-nodes.js';
 
 /** Where the values of an alarm's conditions come from. */
 export interface AlarmSources {
-  /** The names that hold readings. */
+  /** The variables that hold readings. */
   readonly roots: readonly string[];
   readonly aggregates: readonly { readonly name: string; readonly kind: string; readonly text: string }[];
-  /** That field of the rule. */
+  /** The rule's `total` field. */
   readonly total: ParsedNode | undefined;
 }
 
-/** The part of a rule that its reasons are made from. */
+/** The parts of a rule from which the reason of an alarm is generated. */
 interface Explained extends AlarmSources, Pick<AlarmPlan, 'times'> {
-  /** Empty for an alarm with `silent`. */
+  /** Source of the `raise` condition. Empty for an alarm with `silent`. */
   readonly raise: string;
   readonly patterns: readonly string[];
   readonly expressions: ExpressionCompiler;
 }
 
-/** What a value of a condition stands for. Both paths begin below the properties. */
+/** The origin of a value in a condition. Both paths are relative to the properties. */
 interface Origin {
-  /** Without it, the title in the model is the name. */
+  /** The display name. If undefined, the title from the model is used. */
   readonly name?: string;
-  /** The property that has its unit. */
+  /** Path of the property whose unit the value has. */
   readonly measured?: readonly string[] | undefined;
-  /** The property on whose chart its limit makes sense. */
+  /** Path of the property on whose chart the limit can be drawn. */
   readonly charted?: readonly string[] | undefined;
 }
 
 type Fields = Readonly<Record<string, ValueModel>> | undefined;
 
-/** Each record and each message of an alarm carries its reason, so that stays short. */
+/**
+ * Maximum number of readings in a reason. It must stay short, because every record and message of an alarm contains it.
+ */
 const readingsMax = 4;
 const wordBytesMax = 80;
-/** No budget counts the work of explaining, so a longer condition gets no reason. */
+/** A longer condition gets no reason, because the work of explaining it does not count against any budget. */
 const conditionLengthMax = 2000;
 const relations = { '<': 'below', '<=': 'at or below', '>': 'above', '>=': 'at or above' } as const;
-/** What `findStateText` says already. */
+/** The fields that `findStateText` already shows. */
 const statePaths: ReadonlySet<string> = new Set(['value.state', 'value.reason']);
 const chartedKinds: ReadonlySet<string> = new Set(['avg', 'min', 'max', 'first', 'last']);
 const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
 
-/** See `AlarmPlan.explain`. The condition is parsed at the first raise, when it is known to be correct. */
+/**
+ * Creates the function that explains why an alarm was raised. The condition is parsed at the first raise, when it is
+ * known to be valid.
+ */
 export function createExplain(rule: Explained): AlarmPlan['explain'] {
   const { raise, roots, times, expressions } = rule;
   const [findOrigin, findFields] = [createFindOrigin(rule), createFindFields(rule.patterns)];
@@ -116,7 +121,10 @@ function findProperty([root, ...names]: readonly string[]): readonly string[] | 
   return (root === 'value' || root === 'previous') && names[0] === 'properties' ? names.slice(1) : undefined;
 }
 
-/** A window or a total has no topic of a device, so the product comes from the patterns if they agree. */
+/**
+ * Finds the property models for a raised alarm. A window or a total has no device topic, so the product comes from the
+ * patterns if they all name the same one.
+ */
 function createFindFields(patterns: readonly string[]): (raised: Raise) => Fields {
   const products = new Set(patterns.map((one) => /^\/?device\/([^/*{,]+)\//.exec(one)?.[1]));
   const [only] = products.size === 1 ? products : [];
@@ -162,7 +170,7 @@ function shorten(text: string): string {
   return cutText(text, wordBytesMax);
 }
 
-/** Beside a measured value, `15m` would read as metres. */
+/** Formats a duration with `min` for minutes, because next to a measured value `15m` would be read as metres. */
 function toWords(ms: number): string {
   return durationToText(ms).replace(/[a-z]+/, (unit) => (unit === 'm' ? ' min' : ` ${unit}`));
 }

@@ -2,7 +2,7 @@ import type { Field, PresenceIn, Resolved, ResolvedShape, Shape } from '../../..
 import { read } from '../../../config/read.js';
 import type { RuleField, RuleFieldMap } from '../api.js';
 
-/** A field that can be read by its declaration. */
+/** A field that can be read according to its declaration. */
 interface ReadableField extends RuleField {
   readonly name: string;
   read(declared: Field): unknown;
@@ -22,7 +22,7 @@ export class FieldMap<S extends Shape, F extends ReadableField> implements RuleF
 
   readonly required = (name: string): F => this.optional(name) ?? this.#missing(name);
 
-  /** The value of one field, or its default. */
+  /** Returns the value of one field, or its default. */
   get<Name extends keyof S & string>(
     name: Name,
   ): Resolved<S[Name]> | (PresenceIn<S[Name]> extends 'optional' ? undefined : never);
@@ -33,14 +33,14 @@ export class FieldMap<S extends Shape, F extends ReadableField> implements RuleF
     return declared.traits.usual === undefined ? undefined : read(declared, declared.traits.usual);
   }
 
-  /** The values of all fields. */
+  /** Returns the values of all fields. */
   all(): ResolvedShape<S>;
   all(): unknown {
     const entries = Object.keys(this.#shape).map((name) => [name, this.get(name)] as const);
     return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
   }
 
-  /** The same map, with each field changed or hidden. */
+  /** Returns a view of this map in which `change` replaces or hides each field. */
   map(change: (field: F, name: string) => F | undefined): FieldMap<S, F> {
     const find = (name: string): F | undefined => {
       const field = this.optional(name);
@@ -49,14 +49,16 @@ export class FieldMap<S extends Shape, F extends ReadableField> implements RuleF
     return new FieldMap(this.#shape, find, this.#missing);
   }
 
-  /** Reports each of these fields that the map lacks. */
+  /** Reports an error for each of these fields that is missing. */
   require(names: readonly (keyof S & string)[]): void {
     for (const [name, declared] of Object.entries(this.#shape)) {
       if (names.includes(name) && this.optional(name) === undefined) this.#missing(name).read(declared);
     }
   }
 
-  /** Reports each of these fields that the map has. `found` follows the name of the field. */
+  /**
+   * Reports an error for each of these fields that is present. In the message, `found` follows the name of the field.
+   */
   refuse(names: readonly string[], expected: string, found: string): void {
     for (const field of names.map(this.optional)) field?.refuse(expected, `${field.name} ${found}`);
   }

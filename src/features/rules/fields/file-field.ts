@@ -23,25 +23,25 @@ import { FieldMap } from './field-map.js';
 import type { HeapShare, RuleWeight } from './rule-weight.js';
 import { describe, placeIn, placeOfTag } from './yaml-nodes.js';
 
-/** Where the secrets of one file come from. */
+/** How the secrets of one rule file are resolved, and the limits that apply to its rules. */
 export interface SecretSource {
-  /** Gives the text for `!file`, or throws. A rule that is only checked or tried has none. */
+  /** Returns the content for `!file`, or throws. Undefined in a check or a dry run. */
   readonly readFile?: (name: string) => string;
-  /** The rule was stored before placeholders were resolved, so they stay its text. */
+  /** True if the rule was stored by a release that did not resolve placeholders, so that they stay literal text. */
   readonly keepsPlaceholders?: boolean | undefined;
   readonly warn?: ((message: string) => void) | undefined;
-  /** Limits the heap of the compiled rules. Stored rules have none. */
+  /** Limits the heap of the compiled rules. Stored rules have no limit. */
   readonly heap?: HeapShare | undefined;
-  /** Only for a new rule of a tenant. */
+  /** The servers that the rule may reach. Set only for a new rule of a tenant. */
   readonly reach?: TenantReach | undefined;
 }
 
-/** Lets `apply` refuse what the rule of a tenant would be refused when it runs; see `toTenantDeps`. */
+/** Lets `apply` reject a tenant's rule for a request that `toTenantDeps` would refuse at run time. */
 export interface TenantReach {
   allowsServer(url: string): boolean;
 }
 
-/** What the fields of one rule share. */
+/** The context that all fields of one rule share. */
 export interface FieldScope {
   readonly document: YamlDocument;
   readonly report: ReportFault;
@@ -52,20 +52,27 @@ export interface FieldScope {
   readonly weight?: RuleWeight;
 }
 
-/** Where a field stands. Without a node it is missing, and reading it reports that. */
+/** The location of a field. If `node` is undefined, the field is missing, and reading it reports that. */
 interface Spot {
   readonly node: ParsedNode | undefined;
   readonly offset: number;
-  /** The name that the documents use for it. */
+  /** The name of the field in error messages. */
   readonly name: string;
-  /** It stands under the name without `Ms`. */
+  /** True if the field was written without its `Ms` suffix, so that its value needs a unit. */
   readonly needsUnit?: boolean;
 }
 
 /** A map of a rule file with these declarations. */
 export type FileMap<S extends Shape> = FieldMap<S, FileField>;
 
-/** A field of a rule file. Built-in steps read it by their declarations, and the steps of programs by the methods of `RuleField`. */
+/**
+ * One field of a rule file: a YAML node with its position and the scope in which its expressions are compiled. Built-in
+ * steps read it with `read` and a declaration, and custom steps with the methods of `RuleField`.
+ *
+ * A method that finds an invalid value reports the error through `scope.report` and returns a placeholder instead of
+ * throwing, so that one pass finds all errors of a file. A missing field is a `FileField` without a node, which reports
+ * the error when it is read. Instances are immutable: `with` and `withVariables` return a field in another scope.
+ */
 export class FileField implements RuleField {
   readonly scope: FieldScope;
   readonly #spot: Spot;
@@ -87,7 +94,7 @@ export class FileField implements RuleField {
     return isMap(this.node);
   }
 
-  /** The value of the field. After a mistake it is a stand-in. */
+  /** Returns the value of the field according to its declaration, or a placeholder after an error. */
   read<F extends Field>(declared: F): Resolved<F>;
   read(declared: Field): unknown {
     const { form } = declared;
@@ -102,11 +109,11 @@ export class FileField implements RuleField {
     );
   }
 
-  /** A map with these names and no others. By default they are those of the group. */
+  /** Opens the field as a map that may have only these names. By default they are the fields of the group. */
   open<S extends Shape>(group: Group<S>, names: readonly string[] = Object.keys(group.shape)): FileMap<S> {
     const { node, scope } = this;
     const shape: Shape = group.shape;
-    // A step of the program wins over the name without `Ms`.
+    // Durations can also be written without `Ms`, unless a custom step has that shorter name.
     const shown = names.map((name) => {
       const short =
         Object.hasOwn(shape, name) && shape[name] !== undefined ? unitNameOf(shape, name, shape[name]) : undefined;
@@ -125,7 +132,7 @@ export class FileField implements RuleField {
       else if (found.has(name)) scope.report(place, `the field ${short} once`, `${given} as well`);
       else if (value !== null) found.set(name, this.#child(value, short, spelling !== name));
     }
-    // One fault is enough for a map that is none.
+    // If the value is not a map, that error is enough, so missing fields are not reported.
     const missing = isMap(node) ? scope : { ...scope, report: () => undefined };
     return new FieldMap(
       group.shape,
@@ -134,12 +141,15 @@ export class FileField implements RuleField {
     );
   }
 
-  /** The same field in another scope. */
+  /** Returns this field in a modified scope. */
   with(change: Partial<FieldScope>): FileField {
     return new FileField({ ...this.scope, ...change }, this.#spot);
   }
 
-  /** A text with its positions. A number or a word such as `true` counts as the text that the file has, because an expression may look like that. */
+  /**
+   * Returns the field as a string with its source positions. A number or a word such as `true` is taken as it is
+   * written, because an expression may look like that.
+   */
   placed(what: string, takesFile = false): PlacedText | undefined {
     const { node, scope } = this;
     if (node?.tag === '!file' && !takesFile) {
@@ -224,7 +234,10 @@ export class FileField implements RuleField {
     return !reservedNames.test(name) && !this.scope.expressions.names.includes(name);
   }
 
-  /** Counts the heap of a name that follows `known` others. Reports one that is too much, and returns false. */
+  /**
+   * Accounts for the heap of a new variable name that follows `known` others. If that exceeds a limit, it reports an
+   * error and returns false.
+   */
   takeCapacityForName(known: number): boolean {
     const { secrets, weight, expressions } = this.scope;
     if (secrets.reach === undefined || known < tenantNamesMax) {
@@ -309,11 +322,12 @@ export class FileField implements RuleField {
     const parts: { readonly name: string; readonly compute: RuleValue }[] = [];
     for (const { key, value } of items) {
       const name = isScalar(key) ? String(key.value) : '';
-      // YAML 1.1 merges the fields of another map here. YAML 1.2 does not, and would make a field of that name.
+      // `<<` merges another map in YAML 1.1. YAML 1.2 has no merges, and would silently create a field of that name.
       if (name === '<<') this.#child(key).refuse('each field by itself; rules merge no maps', '<<');
       else if (value !== null) parts.push({ name, compute: this.#child(value).#valueAt(depth + 1) });
     }
-    // The copy has all its fields from the start, which is fast, and makes `__proto__` an ordinary name.
+    // Each result is a copy of a template that already has all fields. That is fast, and makes `__proto__` an ordinary
+    // name.
     let shape: Record<string, unknown> | undefined;
     return (message) => {
       shape ??= Object.fromEntries(parts.map(({ name }) => [name, null]));
@@ -324,7 +338,7 @@ export class FileField implements RuleField {
   }
 }
 
-/** The form of a field that has expressions. It says how the field is compiled. */
+/** The form of a field that contains expressions. It defines how the field is compiled. */
 export interface Compiled {
   compile(field: FileField, what: string): unknown;
 }
@@ -333,7 +347,10 @@ function isCompiled(form: object): form is Compiled {
   return 'compile' in form;
 }
 
-/** YAML makes a name of a value after a colon without a space, and after a comma. That value may be a secret. */
+/**
+ * Describes an unknown field name without revealing a secret. YAML parses part of a value as a name after a colon
+ * without a space, or after a comma, and that value may be a secret.
+ */
 function describeName(given: string, known: readonly string[], mayBeSecret: boolean): string {
   if (given.includes(':')) return 'a colon without a space after it';
   const isHidden = mayBeSecret && findMeant(given, known) === undefined;
@@ -345,17 +362,20 @@ function describeTimes({ least, most }: { readonly least: number; readonly most:
   return `${least === 1 ? 'a number above 0' : `${durationToText(least)} or more,`} with ms, s, m, h or d${limit}`;
 }
 
-/** Of steps, and of `with`, in a new rule of a tenant. */
+/** Maximum number of named steps, and of `with` entries, in a new rule of a tenant. */
 const tenantNamesMax = 200;
-/** Each name makes a compiler that keeps all names before it, so the memory grows with their square. */
+/**
+ * Heap per visible name. Each new name creates a compiler that holds all earlier names, so the memory grows
+ * quadratically.
+ */
 const bytesPerName = 200;
 
-/** Nobody writes a deeper value by hand. */
+/** Maximum nesting depth of a value. Hand-written values are never deeper. */
 const depthMax = 16;
 
-/** A time that every field accepts, so that one mistake gives one fault. */
+/** Placeholder for an invalid duration. Every field accepts it, so that it causes no follow-up errors. */
 const standInMs = 60_000;
 
-/** Words and types of the expression language. */
+/** The keywords and type names of the expression language. */
 const reservedNames =
   /^(as|break|const|continue|else|for|function|if|import|in|let|loop|package|namespace|return|var|void|while|prototype|true|false|null|null_type|bool|bytes|double|dyn|int|uint|list|map|string|type|optional|google|cel)$/;

@@ -2,24 +2,30 @@ import { must } from '../../../base/assert.js';
 import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import type { CompileLater, RuleValue } from '../../../expression/api.js';
 
-/** In characters. They are compiled in about 10 ms. */
+/** Characters of expressions that are compiled in one time slice, which takes about 10 ms. */
 const sliceLength = 12_000;
-/** What an expression costs besides its characters. */
+/** The fixed cost of an expression, in characters. */
 const expressionLength = 30;
 const bytesPerCharacter = 45;
 
-/** The expressions of one rule. The first ones are compiled at once, and the others in slices, all in their order. */
+/**
+ * Defers the compilation of a rule's expressions, so that a large rule does not block the event loop. The first slice
+ * is compiled immediately and the rest in `finish`, all in source order.
+ */
 export class LaterExpressions implements CompileLater {
   readonly #waiting: { readonly length: number; readonly run: () => unknown }[] = [];
   #length = 0;
   #isFinished = false;
 
-  /** Of all expressions so far, when they are compiled. */
+  /** Estimated heap size of all expressions so far, once they are compiled. */
   get heapBytes(): number {
     return this.#length * bytesPerCharacter;
   }
 
-  /** An expression that runs before `finish` is compiled then. */
+  /**
+   * Compiles an expression now or defers it. A deferred expression that is evaluated before `finish` is compiled on
+   * demand.
+   */
   add<T>(textLength: number, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined {
     const length = expressionLength + textLength;
     this.#length += length;
@@ -30,13 +36,16 @@ export class LaterExpressions implements CompileLater {
     return (message) => must(run(), 'a rule without faults')(message);
   }
 
-  /** Runs when all expressions so far are compiled, and no later one. */
+  /** Calls `run` after all expressions so far have been compiled, and before any later one. */
   afterEarlier(run: () => void): void {
     if (this.#waiting.length === 0) run();
     else this.#waiting.push({ length: 0, run });
   }
 
-  /** After this, all mistakes are reported, and the compiler knows all names that are used. */
+  /**
+   * Compiles the deferred expressions. Afterwards all errors have been reported, and the compiler knows all names that
+   * are used.
+   */
   *finish(): Sliced<void> {
     if (this.#waiting.length > 0) yield;
     const isFull = countSteps(sliceLength);

@@ -14,7 +14,7 @@ import { readSchedule, readTimeZone, toEventTime } from './read-times.js';
 import { readAggregates, readWindow } from './read-window.js';
 import { findChild, itemsOf, textOf } from './yaml-nodes.js';
 
-/** The fields that give a rule a memory. */
+/** The fields that relate to the state of a rule. */
 export const stateFields: readonly string[] = [
   'each',
   'with',
@@ -30,38 +30,59 @@ export const stateFields: readonly string[] = [
   'strict',
 ];
 
-/** What expressions know in a rule with one of these fields. */
+/** The additional variables that expressions have in a rule with any of `stateFields`. */
 const stateNames: readonly string[] = ['key', 'previous', 'elapsedMs', 'published'];
 
-/** What a rule does before its actions. */
+/** The compiled stages that a rule runs before its actions. */
 export interface RuleMemory {
   readonly plan: RulePlan;
   readonly each: RuleValue<string> | undefined;
   readonly joins: readonly JoinPlan[];
-  /** True if `where` can decide before the captures of an event are read. */
+  /** True if `where` can be evaluated before the captures of an event are extracted. */
   readonly isWhereFirst: boolean;
-  /** Its role in placement; `undefined` if it remembers nothing. Without `strict`, the node option `copies` decides. */
+  /**
+   * The rule's placement role, or `undefined` if it is stateless. If `strict` is undefined, the node option `copies`
+   * decides.
+   */
   readonly role: { readonly name: RoleName; readonly strict: boolean | undefined } | undefined;
 }
 
 /** The fields of one rule. */
 export type RuleMap = FileMap<typeof ruleFields.shape>;
 
-/** Reads the fields of a rule in the order of their work. Each can use the names that those before it add. */
+/**
+ * Compiles the fields of a rule that precede its actions, such as `each`, `where`, `window` and `alarm`, into a
+ * `RulePlan`. `RuleReader` uses it in two phases.
+ *
+ * The constructor reads the fields in the order in which an event passes them. Each field can use the variables that
+ * earlier ones add, so the current expression compiler is replaced as the reader goes on.
+ *
+ * `finish` runs after the actions have been read and all expressions compiled. Only then is it known which variables
+ * are used, and thus what each key must store and whether the rule is stateful at all.
+ */
 export class PlanReader {
-  /** For `where`. */
+  /** The expression compiler for `where`. */
   readonly eventExpressions: ExpressionCompiler;
-  /** For the actions. */
+  /** The expression compiler for the actions. */
   readonly outputExpressions: ExpressionCompiler;
   readonly #fields: RuleMap;
   readonly #find: RuleMap['optional'];
+  /** The compiler with all variables that the fields so far have added. */
   #expressions: ExpressionCompiler;
   readonly #plan: Omit<RulePlan, 'name' | 'shape' | 'keeps' | 'showsCauseValue' | 'everyMs'>;
   readonly #each: RuleValue<string> | undefined;
   readonly #joins: readonly JoinPlan[];
+  /**
+   * The settings that determine what the stored state means. Their hash is the plan's `shape`, and the state is reset
+   * when it changes.
+   */
   readonly #meaning: unknown[] = [];
+  /** True if the rule has any of `stateFields`, so that its expressions have `stateNames`. */
   readonly #hasNames: boolean;
-  /** The names that the expressions up to `aggregate` use; in an alarm without a window, all before the actions. */
+  /**
+   * The names used by the expressions up to `aggregate`. For an alarm without a window, the names used by all
+   * expressions before the actions.
+   */
   #usedEarly: readonly string[] = [];
   #isWhereFirst = false;
   #aggregates: ReturnType<typeof readAggregates> = [];
@@ -120,8 +141,8 @@ export class PlanReader {
   }
 
   /**
-   * To be called after all expressions were compiled, because a key remembers only what some expression names. `readsValue`: a step may read
-   * the value of its message without an expression.
+   * Call it after all expressions have been compiled, because a key stores only what some expression uses. `readsValue`
+   * means that a step may read the value of its message without an expression.
    */
   finish(name: string, readsValue: boolean, escalateMs: readonly number[]): RuleMemory {
     const { alarm, window, time, nextAt } = this.#plan;
@@ -150,7 +171,10 @@ export class PlanReader {
     return textOf(this.#find('where')?.node);
   }
 
-  /** The names that hold what devices report. A field that a setting or a table lacks is a mistake, and stays a failure. */
+  /**
+   * Returns the variables that hold what devices report, where a field may be missing. A field that is missing from a
+   * setting or a table is an error, and still fails the event.
+   */
   #findReadings(): readonly string[] {
     const named = [...this.#joins.filter(({ kind }) => kind === 'latest'), ...this.#aggregates];
     return ['value', 'previous', 'latest', ...named.map(({ name }) => name)];
@@ -173,7 +197,10 @@ export class PlanReader {
     };
   }
 
-  /** In a rule with an alarm, an event that lacks a field of `where` or of an aggregate does not pass. */
+  /**
+   * Wraps `where` for a rule with an alarm: an event does not pass if it is missing a field that `where` or an
+   * aggregate needs.
+   */
   #skipMissing(where: RuleValue<boolean> | undefined, unknownIf: UnknownIf): RulePlan['where'] {
     const expressions = this.eventExpressions;
     const passes = where && expressions.toPartial(this.#whereText, where, this.#findReadings(), unknownIf);
@@ -192,8 +219,9 @@ export class PlanReader {
     if (strict === true && !hasState) {
       this.#find('strict')?.refuse('strict in a rule with at, alarm or window', 'a rule without state');
     }
-    // Replication does not change the name, so that a rule keeps its state when replication is turned on.
-    // A node of an earlier release may still run the version before the total, and must not own its keys.
+    // Replication does not change the role name, so that a rule keeps its state when replication is turned on. `total`
+    // does change it: a node of an earlier release may still run the version without the total, and must not own its
+    // keys.
     const source = (['at', 'total'] as const).find((one) => this.#find(one) !== undefined);
     const role: RoleName = `rule${source === undefined ? '' : (`-${source}` as const)}${strict === true ? '-strict' : ''}/${name}`;
     return hasState ? { name: role, strict } : undefined;
@@ -243,7 +271,7 @@ export class PlanReader {
     const { meaning, ...ends } = readWindow(field, this.#find('timeZone'));
     const aggregates = readAggregates(this.#find('aggregate'));
     this.#aggregates = aggregates;
-    // A new name for an aggregate does not change what it holds.
+    // The names of aggregates are omitted, because renaming one does not change the stored state.
     this.#meaning.push(
       meaning,
       aggregates.map(({ kind, text }) => [kind, withoutSpaces(text)]),
@@ -289,7 +317,11 @@ const needs = [
   ['timeZone', ['window', 'at'], "window: 1d or at: '0 7 * * *'"],
 ] as const;
 
-/** Every event ends a silence, and `times` without `clear` only counts. `order` is the `time` or the window, which order events themselves. */
+/**
+ * True if an out-of-order reading could undo a change of the alarm. That is impossible with `silent`, which any event
+ * ends, and with `times` without `clear`, which only counts. `order` is the rule's `time`, window or total, which order
+ * events themselves.
+ */
 function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
   return order === undefined && alarm?.raise !== undefined && (alarm.times === undefined || alarm.clear !== undefined);
 }
@@ -308,7 +340,7 @@ function judgeKeys(rule: RuleMap, needsOrder: boolean): Pick<RulePlan, 'ordersRe
   return { ordersReadings: needsOrder && isOfDevice, hasOwnKeys: isOfDevice || isKeyOfTopic(each, rule) };
 }
 
-/** True if all events come from devices, and each device has a key of its own. */
+/** True if all events come from devices, and each device has its own key. */
 function isKeyOfDevice(each: FileField | undefined, rule: RuleMap): boolean {
   const devices = itemsOf(rule.optional('from')?.node).map((node) =>
     /^(?:.*?\/)?device(?:-state)?\/([^/]+)\/([^/]+)/.exec(textOf(node)),
@@ -323,7 +355,7 @@ function isKeyOfDevice(each: FileField | undefined, rule: RuleMap): boolean {
   });
 }
 
-/** True if each topic has a key of its own. */
+/** True if each topic has its own key. */
 function isKeyOfTopic(each: FileField | undefined, rule: RuleMap): boolean {
   const [pattern = '*', ...others] = itemsOf(rule.optional('from')?.node).map((node) => textOf(node));
   const names = namesIn(each);
@@ -339,7 +371,7 @@ function ifGiven<In, Out>(given: In | undefined, read: (given: In) => Out): Out 
   return given === undefined ? undefined : read(given);
 }
 
-/** Spaces inside quotes stay. */
+/** Removes all whitespace outside of quotes. */
 function withoutSpaces(text: string): string {
   return text.replaceAll(/("[^"]*"|'[^']*')|\s+/g, '$1');
 }

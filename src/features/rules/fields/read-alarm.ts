@@ -14,11 +14,14 @@ import { type AlarmSources, createExplain } from './alarm-reason.js';
 import type { FileField } from './file-field.js';
 import { findChild, textOf } from './yaml-nodes.js';
 
-/** What nodes publish below the topic of a device. */
+/**
+ * The subtopics of a device on which nodes publish. Such events do not come from the device, so they do not end its
+ * silence.
+ */
 const notices = ['offline', 'registered', 'command-result'];
 const noticeTopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
 
-/** Reads `alarm`. `where` is the text of that field. */
+/** Compiles the `alarm` field. `where` is the source of the rule's `where` condition. */
 export function readAlarm(field: FileField, sources: AlarmSources, where: string): AlarmPlan {
   const fields = field.open(alarmFields);
   const { raise, clear, for: forMs, clearFor, times, within, silent, repeat, severity, ifMissing } = fields.all();
@@ -32,7 +35,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     }
   }
   const { expressions, patterns } = field.scope;
-  // A rule that names such a topic has its own use for it.
+  // If a pattern of the rule names such a topic explicitly, its events count like any other.
   const ofNodes = notices.filter((name) => !patterns.some((one) => one.includes(name))).map((name) => `/${name}`);
   const [raiseText = '', clearText = ''] = ['raise', 'clear'].map((name) => textOf(fields.optional(name)?.node));
   const unknownIf: UnknownIf = ifMissing === 'evaluate' ? 'failing' : 'guarded';
@@ -72,7 +75,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     silentMs: silent,
     isSignOfLife: (topic) => !ofNodes.some((end) => topic.endsWith(end) && noticeTopic.test(topic)),
     repeatMs: repeat,
-    // They are read with the actions.
+    // `escalate` is read later, with the actions.
     escalateMs: [],
     severity: (message, present) => {
       if (typeof severity === 'string') return severity;
@@ -81,7 +84,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
   };
 }
 
-/** A total that lacks expired values decides only what it would decide with them too. */
+/** Wraps a condition for totals: the result is unknown unless it is the same with and without the expired values. */
 function doubtExpired(condition: PartialCondition): PartialCondition {
   return (message) => {
     const { value } = message;
@@ -92,7 +95,10 @@ function doubtExpired(condition: PartialCondition): PartialCondition {
   };
 }
 
-/** False if each test of presence is a guard, as in `has(t) && t > 80`: a field that is left out cannot make such a condition true. */
+/**
+ * True if a missing field can make the condition true. That is not so if each presence test is only a guard, as in
+ * `has(t) && t > 80`.
+ */
 function readsAbsence(node: ASTNode, mayGuard: boolean): boolean {
   const { op, args } = node;
   if (op === '&&' || op === '||') return args.some((side) => readsAbsence(side, mayGuard || op === '&&'));

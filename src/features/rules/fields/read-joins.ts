@@ -5,20 +5,23 @@ import type { RuleValue } from '../api.js';
 import { joinFields, joinWhat, ruleFields } from '../options.js';
 import type { FileField } from './file-field.js';
 
-/** One name of `with`. */
+/** One entry of `with`. */
 export interface JoinPlan {
   readonly name: string;
   readonly kind: 'table' | 'map' | 'latest';
   /** The file, the name of the map, or the pattern of the topics. */
   readonly source: string;
   readonly keyOf: RuleValue<string>;
-  /** The expression of `key`. */
+  /** The source of the `key` expression. */
   readonly keyText?: string;
   /** True if the rows of the table are keys that a `silent` alarm watches. */
   readonly isWatched: boolean;
 }
 
-/** Reads `with`. Each join can use those before it. `watched` are the expressions that give the key of a `silent` alarm. */
+/**
+ * Compiles `with`. Each join can use those before it. `watched` are the expressions that give the key of a `silent`
+ * alarm.
+ */
 export function readJoins(field: FileField | undefined, watched: readonly string[]): JoinPlan[] {
   const joins: JoinPlan[] = [];
   for (const [name, one] of field?.entries(expectedOf(ruleFields.shape.with)) ?? []) {
@@ -29,14 +32,14 @@ export function readJoins(field: FileField | undefined, watched: readonly string
   return joins;
 }
 
-/** Reports a name that expressions cannot get. */
+/** Reports an error and returns false if the name is not a valid, unused variable name. */
 export function checkName(name: string, field: FileField): boolean {
   if (field.isFreeName(name)) return true;
   field.refuse('a name of letters, digits and _ that expressions do not have yet', JSON.stringify(name));
   return false;
 }
 
-/** Makes a key of the text or number that an expression gives. */
+/** Wraps an expression so that its string, number or boolean result is converted to a key. Any other result throws. */
 export function toKey(keyOf: RuleValue): RuleValue<string> {
   return (message) => {
     const key = keyOf(message);

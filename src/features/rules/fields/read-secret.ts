@@ -4,26 +4,32 @@ import type { PlacedText } from '../../../expression/api.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import type { FileField } from './file-field.js';
 
-/** A secret by its name. One that came by `!file` has its text already. */
+/** A reference to a secret. One that was given by `!file` already has its `text`. */
 export type NamedSecret = Exclude<SecretPart, string> & { readonly text?: string };
 
-/** A text whose secrets are read at each use. */
+/** A string whose secrets are resolved at each use. */
 export interface SecretText {
-  /** The text as it is written, with `secretMark` in place of each secret. */
+  /** The string as it is written, with `secretMark` in place of each secret. */
   readonly outline: string;
   piecesOf(message: RuleMessage): readonly (string | NamedSecret)[];
 }
 
-/** Stands for a secret in a text that is checked. */
+/** Stands for a secret in a string that is validated. */
 export const secretMark = '\0';
 
-/** A rule chooses its server. Without these limits, its author could send any secret of a node there. */
+/**
+ * The allowed names of secrets. A rule chooses its server, so without this restriction its author could send any secret
+ * of a node there.
+ */
 export const secretNames = {
   env: { form: /^RULE_\w+$/, what: 'a variable that begins with RULE_' },
   file: { form: /^\w[\w.-]*$/, what: 'the name of a file in the folder SCALEBUS_RULE_SECRETS, without a path' },
 };
 
-/** Reads `{ env: NAME }`, `{ file: NAME }`, `!file`, or a text with `${NAME}`. With `escape` the text is a template. */
+/**
+ * Reads `{ env: NAME }`, `{ file: NAME }`, `!file`, or a string with `${NAME}`. With `escape`, the string is a
+ * template.
+ */
 export function readSecret(field: FileField, what: string, escape?: (text: string) => string): SecretText {
   const secret = readAnyForm(field, what, escape);
   const isOfNode = secret.outline.includes(secretMark) && field.node?.tag !== '!file';
@@ -33,7 +39,7 @@ export function readSecret(field: FileField, what: string, escape?: (text: strin
   return secret;
 }
 
-/** Refuses a server that a tenant may not reach. `outline` is that of its URL. */
+/** Reports an error if a tenant may not reach the server. `outline` is the `SecretText.outline` of its URL. */
 export function checkServer(field: FileField, outline: string): void {
   const [server = ''] = /^\w+:\/\/[^/?]*/.exec(outline) ?? [];
   if (outline.includes(secretMark) || field.scope.secrets.reach?.allowsServer(server) !== false) return;
@@ -53,7 +59,7 @@ function readAnyForm(field: FileField, what: string, escape?: (text: string) => 
   }
 }
 
-/** Joins pieces, with `secretMark` in place of each secret. */
+/** Joins the parts, with `secretMark` in place of each secret. */
 export function toOutline(pieces: readonly (string | NamedSecret)[]): string {
   return pieces.map((piece) => (typeof piece === 'string' ? piece : secretMark)).join('');
 }
@@ -94,7 +100,10 @@ function readPlain(field: FileField, text: string): readonly SecretPart[] {
   return [text];
 }
 
-/** `${device}` is a dollar sign before an expression, so only a name that expressions do not have is a placeholder. */
+/**
+ * Compiles a template with secrets. `${device}` is a dollar sign followed by an expression, so `${NAME}` is a secret
+ * only if no variable has that name.
+ */
 function readTemplate(field: FileField, placed: PlacedText, escape: (text: string) => string): SecretText {
   const written: (string | NamedSecret)[] = [];
   const parts: (RuleValue<string> | NamedSecret)[] = [];
