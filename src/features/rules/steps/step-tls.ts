@@ -6,10 +6,10 @@ import { secretMark } from '../fields/read-secret.js';
 import { tlsFields } from '../options.js';
 import type { UsedSecrets } from './used-secrets.js';
 
-/** Gives `{ tls }` with the current secrets, or nothing for a step without that field. */
+/** Resolves the TLS options of a step with the current secrets. Returns `{}` if the step has no `tls` field. */
 export type StepTls = (message: RuleMessage, secrets: UsedSecrets) => Promise<{ readonly tls?: ConnectTls }>;
 
-/** Reads the field `tls`. */
+/** Reads the `tls` field of a step. Refuses a certificate or key that is neither PEM nor a secret. */
 export function readStepTls(field: FileField | undefined): StepTls {
   if (field === undefined) return () => Promise.resolve({});
   const fields = field.open(tlsFields);

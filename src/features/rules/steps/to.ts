@@ -7,8 +7,8 @@ import { countHop } from '../rule-hops.js';
 import { ignoreOutput, publishOutput, withStepId } from './step-parts.js';
 
 /**
- * `to`: publishes the selected value on a topic. The headers of the message are kept, with a count of the rules that the event has passed, so
- * that a ring of rules ends.
+ * The `to` step: publishes the selected value on a topic. It preserves the headers of the message and counts in them
+ * the rules that the event has passed, so that a cycle of rules terminates.
  */
 export const to: RuleStep<RuleValue<string>> = {
   read: (field: FileField) => {

@@ -1,34 +1,38 @@
 import type { RuleServices } from '../api/rule-services.js';
 import type { NamedSecret } from '../fields/read-secret.js';
 
-/** The secrets of one request. Servers repeat a wrong path or token in their answer, which goes to the log and the console. */
+/**
+ * Records the secrets that one request uses, in order to redact them. Servers often echo a wrong path or token in their
+ * response, which ends up in the log and the console.
+ */
 export class UsedSecrets {
   readonly #services: RuleServices;
+  /** The strings that `hide` redacts. */
   readonly #parts: string[] = [];
 
   constructor(services: RuleServices) {
     this.#services = services;
   }
 
-  /** Joins the pieces of a text, and reads each secret in it. */
+  /** Joins the segments of a template, and replaces each secret reference with its value. */
   async resolve(pieces: readonly (string | NamedSecret)[]): Promise<string> {
     let text = '';
     for (const piece of pieces) text += typeof piece === 'string' ? piece : await this.#read(piece);
     return text;
   }
 
-  /** Adds a text that stands in the document itself. */
+  /** Records a secret that is written literally in the rule's document. */
   keep(secret: string): void {
     if (secret.length > 1) this.#parts.push(secret);
   }
 
-  /** Adds a text with each of its longer words, and returns it. */
+  /** Records a secret and each of its words of six or more characters. Returns the secret. */
   keepWords(secret: string): string {
     for (const part of [secret, ...(secret.match(/[\w-]{6,}/g) ?? [])]) this.keep(part);
     return secret;
   }
 
-  /** Replaces each secret, and each longer word of one. */
+  /** Replaces every recorded secret and word with `***`. */
   hide(text: string): string {
     return this.#parts.reduce((rest, part) => rest.replaceAll(part, '***'), text);
   }

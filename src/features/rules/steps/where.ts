@@ -2,7 +2,7 @@ import type { RuleStep, RuleValue } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { actionFields } from '../options.js';
 
-/** `where`: only messages for which the condition is true go on. */
+/** The `where` step: passes on only the messages for which the condition is true. */
 export const where: RuleStep<RuleValue<boolean>> = {
   role: 'filter',
   default: () => true,

@@ -10,10 +10,10 @@ import { findProducts, findSeenDevice } from '../facts/device-topics.js';
 import { reportEnd } from '../facts/fact-names.js';
 import type { DeviceFeed } from '../state/rule-host.js';
 
-/** The values of the devices of a page are read side by side. */
+/** Devices per page of the directory. A total fetches the values of all devices of a page concurrently. */
 const pageLength = 100;
 
-/** The directory, as the totals of a tenant or of the operator see it. */
+/** Creates the view of the device directory that the totals of a tenant, or of the operator, use. */
 export function createDeviceFeed(node: HostNode, tenant: string | undefined): DeviceFeed {
   const toFilter = (patterns: readonly string[]): ((info: Pick<DeviceInfo, 'device' | 'edge'>) => boolean) => {
     const filter = createSubscriptionFilter(patterns);
@@ -34,7 +34,8 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
       const onLoss = (): void => onDoubt('loss');
       const options = { id: 'devices of a total', onGap: onLoss, onDropped: onLoss };
       const states = node.bus.subscribe('/device-state/*/*', onState, options);
-      // A node can die between a change and its announcement, and a node that joins can bring stored devices.
+      // A change of membership can hide changes of the directory: a node can die between a change and its announcement,
+      // and a joining node can bring stored devices.
       const listMembers = (): string => String(node.members().map(({ name, epoch }) => `${name} ${epoch}`));
       let members = listMembers();
       const following = node.members$.subscribe(() => {

@@ -23,11 +23,10 @@ import type { KeyedRule } from '../state/keyed-rule.js';
 import type { DeviceFeed, ListedDevice } from '../state/rule-host.js';
 import { remedies } from '../state/state-capacity.js';
 
-/** What a total needs. */
 export interface LiveTotalDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
   readonly monitor: RuleMonitor;
   readonly devices: DeviceFeed;
-  /** The memory of a tenant. */
+  /** Memory account of the rule's tenant. If undefined, the total is limited to a share of the heap. */
   readonly account: MemoryAccount | undefined;
   readonly heapLimitBytes: number | undefined;
 }
@@ -39,33 +38,64 @@ export interface TotalVersion {
   readonly keyed: KeyedRule;
 }
 
-/** After a doubt the directory is read soon, and again when its slots have settled. A change can also be lost without any sign. */
+/**
+ * Delays before the directory is read again.
+ * - `doubt`: after a change may have been missed.
+ * - `settled`: a second read after that, when the slots of the directory have settled.
+ * - `trust`: the period otherwise, because a change can also be lost without any sign.
+ */
 const readAfterMs = { doubt: 2000, settled: 30_000, trust: 3_600_000 };
-/** The directory of a cluster that starts needs some tries. */
+/**
+ * Consecutive failed reads that are only logged at debug level. In a starting cluster, the first reads of the directory
+ * can fail.
+ */
 const quietFailuresMax = 5;
-/** More alarms of keys without a device are cleared by later totals. */
+/**
+ * Maximum number of keys with an active alarm that one tick includes even if they have no device. Later ticks clear the
+ * remaining alarms.
+ */
 const alarmKeysMax = 10_000;
 
-/** Keeps the latest values of the devices of a rule at this node, and gives the rule the totals of the keys that this node owns. */
+/**
+ * Computes the totals of a running rule. It caches the latest values of all selected devices on this node. Every
+ * `everyMs` it aggregates them, and passes the totals of the keys that this node owns to the rule.
+ *
+ * Three sources update the cache: reports on the bus, change events of the device directory, and full reads of the
+ * directory. A full read runs at the start, soon after events may have been missed (a gap, or a change of membership),
+ * and otherwise every hour. A failed read is retried.
+ *
+ * Invariants:
+ * - No total is emitted before the first full read has succeeded.
+ * - At most one full read runs at a time. It does not overwrite the labels of a device that changed during the read.
+ * - Ticks are aligned to the wall clock, and the next one is scheduled when the previous one has finished.
+ */
 export class LiveTotal {
   readonly #deps: LiveTotalDeps;
   readonly #table: TotalTable;
   readonly #subscriptions: readonly { stop(): void }[];
+  /** Resolves when the subscriptions are active on all nodes, or have failed to. A full read waits for it. */
   readonly #ready: Promise<unknown>;
   #version: TotalVersion;
   #cancelTick: CancelTimer | undefined;
   #cancelRead: CancelTimer | undefined;
+  /** Monotonic time for which the next full read is scheduled, or `Infinity` if none is. */
   #readAt = Infinity;
+  /** Monotonic time at which the last full read ended. */
   #readEndMs = -Infinity;
-  /** The wait that the doubts during a reading ask for. */
+  /** Shortest delay of the next read that `#doubt` has requested during the current read, or `Infinity`. */
   #doubtWaitMs = Infinity;
-  /** While the directory is read: the devices with a change since it began, which is newer than the list. */
+  /**
+   * Devices that changed since the current full read began, so that their cached entry is newer than the listing.
+   * Undefined if no read is running.
+   */
   #changed: Set<string> | undefined;
-  /** Since the last reading began. The start counts as one. */
+  /** True if a change may have been missed since the last full read began. Initially true. */
   #hasDoubt = true;
-  /** Before the first complete reading every total would be too low. */
+  /** True once a full read has succeeded. Before that, every total would be too low. */
   #isRead = false;
+  /** Number of consecutive full reads that failed. */
   #failureCount = 0;
+  /** Estimated heap size of the table. It is also charged to the tenant's account. */
   #bytes = 0;
   #isStopped = false;
 
@@ -90,7 +120,10 @@ export class LiveTotal {
     this.#planTick(0);
   }
 
-  /** Takes a version that reads the same values, which then stay. Returns false for any other. */
+  /**
+   * Switches to a new version of the rule and preserves the cache. Returns false, and changes nothing, if this total is
+   * stopped or the version reads different values.
+   */
   goOnWith(next: TotalVersion): boolean {
     const [before, now] = [this.#version.total, next.total].map(({ from, label, paths }) => [from, label, paths]);
     if (this.#isStopped || JSON.stringify(before) !== JSON.stringify(now)) return false;
@@ -108,6 +141,7 @@ export class LiveTotal {
     for (const subscription of this.#subscriptions) subscription.stop();
   }
 
+  /** Accounts for a change in memory use. Throws if an increase would exceed the limit. */
   #count(bytes: number): void {
     const { account, monitor, heapLimitBytes = Infinity } = this.#deps;
     if (this.#isStopped) return;
@@ -151,7 +185,10 @@ export class LiveTotal {
     if (!this.#isStopped) this.#deps.monitor.report(error, message);
   }
 
-  /** A node loses events when it is overloaded, and a reading costs a call for each device. So losses leave a pause between two readings. */
+  /**
+   * Schedules a full read because changes may have been missed. A node loses events when it is overloaded, and a read
+   * costs one call per device, so a loss leaves a longer pause between two reads.
+   */
   #doubt(cause: 'loss' | 'members'): void {
     this.#hasDoubt = true;
     const pauseMs = cause === 'loss' ? readAfterMs.settled : readAfterMs.doubt;
@@ -215,14 +252,17 @@ export class LiveTotal {
     const { paths } = this.#version.total;
     for (const [name, value] of Object.entries(properties)) {
       if (!paths.some(({ path }) => path.startsWith(name))) continue;
-      // A report that this node has heard wins over a stored value of the same time.
+      // Subtract 1 ms, so that a report received by this node wins over a stored value with the same time.
       const timeMs = Math.min(timesMs[name] ?? 0, askedMs) - 1;
       const order = orders?.find(([one]) => one === name)?.[1];
       attempt(() => this.#table.take(device, { properties: { [name]: value } }, timeMs, order));
     }
   }
 
-  /** At round times, so that two owners of a key give the same reading. A timer that ends early must not repeat `lastMs`. */
+  /**
+   * Schedules the next tick at a multiple of `everyMs`, so that two owners of a key emit the same timestamp. If the
+   * previous timer fired early, its time `lastMs` is not repeated.
+   */
   #planTick(lastMs: number): void {
     const { clock } = this.#deps;
     const version = this.#version;
@@ -246,7 +286,7 @@ export class LiveTotal {
     const isBusy = (): boolean => keyed.state.outbox.fill >= 0.5 || rule.budget?.isLowFor('work') === true;
     if (!this.#isRead || isOver()) return;
     const pause = createYield(clock);
-    // A key can have lost its last device while no node ran the rule.
+    // Include the keys with an active alarm: a key may have lost its last device while no node ran the rule.
     const sums = this.#table.sum(total, timeMs, keyed.findAlarmKeys('', alarmKeysMax));
     for (const [key, sum] of await finishWithPauses(sums, pause)) {
       await pause();

@@ -1,9 +1,12 @@
 import type { TotalPlan } from '../machine/rule-plan.js';
 
-/** Such as `energy`, `importKwh` or `ENERGY.Total`. A rule is checked without its product, so only the name can tell. */
+/**
+ * Matches property names that suggest a cumulative counter, such as `energy`, `importKwh` or `ENERGY.Total`. A rule is
+ * checked without its product, so the name is the only clue.
+ */
 const counterName = /(?:energy|[km]wh|counter|odometer|total)$/i;
 
-/** One line for each sum that seems to add the counters of meters. */
+/** Returns a warning for each sum that appears to add up cumulative meter counters. */
 export function findTotalDoubts(rule: string, total: TotalPlan | undefined): readonly string[] {
   if (total === undefined) return [];
   const by = total.label === undefined ? 'all' : `label:${total.label}`;

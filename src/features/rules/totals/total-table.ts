@@ -9,56 +9,67 @@ import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report
 import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.js';
 
-/** What decides which values a table holds. */
+/** The part of a plan that determines which values a table holds. */
 export type TotalInput = Pick<TotalPlan, 'from' | 'label' | 'paths'>;
 
 /** The results of one key. */
 export interface Total {
   readonly properties: Readonly<Record<string, number>>;
-  /** The results that would be different with the values that have expired lately. */
+  /** The results including recently expired values. It contains only those that differ from `properties`. */
   readonly withExpired?: Readonly<Record<string, number>>;
 }
 
-/** Each total by its key. */
+/** Totals by key. */
 export type Totals = ReadonlyMap<string, Total>;
 
+/** The row of one device. */
 interface Member {
-  /** `undefined` without the label. */
+  /** Key of the total to which the device contributes. Undefined if the device has no usable value for the label. */
   key: string | undefined;
-  /** The directory has known it. */
+  /** True once the directory has reported the device or its removal. */
   isListed: boolean;
+  /** Time of the last removal of the device, or `-Infinity`. Reports up to this time are ignored. */
   removedMs: number;
-  /** For each path its time, and its value or NaN. */
+  /** Two entries per path: the time of the value, and the value or NaN. */
   readonly numbers: number[];
-  /** For each path. */
+  /** Order of the report that last set each path. */
   readonly orders: (ReportOrder | undefined)[];
 }
 
-/** Some milliseconds of work. */
+/** Steps between two yields. They amount to a few milliseconds of work. */
 const stepsPerSlice = 20_000;
-/** Longer than a takeover, so that some node says that the total is 0. */
+/**
+ * Minimum time for which a key still gets totals after losing its last device. It is longer than a failover, so that
+ * some node emits the total of 0.
+ */
 const emptyKeyMs = 60_000;
-/** That of every key of a rule. */
+/** Maximum length of a key, the same as for any other key of a rule. */
 const keyLengthMax = 256;
 
-/** The age at which a value no longer counts even as an expired one. Without it, a meter that is gone for good would hold an alarm for ever. */
+/**
+ * Returns the age at which a value is ignored even in `withExpired`. Without this limit, a meter that is permanently
+ * gone would keep an alarm active forever.
+ */
 export function toForgottenMs(maxAgeMs: number): number {
   return maxAgeMs + Math.max(maxAgeMs, 3_600_000);
 }
 
-/** The latest values that the totals of a rule need, for each device. */
+/** The latest values of each device that the totals of a rule need, and their aggregation by key. */
 export class TotalTable {
   readonly #input: TotalInput;
   readonly #members = new Map<string, Member>();
-  /** When each key last had a device. */
+  /** Time at which each key last had a device. */
   readonly #usedMs = new Map<string, number>();
-  /** The property that each path begins with. */
+  /** First segment of each path, which is the name of a property. */
   readonly #roots: readonly string[];
-  /** Each tenant chooses its own labels, so a total over several tenants keeps their keys apart. */
+  /**
+   * True if keys are qualified by tenant. Each tenant chooses its own labels, so a total over several tenants must
+   * separate their keys.
+   */
   readonly #namesTenants: boolean;
   readonly #onBytes: (bytes: number) => void;
 
-  /** `onBytes` hears of each change of its memory, and throws to refuse a device. */
+  /** @param onBytes - Called with each change in the table's memory use. It may throw to refuse a new device. */
   constructor(input: TotalInput, onBytes: (bytes: number) => void) {
     this.#input = input;
     this.#roots = input.paths.map(({ path }) => path.split('.', 1)[0] ?? path);
@@ -66,7 +77,10 @@ export class TotalTable {
     this.#onBytes = onBytes;
   }
 
-  /** A value replaces one that is not newer. Throws for a value that is no number, after it has taken the others. */
+  /**
+   * Stores the values of a report, except where the table has newer ones. If a value is not a number, it throws after
+   * storing the others.
+   */
   take(device: string, report: unknown, timeMs: number, order?: ReportOrder): void {
     const properties = findGoodValues(report) ?? {};
     const { numbers, orders, removedMs } = this.#open(device);
@@ -88,7 +102,7 @@ export class TotalTable {
     }
   }
 
-  /** The directory has this device, with these labels. */
+  /** Records that the directory lists this device with these labels. */
   setLabels(device: string, labels: Readonly<Record<string, string>>): void {
     const { label } = this.#input;
     const member = this.#open(device);
@@ -98,7 +112,10 @@ export class TotalTable {
     member.isListed = true;
   }
 
-  /** A report from before the removal may still be on its way, so the table remembers its time. */
+  /**
+   * Clears the values of a removed device. An earlier report may still be in flight, so the table remembers the time of
+   * the removal.
+   */
   remove(device: string, timeMs: number): void {
     const member = this.#open(device);
     for (let at = 1; at < member.numbers.length; at += 2) member.numbers[at] = Number.NaN;
@@ -107,7 +124,10 @@ export class TotalTable {
     member.isListed = true;
   }
 
-  /** Forgets the devices that the directory has lost, and those that it never had and whose values are older than `beforeMs`. */
+  /**
+   * Deletes the devices that the directory no longer lists, and those that it never listed and whose values are all
+   * older than `beforeMs`.
+   */
   *prune(isListed: (device: string) => boolean, beforeMs: number): Sliced<void> {
     const isFull = countSteps(stepsPerSlice);
     for (const [device, member] of this.#members) {
@@ -120,7 +140,10 @@ export class TotalTable {
     }
   }
 
-  /** The totals at a time. The `known` keys get one also if they have no device, and so does a key that has just lost its last one. */
+  /**
+   * Computes the totals at `nowMs`. The `known` keys get a total even if they have no device, and so does a key that
+   * recently lost its last one.
+   */
   *sum({ results, maxAgeMs, everyMs }: TotalPlan, nowMs: number, known: Iterable<string> = []): Sliced<Totals> {
     const isFull = countSteps(stepsPerSlice);
     const cells = new Map<string, { readonly fresh: number[]; readonly all: number[] }>();
@@ -156,7 +179,9 @@ export class TotalTable {
     return totals;
   }
 
-  /** A report that has the property without the field below it replaces that field too. */
+  /**
+   * True if a report sets this path. A report that has the root property but not the nested field clears that field.
+   */
   #isNamed(properties: object, value: unknown, index: number): boolean {
     return value !== null || Object.hasOwn(properties, this.#roots[index] ?? '');
   }
@@ -172,12 +197,13 @@ export class TotalTable {
     return member;
   }
 
+  /** Estimated heap size of a device's row, in bytes. */
   #weigh(device: string): number {
     return 350 + 2 * device.length + 80 * this.#roots.length;
   }
 }
 
-/** A total as the report that the rest of its rule gets. */
+/** Converts a total to the report that the rest of its rule receives. */
 export function totalToEvent(plan: RulePlan, key: string, timeMs: number, total: Total): RuleEvent {
   return { ...keyToMessage(plan, key), value: { timeMs, ...total } };
 }
@@ -187,7 +213,10 @@ function spansTenants(patterns: readonly string[]): boolean {
   return tenants.length > 1 || tenants.some((tenant) => tenant !== undefined && !tenantName.pattern.test(tenant));
 }
 
-/** `cells` has the count, the sum, the minimum and the maximum of each path. */
+/**
+ * Adds a device's values, unless older than `oldestMs`, to `cells`, which holds the count, sum, minimum and maximum of
+ * each path.
+ */
 function addValues(cells: number[], numbers: readonly number[], oldestMs: number): void {
   for (let at = 0; at < numbers.length; at += 2) {
     const value = numbers[at + 1] ?? Number.NaN;
@@ -199,14 +228,20 @@ function addValues(cells: number[], numbers: readonly number[], oldestMs: number
   }
 }
 
-/** `all` are the cells with the expired values. A count says how many values are fresh, so it is exact. */
+/**
+ * Builds a total with its `withExpired`. `all` holds the cells that include expired values. Counts are omitted from
+ * `withExpired`, because a count of the fresh values is always exact.
+ */
 function toTotal(results: TotalPlan['results'], properties: Total['properties'], all: readonly number[]): Total {
   const doubtful = results.filter(({ name, kind }) => kind !== 'count' && Object.hasOwn(properties, name));
   const others = Object.entries(toProperties(doubtful, all, false)).filter(([name, one]) => one !== properties[name]);
   return others.length === 0 ? { properties } : { properties, withExpired: Object.fromEntries(others) };
 }
 
-/** Without values there is only a count, and an alarm takes a missing field for unknown. But the sum of a key that has lost its last device is 0. */
+/**
+ * Converts cells to named results. A path without values has only a count, and an alarm treats a missing result as
+ * unknown. As an exception, the sum of a key that has lost its last device (`isEmptied`) is 0.
+ */
 function toProperties(
   results: TotalPlan['results'],
   cells: readonly number[],
@@ -220,7 +255,7 @@ function toProperties(
   return Object.fromEntries(entries);
 }
 
-/** An integer above 2^53 is a text in reports. */
+/** Converts a reading to a finite number, or NaN. Reports carry integers above 2^53 as strings. */
 function toNumber(value: unknown): number {
   const isNumber = typeof value === 'string' ? isLongInteger(value) : typeof value !== 'object';
   const number = isNumber ? Number(value) : Number.NaN;

@@ -7,18 +7,21 @@ import type { AlarmSpan, PastAlarm, PastRun } from './past-answers.js';
 
 type Raised = Omit<PastAlarm, 'difference' | 'stored'>;
 
-/** The alarms of an answer, and the heap of the value of each. */
+/** Maximum number of alarms in a result. */
 const shownMax = 1000;
+/** Maximum heap size of an alarm's value. A larger value is replaced with `null`. */
 const valueBytesMax = 2000;
+/** Priority of an alarm when the result is truncated, lowest first. */
 const ranks = { added: 0, removed: 0, changed: 1, same: 2 } as const;
 
-/** The alarms that one version of a rule has raised. */
+/** The alarms that one version of a rule has raised in a run over the history. */
 export class PastAlarms {
-  /** Those of each key, the oldest first. They do not overlap. */
+  /** The alarms of each key, oldest first. Alarms of one key do not overlap. */
   readonly byKey: Map<string, Raised[]> = new Map();
+  /** Estimated heap size of the alarms. */
   bytes = 0;
 
-  /** Takes each change of an alarm. */
+  /** Records a change of an alarm: a raise, a clear or a higher severity. */
   take(alarm: Alarm): void {
     const { key, change, raisedMs, severity, atMs, reason } = alarm;
     const own = this.byKey.get(key) ?? [];
@@ -38,7 +41,10 @@ export class PastAlarms {
   }
 }
 
-/** Pairs each alarm with the first one of the other version that has its key and overlaps it. */
+/**
+ * Compares the alarms of the edited and the stored rule. Each alarm is paired with the first one of the other version
+ * that has the same key and overlaps it.
+ */
 export function* compareAlarms(
   edited: PastAlarms['byKey'],
   stored: PastAlarms['byKey'],

@@ -8,7 +8,7 @@ import type { PastRun, PastVersion } from './past-answers.js';
 const periodsMax = 200;
 const seriesMax = 4;
 
-/** The readings and the alarms of a run, for each period. */
+/** Aggregates the readings and alarms of a run over the history into the periods of a chart. */
 export class PastChart {
   readonly timesMs: readonly number[];
   readonly periodMs: number;
@@ -33,7 +33,7 @@ export class PastChart {
     return this.#series.filter(({ min }) => min.some((one) => one !== null));
   }
 
-  /** Takes a report. True counts as 1. */
+  /** Adds the readings of a report. Booleans count as 0 and 1. */
   take(report: unknown, timeMs: number): void {
     const [properties, period] = [readField(report, 'properties'), this.#periodOf(timeMs)];
     for (const { property, min, max } of this.#series) {
@@ -44,7 +44,9 @@ export class PastChart {
     }
   }
 
-  /** An alarm without an end lasts until `reachedMs`. */
+  /**
+   * Counts the raised and the active alarms of each period. An alarm that was never cleared lasts until `reachedMs`.
+   */
   *countAlarms({ byKey }: PastAlarms, reachedMs: number): Sliced<Pick<PastVersion, 'raised' | 'active'>> {
     const isFull = countSteps(100_000);
     const [raised, active] = [this.timesMs.map(() => 0), this.timesMs.map(() => 0)];

@@ -22,16 +22,16 @@ import { type KnownDevice, toKnown } from '../facts/known-device.js';
 import { dayMs } from '../machine/window-calendar.js';
 import type { PastRequest } from './past-answers.js';
 
-/** A device of the history, with what the directory says of it today. */
+/** A device of the history, with its current entry in the directory. */
 export interface PastDevice extends SeenDevice {
-  /** As the cluster has it. */
+  /** Cluster-wide name of the device, which includes its tenant. */
   readonly name: string;
   readonly reportTopic: string;
   readonly known: KnownDevice;
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** A report or an event as the bus had it. */
+/** A stored report or event, restored to the form that it had on the bus. */
 export interface PastEvent {
   readonly device: PastDevice;
   readonly timeMs: number;
@@ -39,29 +39,32 @@ export interface PastEvent {
   readonly value: unknown;
 }
 
-/** What is read. */
+/** Selects which part of the history is read. */
 export interface PastSelection extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {
   readonly patterns: readonly TopicPattern[];
+  /** True if a rule reads the attributes or labels of devices, which are then fetched from the directory. */
   readonly needsFacts: boolean;
   readonly cancel: CancelToken;
-  /** The most that is in memory at once. */
+  /** Maximum size of the events that are in memory at one time. */
   readonly bytesMax: number;
+  /** Adds a note to the result of the run. */
   readonly note: (text: string) => void;
 }
 
 type Stored = HistoryPoint | HistoryEntry;
 type Kind = 'report' | 'event' | 'connection';
 
-/** Stored events of one device in the order of time, and the next one of them. */
+/** A sequence of stored events of one device in time order. `at` is the index of the next one to merge. */
 interface Run {
   readonly name: string;
   readonly items: Stored[];
   at: number;
 }
 
+/** Maximum number of concurrent reads of the device directory. */
 const devicesAtOnce = 64;
 
-/** What the history has of the events of a pattern. */
+/** Returns the kinds of stored events whose topics can match a pattern. */
 export function findKinds(pattern: TopicPattern): readonly Kind[] {
   const device = findDeviceSegments(pattern);
   const matches = (...end: string[]): boolean =>
@@ -73,21 +76,28 @@ export function findKinds(pattern: TopicPattern): readonly Kind[] {
   ];
 }
 
-/** The options of a call of the history. It goes to this node if that has one. Throws `not-found`. */
+/**
+ * Returns the options for a call to the history service, preferring the instance on this node. Throws `not-found` if no
+ * node has the service.
+ */
 export function toHistoryOptions({ rpc, name }: HostNode, cancel: CancelToken): InvokeOptions {
   const nodes = nodesOf(rpc, historyService);
   if (nodes.length === 0) throw new ClusterError('not-found', historyService.absent.text, { ran: false });
   return nodes.includes(name) ? { cancel, node: name } : { cancel };
 }
 
-/** Reads the history, which is sorted by device, in the order of time. */
+/**
+ * Reads stored events in time order. The history is sorted by device, so this class loads one time range at a time and
+ * merges the events of its devices.
+ */
 export class PastEvents {
   readonly #node: HostNode;
   readonly #selection: PastSelection;
   readonly #kinds: ReadonlySet<Kind>;
   readonly #filters: readonly { readonly product?: string; readonly devices?: readonly string[] }[];
+  /** Devices seen so far, by name. The value is undefined for a device that the rule cannot see. */
   readonly #devices = new Map<string, PastDevice | undefined>();
-  /** The heap of the devices. */
+  /** Estimated heap size of the cached devices. */
   bytes = 0;
 
   constructor(node: HostNode, selection: PastSelection) {
@@ -100,7 +110,10 @@ export class PastEvents {
     this.#filters = named === undefined ? (products ?? [{}]) : [{ devices: named }];
   }
 
-  /** One range of time after the other. Each is as long as fits into memory, and whole days where they fit, because the history stores days. */
+  /**
+   * Yields the events of consecutive time ranges. The length of a range adapts to what fits into memory. Ranges are
+   * whole days where those fit, because the history stores data by day.
+   */
   async *read(fromMs: number, toMs: number): AsyncGenerator<{ events: Iterable<PastEvent>; endMs: number }> {
     let spanMs = dayMs;
     for (let startMs = fromMs; startMs < toMs;) {
@@ -120,7 +133,7 @@ export class PastEvents {
     }
   }
 
-  /** It stops above the limit. */
+  /** Loads a time range. Stops early, with an incomplete result, once `bytes` exceeds the limit. */
   async #readRange(from: number, to: number): Promise<{ readonly runs: readonly Run[]; readonly bytes: number }> {
     const { bytesMax, tenant, note } = this.#selection;
     const runs: Run[] = [];
@@ -141,7 +154,7 @@ export class PastEvents {
     return { runs, bytes };
   }
 
-  /** Connects come first: of the same millisecond, the report was the later one. */
+  /** Yields events and connects before reports, because a report with the same timestamp as a connect came after it. */
   async *#eachBatch(from: number, to: number): AsyncGenerator<HistoryCompleteness & { items: readonly Stored[] }> {
     const { scope, tenant, cancel } = this.#selection;
     const { rpc } = this.#node;
@@ -161,6 +174,7 @@ export class PastEvents {
     }
   }
 
+  /** Caches the devices of these runs that have not been seen yet. */
   async #meet(runs: readonly Run[]): Promise<void> {
     const { tenant, needsFacts, cancel } = this.#selection;
     const names = [...new Set(runs.map(({ name }) => name))].filter((name) => !this.#devices.has(name));
@@ -219,7 +233,7 @@ function pointToEvent(device: PastDevice, { timeMs, properties: readings }: Hist
   return { device, timeMs, topic: device.reportTopic, value };
 }
 
-/** Most reports are stored as they came. */
+/** True if the readings are already in the form of a report, as most are, and need no `nestReadings`. */
 function isPlain(readings: HistoryPoint['properties']): boolean {
   for (const path in readings) {
     const value = readings[path];

@@ -8,7 +8,7 @@ import { type TenantCall, unchanged } from '../../../host/operations/tenant-call
 import type { PastRequest, PastResult } from './past-answers.js';
 import { fillWire, toTimeout, tryPastWire } from './past-wires.js';
 
-/** The inputs of a run, as the node that answers checks them too. */
+/** Input fields of a run over the history. The node that serves the request validates them again. */
 export const pastInputs = {
   text: required('YAML with the rule'),
   rule: optional('the name of the rule, if the text has several'),
@@ -27,7 +27,7 @@ export const pastFlags = {
   rule: flag('--rule <NAME>', 'with --from: the rule, if the file has several'),
 };
 
-/** The node that answers uses the tenant's own names. */
+/** Adds the tenant and qualifies its scope. The serving node already uses the tenant's own names in the result. */
 const ofTenant: TenantCall<PastRequest, PastResult> = {
   input: (given, tenant) => ({
     ...given,
@@ -39,7 +39,7 @@ const ofTenant: TenantCall<PastRequest, PastResult> = {
 
 const past = { right: ['manage', 'rules'], input: fields(pastInputs), tenants: ofTenant } as const;
 
-/** What people and tools can ask about rules and the history. */
+/** The operations and commands that run a rule over the history. */
 export const pastOperations = [
   defineOperation({
     ...past,
@@ -74,7 +74,9 @@ export const pastOperations = [
   }),
 ];
 
-/** A scope or a tenant that the input brings does not count. */
+/**
+ * Checks the caller's permission for devices, and overrides any scope or tenant in the input with the caller's scope.
+ */
 function inScope(input: PastRequest, caller: RightHolder, right: 'view' | 'manage'): PastRequest {
   caller.require(right, 'devices');
   return { ...input, scope: caller.deviceScope, tenant: undefined };

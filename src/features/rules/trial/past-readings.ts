@@ -10,21 +10,21 @@ import { reportEnd } from '../facts/fact-names.js';
 import type { PastRequest } from './past-answers.js';
 import { toHistoryOptions } from './past-events.js';
 
-/** Where the readings go. */
 export interface PastReadingsDeps extends Pick<PastRequest, 'scope' | 'tenant'> {
   readonly node: HostNode;
-  /** Without it they are only counted. */
+  /** If false, the readings are only counted, and not written to the history. */
   readonly stores: boolean;
-  /** That of the caller. The deadline of the run must not end a write. */
+  /** Cancellation token of the caller, not of the run: the run's deadline must not abort a write. */
   readonly cancel: CancelToken;
   readonly note: (text: string) => void;
 }
 
-/** The history checks the points of one write in some milliseconds. */
+/** Maximum points per write. The history validates this many in a few milliseconds. */
 const batchMax = 2000;
 
-/** What a rule publishes for the history in a run. */
+/** Collects the readings that a rule publishes during a run over the history, and counts or stores them. */
 export class PastReadings {
+  /** Number of points written, or of points that would have been written if `stores` is false. */
   count = 0;
   readonly #deps: PastReadingsDeps;
   readonly #intake: HistoryIntake;
@@ -40,7 +40,7 @@ export class PastReadings {
     return this.#waiting.length >= batchMax;
   }
 
-  /** Takes an event as the history would have recorded it at this time. */
+  /** Converts a published event to the points that the history would have recorded at `timeMs`. */
   take(given: string, value: unknown, timeMs: number): void {
     const { tenant, stores } = this.#deps;
     if (!given.startsWith('/history/') && !given.endsWith(reportEnd)) return;
@@ -50,7 +50,7 @@ export class PastReadings {
     else this.count += points.length;
   }
 
-  /** Rejects with `unauthorized` for a device outside of the scope. */
+  /** Writes the queued points. Rejects with `unauthorized` for a device outside the scope. */
   async write(): Promise<void> {
     const { node, scope, tenant, cancel } = this.#deps;
     while (this.#waiting.length > 0) {

@@ -25,40 +25,54 @@ import { PastAlarms } from './past-alarms.js';
 import type { FindModel } from '../check/model-check.js';
 import type { PastEvent } from './past-events.js';
 
-/** One version of a rule in a run. */
 export interface PastRuleDeps {
   readonly rule: CompiledRule;
   readonly joins: RuleJoins;
   readonly parts: ProgramParts;
   readonly findModel?: FindModel | undefined;
-  /** Earlier events only fill totals, joins and latest values. */
+  /** Start of the run. Earlier events only initialize totals, joins and latest values. */
   readonly fromMs: number;
-  /** Without it no action runs. */
+  /** If false, no action runs. */
   readonly runsActions: boolean;
-  /** Gets each event or total that the rule takes. */
+  /** Called with each event or total that the rule processes. */
   readonly onTaken?: (message: RuleMessage) => void;
 }
 
 interface PastKey {
   readonly state: KeyState;
-  /** Its earliest entry in the queue of timers. */
+  /** Time of the key's earliest entry in the timer queue, or `Infinity`. */
   wakeMs: number;
+  /** Heap size of the state when it was last estimated. */
   bytes: number;
   useCount: number;
 }
 
-/** What a topic is for the rule. */
+/** Cached result of matching a topic against the rule. */
 interface PastTopic {
-  /** `undefined` if it is not in `from`. */
+  /** Undefined if the topic does not match `from`. */
   readonly captures: Readonly<Record<string, string>> | undefined;
   readonly isJoined: boolean;
 }
 
+/** Size at which the cache of topics is cleared. */
 const topicsMax = 200_000;
-/** Weighing a key takes longer than an event. That of a tenant is weighed each time. */
+/**
+ * The size of a key is estimated only once in this many uses, because that takes longer than processing an event. The
+ * keys of a tenant's rule are estimated on every use.
+ */
 const weighEvery = 64;
 
-/** Runs a rule with the state machine of a running one, but with all keys in memory and by the time of its events. */
+/**
+ * Replays stored events through one version of a rule. It uses the same state machine as a running rule, but holds all
+ * keys in memory and follows the time of the events instead of real time.
+ *
+ * `PastTrial` owns the clock and drives this class in time order. Before it passes an event to `take`, it calls `fire`
+ * for every time from `findNextMs` up to the time of that event. Before each call it sets the clock to the time of the
+ * timer or event.
+ *
+ * Errors of the rule are recorded in `monitor`, and alarms are collected in `alarms` without running actions. The class
+ * enforces no memory limit. The caller watches `bytes` and cuts the run short.
+ */
 export class PastRule {
   readonly rule: CompiledRule;
   readonly monitor: RuleMonitor;
@@ -72,11 +86,13 @@ export class PastRule {
   readonly #joined: SubscriptionFilter | undefined;
   readonly #topics = new Map<string, PastTopic>();
   readonly #keys = new Map<string, PastKey>();
+  /** Timers of the keys. An entry is stale, and is skipped, if its time is not the key's `wakeMs`. */
   readonly #wakes = new TimerQueue<PastKey>();
-  /** By device, only if the rule reads `latest`. */
+  /** Latest values by device. Undefined unless the rule reads `latest`. */
   readonly #latest: Map<string, { readonly values: readonly LastValue[]; readonly bytes: number }> | undefined;
-  /** Totals begin with the first report. */
+  /** Time of the next total. It is `Infinity` until the first report arrives. */
   #tickMs = Infinity;
+  /** Estimated heap size of the keys, the latest values and the table of totals. */
   #bytes = 0;
 
   constructor(deps: PastRuleDeps) {
@@ -107,17 +123,23 @@ export class PastRule {
     }
   }
 
-  /** About its heap. */
+  /** Estimated heap size of this rule's state. */
   get bytes(): number {
     return this.#bytes + this.alarms.bytes + 100 * this.#wakes.size;
   }
 
-  /** When `fire` has work. A total includes the readings of exactly its time, so it waits while events of `openMs` may follow. */
+  /**
+   * Returns the next time at which `fire` has work. A total includes the readings with exactly its timestamp, so a
+   * total at or after `openMs`, for which events may still follow, is not due yet.
+   */
   findNextMs(openMs: number): number {
     return Math.min(this.#wakes.nextMs, this.#tickMs < openMs ? this.#tickMs : Infinity);
   }
 
-  /** Ends the timer of `findNextMs`, which the clock MUST show. */
+  /**
+   * Fires one key's timer, or else emits the totals, for the time from `findNextMs`. The clock MUST be set to that
+   * time.
+   */
   *fire(nowMs: number): Sliced<void> {
     const { total, plan } = this.rule;
     const key = this.#wakes.take(nowMs);
@@ -134,7 +156,7 @@ export class PastRule {
     }
   }
 
-  /** Takes an event, after all timers up to its time. The clock MUST show that time. */
+  /** Processes an event. All timers up to its time MUST have fired, and the clock MUST be set to that time. */
   take(past: PastEvent): void {
     const { topic, value, timeMs } = past;
     const { captures, isJoined } = this.#topics.get(topic) ?? this.#learn(topic);
@@ -192,12 +214,16 @@ export class PastRule {
     }
   }
 
-  /** Each event and each timer has the steps of one turn. A running rule of a tenant would wait for its quota, and this one takes no real time. */
+  /**
+   * Resets the step limit and the budget before each event or timer. A running rule of a tenant would wait for its
+   * quota, but no real time passes in a replay.
+   */
   #begin(): void {
     this.rule.meter?.open();
     this.rule.budget?.refill();
   }
 
+  /** Applies a change to the state of a key, and then updates the key's timer and estimated size. */
   #use(name: string, change: (state: KeyState) => void): void {
     let key = this.#keys.get(name);
     if (key === undefined) {
@@ -221,7 +247,7 @@ export class PastRule {
   #onOutput(output: RuleMessage, isFired: boolean): void {
     if (isFired) this.monitor.fired(output);
     if (this.rule.plan.alarm !== undefined && isAlarm(output.output)) return this.alarms.take(output.output);
-    // A window that began earlier lacks events, and must not replace the right result in the history.
+    // A window that began before the run is incomplete, and must not replace the correct result in the history.
     if (!(Number(output.variables?.['windowStartMs']) < this.#deps.fromMs)) void this.#act(output);
   }
 
@@ -236,7 +262,7 @@ export class PastRule {
   }
 }
 
-/** The patterns of the joins `latest`. */
+/** Returns the topic patterns of the rule's `latest` joins. */
 export function findJoined({ joins }: CompiledRule): readonly string[] {
   return joins.flatMap(({ kind, source }) => (kind === 'latest' ? [source] : []));
 }

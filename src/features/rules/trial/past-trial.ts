@@ -23,19 +23,18 @@ import { createTrialServices } from './trial-services.js';
 /** A compiled rule with its open joins. */
 export type OpenRule = Pick<PastRuleDeps, 'rule' | 'joins' | 'findModel'>;
 
-/** What a run over the history needs. */
 export interface PastTrialSetup extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {
   readonly node: HostNode;
-  /** That of the expressions. It shows the year 1970. */
+  /** Simulated clock with which the rules were compiled. It starts at the year 1970. */
   readonly clock: TrialClock;
   readonly edited: OpenRule;
   readonly stored: OpenRule | undefined;
   readonly fromMs: number;
   readonly toMs: number;
-  /** The readings that the edited rule publishes are stored. */
+  /** If true, the readings that the edited rule publishes are stored in the history. */
   readonly fills: boolean;
   readonly deadlineMs: number;
-  /** For the state of the rules. The events that wait take half as much. */
+  /** Memory limit for the state of the rules. Loaded events may take half as much in addition. */
   readonly bytesMax: number;
   readonly cancel: CancelToken;
   readonly notes: readonly string[];
@@ -44,11 +43,18 @@ export interface PastTrialSetup extends Pick<PastRequest, 'scope' | 'tenant' | '
 const sliceMs = 10;
 const notesMax = 20;
 
-/** Runs one or two versions of a rule over the history, side by side. */
+/**
+ * Replays a range of the history through the edited version of a rule and, if given, the stored version, and compares
+ * their alarms. It serves both the dry run and `fill`.
+ *
+ * Events and timers are processed in time order on a simulated clock and a private bus. The run yields to the event
+ * loop every `sliceMs`. If it exceeds its deadline or its memory limit, it is cut short and returns the results so far
+ * with a note.
+ */
 export class PastTrial {
   readonly #setup: PastTrialSetup;
   readonly #notes: Set<string>;
-  /** The caller has gone, or the run is cut. */
+  /** Cancelled when the caller cancels or the run is cut short. */
   readonly #end = new CancelSource();
   readonly #bus: ReturnType<typeof createLocalBus>;
   readonly #rules: readonly [PastRule, ...PastRule[]];
@@ -100,7 +106,7 @@ export class PastTrial {
     const unlisten = cancel.listen(() => this.#end.cancel());
     try {
       await this.#play().catch((error: unknown) => {
-        // A cut ends the reading with an error.
+        // Cutting the run short aborts the read of the history with an error, which is expected.
         if (!this.#end.cancelled || cancel.cancelled) throw error;
       });
       await this.#readings.write();
@@ -184,7 +190,7 @@ export class PastTrial {
   }
 
   *#describe({ rule, monitor, alarms }: PastRule, reachedMs: number): Sliced<PastVersion> {
-    // Nobody subscribes in a dry run.
+    // A dry run has no subscribers, so `unheard` would be misleading.
     const counters = { ...monitor.counters, unheard: 0 };
     const { lastError } = monitor;
     const hint =
@@ -200,7 +206,9 @@ export class PastTrial {
   }
 }
 
-/** Totals, joins and `latest` need the values from before the beginning. */
+/**
+ * Returns how long before the start of the run the replay must begin. Totals, joins and `latest` need earlier values.
+ */
 function findLeadMs(rule: CompiledRule): number {
   if (rule.total !== undefined && rule.total.maxAgeMs < Infinity) return rule.total.maxAgeMs;
   return rule.total !== undefined || findJoined(rule).length > 0 || rule.facts.names.includes('latest') ? dayMs : 0;
@@ -214,7 +222,10 @@ function isStored(pattern: TopicPattern): boolean {
   return findKinds(pattern).length > 0;
 }
 
-/** The patterns whose events the history has. Throws `invalid-options` if the first rule would get none. */
+/**
+ * Returns the patterns of the rules for which the history has events. Throws `invalid-options` if the first rule would
+ * get none.
+ */
 function selectPatterns(rules: readonly CompiledRule[], note: (text: string) => void): readonly TopicPattern[] {
   const [edited = [], stored = []] = rules.map((rule) => parse((rule.total ?? rule).from));
   if (!edited.some(isStored)) {

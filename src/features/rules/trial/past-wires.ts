@@ -6,10 +6,10 @@ import { defineWire } from '../../../host/operations/wire.js';
 import { rulesService } from '../cluster/service-name.js';
 import type { PastRequest, PastResult } from './past-answers.js';
 
-/** Proxies usually wait a minute for an answer. */
+/** Default deadline of a run. It is below the one minute that proxies typically wait for a response. */
 export const usualDeadlineMs = 50_000;
 
-/** What a caller waits longer than the run, which still answers after its deadline. */
+/** Extra time that a caller waits, because a run still responds after its deadline. */
 const answerMs = 10_000;
 
 /** Runs a rule over the history, and sends nothing. */
@@ -18,10 +18,10 @@ export const tryPastWire = {
   findAble,
 };
 
-/** The same, and stores the readings that the rule publishes. */
+/** Runs a rule over the history, and stores the readings that the rule publishes. */
 export const fillWire = { ...defineWire(rulesService, 'fill', call<PastRequest, PastResult>()), findAble };
 
-/** The options of the call for a run. */
+/** Returns the call options for a run. */
 export function toTimeout({ deadlineMs = usualDeadlineMs }: Pick<PastRequest, 'deadlineMs'>): { timeoutMs: number } {
   return { timeoutMs: deadlineMs + answerMs };
 }

@@ -22,25 +22,30 @@ export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
   readonly host: Pick<RuleHost, 'codec' | 'openTable'>;
   readonly events: readonly TrialEvent[];
   readonly devices?: ReadonlyMap<string, TrialDevice>;
-  /** The time at which it begins, unless an event has a time. */
+  /** Start time of the run, unless an event has a time. */
   readonly nowMs: number;
   readonly cancel: Pick<CancelToken, 'cancelled'>;
   readonly onActivity: (activity: RuleActivity) => void;
   /** Called between the slices in which the rules are compiled. */
   readonly pause?: () => Promise<void>;
-  /** Gets the names of the rules, before they open a table. */
+  /** Called with the names of the rules after compiling, before they open a table. */
   readonly onCompiled?: (names: readonly string[]) => void;
-  /** Gets the warnings about the rules, before they run. Without it the first one is the hint of its rule. */
+  /**
+   * Called with each warning about the rules, before they run. If undefined, a rule's first warning becomes its hint.
+   */
   readonly warn?: (doubt: string) => void;
 }
 
-/** `hasPlans`: more may happen if more time passes. `lacking`: the rules with `RuleStats.lacksFields`. */
+/**
+ * The outcome of a dry run. `hasPlans` is true if timers are pending, so that more could happen in a longer run.
+ * `lacking` lists the rules with `RuleStats.lacksFields`.
+ */
 export type TrialEnd = Pick<TrialResult, 'faults' | 'rules'> & {
   readonly hasPlans: boolean;
   readonly lacking: readonly string[];
 };
 
-/** Runs rules on their own bus and clock. Nothing leaves the dry run. */
+/** Runs rules on a private bus and a simulated clock. Their actions are recorded and have no outside effect. */
 export function runTrial(setup: TrialSetup): Promise<TrialEnd> {
   return new RuleTrial(setup).run();
 }
@@ -49,10 +54,11 @@ class RuleTrial {
   readonly #setup: TrialSetup;
   readonly #clock: TrialClock;
   readonly #bus: ReturnType<typeof createLocalBus>;
-  /** Some topics of the events, for hints. */
+  /** Up to 1000 topics of the input events, used for hints. */
   readonly #topics = new Set<string>();
-  /** Only if a rule reads its device. */
+  /** Attributes of the simulated devices. Created only if a rule reads them. */
   #facts: TrialFacts | undefined;
+  /** True while an input event is being published, so that it is not recorded as an output. */
   #isFeeding = false;
   #isEnded = false;
   readonly #record: RecordOutput = (action, target, value) =>
@@ -146,7 +152,7 @@ class RuleTrial {
   #summarize(runner: RuleRunner): TrialResult['rules'] {
     const rules = runner.compiled();
     return runner.stats().map((stats, index) => {
-      // Nobody subscribes in a dry run.
+      // A dry run has no subscribers, so `unheard` would be misleading.
       const counters = { ...stats.counters, unheard: 0 };
       const found =
         this.#topics.size === 0
@@ -163,7 +169,10 @@ class RuleTrial {
     });
   }
 
-  /** A misspelled field in `clear` shows in no counter, because `raise` still has a result. */
+  /**
+   * Returns a hint if an alarm is still active because no event has a field that `clear` reads. No counter shows such a
+   * misspelled field, because `raise` still has a result.
+   */
   #explainActive(alarm: AlarmPlan | undefined): string | undefined {
     const fields = this.#setup.events.flatMap(({ topic, value, headers = {} }) =>
       topic === undefined ? [] : alarm?.findMissingForClear?.({ topic, value, headers, source: '', captures: {} }),

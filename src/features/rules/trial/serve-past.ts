@@ -34,7 +34,7 @@ import { withoutEffects } from './trial-services.js';
 import { findArrivalWarning, listArrivalProducts } from '../check/arrival-time.js';
 import { listTimedProducts } from '../check/product-fit.js';
 
-/** What a run takes from the service of rules. */
+/** The parts of the rules service that a run over the history uses. */
 export interface PastService {
   readonly node: HostNode;
   readonly served: ServedRules;
@@ -44,23 +44,23 @@ export interface PastService {
   ) => Promise<CompileResult>;
   readonly cancel: CancelToken;
   readonly fills: boolean;
-  /** Rejects with `not-found`. */
+  /** Fetches the info of a running rule. Rejects with `not-found`. */
   readonly readInfo: (name: string) => Promise<RuleInfo>;
 }
 
 const requestFields = fields({ ...pastInputs, scope: list(text()), tenant: text(), here: boolean() });
-/** Together they take less than a sixth of the heap. */
+/** Maximum concurrent runs on a node. Together they take less than a sixth of the heap. */
 const runsMax = 3;
 const runBytesMax = 96 * 2 ** 20;
-/** The tenants that have a run, by their node. */
+/** The tenant of each active run, by node. `undefined` stands for the operator. */
 const running = new WeakMap<HostNode, (string | undefined)[]>();
 
-/** Answers `tryHistory` and `fill`. Rejects with `overloaded` while the node has too many runs. */
+/** Handles `tryHistory` and `fill`. Rejects with `overloaded` while the node has too many runs. */
 export async function servePast(service: PastService, given: PastRequest): Promise<PastResult> {
   const { node } = service;
   const request = read(requestFields, given, { of: 'a run over the history' });
   const owners = running.get(node) ?? [];
-  // One place is always left for the operator.
+  // A tenant may have one run, and never gets the last slot, which is reserved for the operator.
   if (
     request.tenant === undefined
       ? owners.length >= runsMax
@@ -77,6 +77,10 @@ export async function servePast(service: PastService, given: PastRequest): Promi
   }
 }
 
+/**
+ * One request: compiles the edited and the stored rule, and either runs them here or forwards the request to a node
+ * that runs the stored rule.
+ */
 class PastCall {
   readonly #service: PastService;
   readonly #request: PastRequest;
@@ -110,7 +114,7 @@ class PastCall {
       if (readField(error, 'code') === 'not-found') return undefined;
       throw error;
     });
-    // Only a node that runs the rule has its tables.
+    // Only a node that runs the rule has its tables, so forward the request to such a node.
     const able = nodesOf(node.rpc, rulesService, tryPastWire.name).filter((one) => info?.nodes.includes(one));
     if (here !== true && able[0] !== undefined && !able.includes(node.name)) {
       const options = { node: able[0], cancel: this.#service.cancel, ...toTimeout(this.#request) };
@@ -133,7 +137,7 @@ class PastCall {
     if (stored?.kind === 'faulty') this.#notes.push('the stored rule cannot run here, so nothing is compared');
     const [storedRule] = stored?.kind === 'rules' ? stored.rules : [];
     if (rule.total !== undefined && (devices !== undefined || scope?.every((one) => toOwnName(one) !== '*') === true)) {
-      // Such totals would replace those of all devices.
+      // Totals over some of the devices would replace the stored totals over all devices.
       if (this.#service.fills) throw new ClusterError('invalid-options', 'a total needs all devices to fill the past');
       this.#notes.push('the totals have only the chosen devices, or those of your account');
     }
@@ -175,7 +179,7 @@ class PastCall {
       );
     }
     if (this.#service.fills && rule.total?.maxAgeMs === Infinity) {
-      // The running rule counts a silent device for ever, and its right totals would be replaced.
+      // The running rule counts a silent device forever. The replay cannot, and would overwrite correct totals.
       throw new ClusterError(
         'invalid-options',
         'a total needs maxAge to fill the past, because the run cannot know older values',
@@ -184,7 +188,10 @@ class PastCall {
     return rule;
   }
 
-  /** The work for one event cannot pause in a run, so it has a hard limit. */
+  /**
+   * Compiles the edited or the stored rule. Expressions get a hard step limit, because a run cannot yield while it
+   * processes one event.
+   */
   #compile(given: string, isEdited: boolean): Promise<CompileResult> {
     const { node, served, withSources } = this.#service;
     return withSources(given, async (sources) => {
@@ -238,7 +245,10 @@ class PastCall {
 
 const passing: RuleNode = { kind: 'filter', handle: (message, output) => output(message) };
 
-/** The filters of a program may do anything, and must not do it for each stored report. */
+/**
+ * Replaces a filter step with one that passes every message. A program's own filter may have side effects, which must
+ * not run for each stored report.
+ */
 function toPassing(step: RuleStep): RuleStep {
   if (step.role !== 'filter') return step;
   return {
@@ -249,7 +259,7 @@ function toPassing(step: RuleStep): RuleStep {
   };
 }
 
-/** The operator names the tenant of a rule in its document. */
+/** Returns the `tenant` field of the rule's document, with which the operator assigns a rule to a tenant. */
 function findNamedTenant(source: string, name: string | undefined): string | undefined {
   const fieldsOf = Array.from(
     parseYaml(source),

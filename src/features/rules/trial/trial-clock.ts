@@ -8,7 +8,10 @@ import {
   type WallMs,
 } from '../../../base/clock.js';
 
-/** A clock that jumps from timer to timer. A rule has one timer for all its keys, so a sorted list is enough. */
+/**
+ * Simulated clock of a dry run, which jumps from timer to timer. A rule has one timer for all its keys, so a sorted
+ * list is enough.
+ */
 export class TrialClock implements Clock {
   readonly #timers: { readonly at: number; readonly fire: () => void }[] = [];
   readonly #startMs: number;
@@ -38,12 +41,12 @@ export class TrialClock implements Clock {
     this.setTimer(this.now(), run);
   }
 
-  /** True if something is planned for a second from now or later. */
+  /** True if a timer is due in one second or later. */
   get hasPlans(): boolean {
     return this.#timers.some(({ at }) => at >= this.#now + 1000);
   }
 
-  /** Sets the time, for a caller that has no timers. The time never goes back. */
+  /** Advances the time without firing timers, for a caller that sets none. The time never goes back. */
   jumpTo(wallMs: number): void {
     this.#now = Math.max(this.#now, wallMs - this.#startMs);
   }

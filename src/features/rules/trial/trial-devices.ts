@@ -16,7 +16,7 @@ import type { DeviceFeed } from '../state/rule-host.js';
 const devicesMax = 1000;
 const cacheBytesMax = 16 * 2 ** 20;
 
-/** Checks the devices of a request or of flags. Throws `invalid-options` or `invalid-value`. */
+/** Validates the simulated devices from a request or from flags. Throws `invalid-options` or `invalid-value`. */
 export function readTrialDevices(given: unknown = {}): ReadonlyMap<string, TrialDevice> {
   const example = '{"boiler/b1": {"settings": {"limit": 90}}}';
   if (!hasFields(given) || Object.keys(given).length > devicesMax) {
@@ -25,13 +25,13 @@ export function readTrialDevices(given: unknown = {}): ReadonlyMap<string, Trial
   return new Map(Object.entries(given).map(([name, device]) => [toName(name), readDevice(name, device)]));
 }
 
-/** The directory of a dry run. */
+/** The device attributes that the rules of a dry run read. */
 export interface TrialFacts extends FactsLease {
-  /** Keeps the values of a report, also before a rule asks for its device. */
+  /** Records the values of a report, even if no rule has requested its device yet. */
   onEvent(topic: string, value: unknown): void;
 }
 
-/** It has only the given devices. A dry run never reads the real directory. */
+/** Creates a source of attributes that knows only the given devices. A dry run never reads the real directory. */
 export function createTrialFacts(
   clock: Clock,
   devices: ReadonlyMap<string, TrialDevice> = new Map(),
@@ -59,7 +59,7 @@ export function createTrialFacts(
   return { cache, onEvent, ready: async () => undefined, close: () => undefined };
 }
 
-/** The same devices for a total. Their latest values are from `startMs`. */
+/** Creates a feed of the given devices for totals. Their latest values have the time `startMs`. */
 export function createTrialFeed(startMs: number, devices: ReadonlyMap<string, TrialDevice> = new Map()): DeviceFeed {
   return {
     follow: () => ({ ready: Promise.resolve(), stop: () => undefined }),

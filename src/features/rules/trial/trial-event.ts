@@ -3,10 +3,13 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { normalizeTopic } from '../../../base/topic.js';
 import type { TrialEvent } from '../rule-view.js';
 
-/** The year 9999. */
+/** The end of the year 9999. */
 const timeMsMax = 253_402_300_799_000;
 
-/** Checks an event from a file or a request. The value `{ base64 }` stands for bytes. Throws `invalid-options` or `invalid-topic`. */
+/**
+ * Validates an event from a file or a request. The value `{ base64 }` stands for bytes. Throws `invalid-options` or
+ * `invalid-topic`.
+ */
 export function readTrialEvent(given: unknown): TrialEvent {
   const [atMs, topic, value, headers, request] = ['atMs', 'topic', 'value', 'headers', 'request'].map((name) =>
     name === 'value' ? readField(given, name) : (readField(given, name) ?? undefined),
