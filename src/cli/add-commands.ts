@@ -28,7 +28,7 @@ export const commonFlags = {
   json,
 };
 
-/** All commands that are declared, with the words before them. */
+/** Loads all declared commands and their groups. */
 export async function loadCommands(): Promise<readonly (Command | CommandGroup)[]> {
   const entries: readonly Entry[] = [...(await loadOperations()), ...ownCommands];
   return entries.flatMap((entry) =>

@@ -11,11 +11,11 @@ export interface SharedData {
   counter(name: string): SharedCounter;
   set(name: string): SharedSet;
   queue<Value = unknown>(name: string): SharedQueue<Value>;
-  /** Lets this node keep shared data from now on. The first call of a collection does that too. */
+  /** Lets this node store shared data from now on. The first call to a collection does the same. */
   join(): Promise<void>;
 }
 
-/** What maps, counters, sets and queues have in common. */
+/** The methods that maps, counters, sets and queues have in common. */
 export interface SharedCollection {
   /** Deletes everything, in steps of 2,000 entries. */
   clear(): Promise<void>;
@@ -44,7 +44,7 @@ export interface SharedItemChange<Value> {
   readonly value: Value;
 }
 
-/** Values by key. After a partition the newest value of each key stays. */
+/** Values by key. After a partition heals, the newest value of each key wins. */
 export interface SharedMap<Value = unknown> extends SharedCollection {
   get(key: string): Promise<Value | undefined>;
   set(key: string, value: Value, options?: SharedWriteOptions): Promise<void>;
@@ -54,40 +54,40 @@ export interface SharedMap<Value = unknown> extends SharedCollection {
   delete(key: string): Promise<boolean>;
   size(): Promise<number>;
   entries(): Promise<Map<string, Value>>;
-  /** Loads a copy that follows the map, for reads without a call. */
+  /** Loads a local copy that follows the map, for reads without a remote call. */
   local(): Promise<LocalMap<Value>>;
-  /** A `set` for each entry first, then each change. */
+  /** Emits a `set` for each existing entry, and then each change. */
   readonly changes$: Observable<SharedMapChange<Value>>;
 }
 
-/** A copy of a map on this node. A change arrives shortly after it is confirmed, also one of this node. */
+/** A copy of a map on this node. A change arrives shortly after it is confirmed, even if this node made it. */
 export interface LocalMap<Value = unknown> {
-  /** All readers get the same object: do not change it. */
+  /** Returns the value of a key. All readers get the same object, so do not modify it. */
   get(key: string): Value | undefined;
-  /** The time since the owner last answered. About a second at most while all is well. */
+  /** The time since the owner last responded. Normally at most about a second. */
   readonly ageMs: number;
   /** Stops following the map. */
   close(): void;
 }
 
-/** An integer that begins at 0. After a partition the changes of both sides count. */
+/** An integer that starts at 0. After a partition heals, the changes of both sides count. */
 export interface SharedCounter extends SharedCollection {
   /** Adds an integer, 1 by default. Resolves with the new value. */
   add(amount?: number): Promise<number>;
   get(): Promise<number>;
-  /** The value first, then each new one. Values that follow each other quickly may be skipped. */
+  /** Emits the current value, and then each new one. Values in quick succession may be skipped. */
   readonly value$: Observable<number>;
 }
 
-/** Texts, each at most once. After a partition the members of both sides stay. */
+/** A set of strings. After a partition heals, it has the members of both sides. */
 export interface SharedSet extends SharedCollection {
-  /** Resolves with `false` if it was a member already. Its time to live is replaced then too. */
+  /** Resolves with `false` if it was already a member. Its time to live is replaced in that case too. */
   add(member: string, options?: SharedWriteOptions): Promise<boolean>;
   has(member: string): Promise<boolean>;
   delete(member: string): Promise<boolean>;
   size(): Promise<number>;
   values(): Promise<string[]>;
-  /** An `add` for each member first, then each change. */
+  /** Emits an `add` for each existing member, and then each change. */
   readonly changes$: Observable<SharedItemChange<string>>;
 }
 
@@ -97,16 +97,16 @@ export interface SharedTakeOptions {
   readonly wait?: Duration;
   /** `wait` in milliseconds. */
   readonly waitMs?: number;
-  /** Ends the wait with `cancelled`. An item that is on its way is still returned. */
+  /** Ends the wait with `cancelled`. An item that is already in transit is still returned. */
   readonly signal?: AbortSignal;
 }
 
-/** First in, first out. After a partition the items of both sides stay. */
+/** A first-in, first-out queue. After a partition heals, it has the items of both sides. */
 export interface SharedQueue<Value = unknown> extends SharedCollection {
   push(value: Value): Promise<void>;
-  /** Removes the oldest item and resolves with it; with `undefined` if there is none. */
+  /** Removes the oldest item and resolves with it, or with `undefined` if there is none. */
   take(options?: SharedTakeOptions): Promise<Value | undefined>;
   size(): Promise<number>;
-  /** An `add` for each item first, then each change. */
+  /** Emits an `add` for each existing item, and then each change. */
   readonly changes$: Observable<SharedItemChange<Value>>;
 }

@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { Collection, RecordWrite } from './collection.js';
 import { deletesMax, type SharedRequest, sumOf } from './shared-wire.js';
 
-/** The answer is JSON, or empty for no value. */
+/** Result of an operation. `answer` is JSON, or empty if there is no value. `writes` are the changes to store. */
 export interface Outcome {
   readonly answer: string;
   readonly writes?: readonly RecordWrite[];
@@ -11,7 +11,7 @@ export interface Outcome {
 type Name = Exclude<SharedRequest['operation'], 'follow' | 'await-item' | 'is-partial'>;
 type Operation = (collection: Collection, request: Required<SharedRequest>, nowMs: number) => Outcome;
 
-/** The calls that need only their collection. */
+/** The operations that need nothing but their collection. `OwnedSlot` handles the others. */
 export const operations: Readonly<Record<Name, Operation>> = {
   get: (collection, { key }, nowMs) => ({ answer: collection.read(key, nowMs) }),
   size: ({ entries }) => ({ answer: String(entries.size) }),
@@ -31,7 +31,8 @@ export const operations: Readonly<Record<Name, Operation>> = {
     const entry = collection.nextOldest();
     return entry === undefined ? { answer: '' } : { answer: entry.value, writes: [collection.delete(entry.key)] };
   },
-  // Each owner adds to an entry of its own, so the sides of a partition never change the same one.
+  // A counter is the sum of its entries. Each owner adds only to the entry of its own `loadId`, so the sides of a
+  // partition never change the same entry.
   add: (collection, { value }, nowMs) => {
     const { loadId, entries } = collection;
     const amount = Number(value);

@@ -15,7 +15,7 @@ const writeNames = new Set(['ttl', 'ttlMs']);
 /** About 300 years. */
 const ttlMsMax = 1e13;
 
-/** Checks the calls of a program to one collection. The client is loaded by the first call. */
+/** Validates a program's calls to one collection, and passes them to the client, which is loaded on the first call. */
 export class CollectionHandle {
   readonly id: string;
   readonly client: () => Promise<SharedClient>;
@@ -41,7 +41,7 @@ export class CollectionHandle {
     return this.call(request);
   }
 
-  /** Resolves with `true` if the key had no value. */
+  /** Sets a key. Resolves with `true` if the key had no value. */
   async write(
     operation: 'set' | 'set-if-absent',
     key: string,
@@ -82,7 +82,7 @@ export class CollectionHandle {
   }
 }
 
-/** Throws `invalid-value` and `too-large`. */
+/** Encodes a value as JSON. Throws `invalid-value` or `too-large`. */
 export function valueToText(value: unknown): string {
   return checkJson('a shared value', value, valueBytesMax);
 }

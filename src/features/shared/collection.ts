@@ -5,21 +5,21 @@ import { type Cursor, type EntryChange, isExpired, type Page } from './shared-wi
 
 const logSizeMax = 4_000_000;
 
-/** An entry on its owner. */
+/** An entry as its owner holds it. */
 interface Entry extends EntryChange {
-  /** The sequence of the change that added the key. */
+  /** Sequence number of the change that added the key. */
   readonly position: number;
 }
 
-/** About the memory that an entry takes. */
+/** Estimates the memory that an entry takes. */
 function sizeOf({ key, value }: EntryChange): number {
   return key.length + value.length + 64;
 }
 
-/** The newest changes of a collection, for its followers. */
+/** The most recent changes of a collection, for its followers. When it is full, the oldest quarter is dropped. */
 class ChangeLog {
   readonly #changes: Entry[] = [];
-  /** The sequence before the first change in the log. */
+  /** Sequence number that precedes the first change in the log. */
   #start: number;
   #size = 0;
 
@@ -37,7 +37,7 @@ class ChangeLog {
     }
   }
 
-  /** `undefined` if these changes are no longer known. */
+  /** Returns the changes after a sequence number, or `undefined` if some of them were dropped. */
   findAfter(sequence: number): Entry[] | undefined {
     return sequence < this.#start ? undefined : this.#changes.slice(sequence - this.#start);
   }
@@ -46,22 +46,35 @@ class ChangeLog {
 const collectionSizeMax = 64_000_000;
 const pageSizeMax = 1_000_000;
 
-/** What placement must store. */
+/** A write that placement must store. */
 export type RecordWrite = RecordChange & { readonly key: string };
 
-/** A map, counter, set or queue in the memory of its owner. Each change returns the write that stores it. */
+/**
+ * A map, counter, set or queue in the memory of its owner. All four are maps from keys to JSON strings, in which the
+ * empty string means no value. Each change is applied immediately, and returns the write that stores it.
+ *
+ * Followers poll with `page`. They get the logged changes after their cursor, or a paged snapshot if the log no longer
+ * has them or the cursor is from another load of the collection.
+ */
 export class Collection {
   readonly id: string;
   readonly loadId: string;
   readonly expiries: Expiries = new Expiries();
-  /** In the order of their positions. */
+  /** The entries, in the order of their positions. */
   readonly #entries = new Map<string, Entry>();
-  /** Kept between calls, because a new iterator walks over all deleted places. */
+  /**
+   * Iterator at the oldest entry. It is reused across calls, because a new iterator would walk over all deleted slots
+   * of the `Map`.
+   */
   #head: Iterator<Entry, undefined> | undefined;
+  /** Exists only while the collection has followers. */
   #log: ChangeLog | undefined;
+  /** Number of changes since this load of the collection. */
   #sequence = 0;
+  /** Timestamp of the latest record. Each write gets a higher one. */
   #writtenAtUs = 0;
   #size = 0;
+  /** Returns an error if the state store has no space for more data. */
   readonly #findRoomFault: (() => Error | undefined) | undefined;
 
   constructor(id: string, loadId: string, findRoomFault?: () => Error | undefined) {
@@ -74,19 +87,19 @@ export class Collection {
     return this.#entries;
   }
 
-  /** Empty if the key has no value. */
+  /** Returns the value, or the empty string if the key has none or has expired. */
   read(key: string, nowMs: number): string {
     const entry = this.#entries.get(key);
     return entry === undefined || isExpired(entry, nowMs) ? '' : entry.value;
   }
 
-  /** Adds a stored record. The oldest must come first. */
+  /** Adds a stored record. Records must be restored oldest first. */
   restore(key: string, { writtenAtUs, value, expiresAtMs }: SharedRecord): void {
     this.#writtenAtUs = writtenAtUs;
     this.#apply(key, value, expiresAtMs);
   }
 
-  /** Throws `overloaded` if the collection is full, and `disk-full` if a state store is. */
+  /** Sets a key. Throws `overloaded` if the collection is full, and `disk-full` if a state store is full. */
   set(key: string, value: string, ttlMs: number, nowMs: number): RecordWrite {
     const grows = value.length > (this.#entries.get(key)?.value.length ?? 0);
     const fault = grows ? this.#findRoomFault?.() : undefined;
@@ -106,14 +119,14 @@ export class Collection {
     return { key: `${this.id}/${key}`, value: undefined };
   }
 
-  /** The oldest entry. The caller must delete it. */
+  /** Returns the oldest entry. The caller must delete it, because the iterator has moved past it. */
   nextOldest(): EntryChange | undefined {
     if (this.#entries.size === 0) return undefined;
     this.#head ??= this.#entries.values();
     return this.#head.next().value;
   }
 
-  /** What a follower lacks. From now on changes are logged. */
+  /** Returns the next page that a follower is missing. The first call starts the change log. */
   page({ loadId, sequence, snapshotAt }: Cursor): Page {
     this.#log ??= new ChangeLog(this.#sequence);
     const changes = loadId === this.loadId ? this.#log.findAfter(sequence) : undefined;
@@ -161,7 +174,7 @@ export class Collection {
   }
 }
 
-/** Keys by the second in which they expire. The time 0 means never. */
+/** Keys grouped by the second in which they expire. An expiry time of 0 means never. */
 class Expiries {
   readonly #seconds = new Map<number, Set<string>>();
   /** No key expires before this second. */
@@ -171,7 +184,7 @@ class Expiries {
     return this.#seconds.size === 0;
   }
 
-  /** Looks at each second that has a key, so it is only for simulations. */
+  /** Returns the time of the next expiry. It scans every second that has a key, so use it only in simulations. */
   findNextMs(): number {
     return [...this.#seconds.keys()].reduce((first, second) => Math.min(first, second), Infinity) * 1000;
   }
@@ -189,7 +202,7 @@ class Expiries {
     if (keys?.delete(key) === true && keys.size === 0) this.#seconds.delete(second);
   }
 
-  /** The keys whose second is over. The caller deletes each key that it takes. */
+  /** Yields the keys that have expired. The caller must delete each key that it takes. */
   *due(nowMs: number): Iterable<string> {
     // The limit keeps a call short after a jump of the clock.
     for (let steps = 0; this.#first * 1000 <= nowMs && steps < 100_000; steps += 1) {

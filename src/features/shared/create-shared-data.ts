@@ -5,10 +5,13 @@ import { CollectionHandle, valueToText } from './collection-handle.js';
 import type { SharedClient } from './shared-client.js';
 import { type EntryChange, isExpired, sumOf } from './shared-wire.js';
 
-/** The names of changes in sets and queues. */
+/** Maps the change types of a map to those of sets and queues. */
 const itemTypes = { set: 'add', delete: 'delete' } as const;
 
-/** `start` is called by the first call of a collection, so other programs do not load the client and placement. */
+/**
+ * Creates the public API. `start` runs on the first call to a collection, so that a program without shared data loads
+ * neither the client nor placement.
+ */
 export function createSharedData(start: () => Promise<SharedClient>): SharedData {
   let starting: Promise<SharedClient> | undefined;
   const client = (): Promise<SharedClient> => (starting ??= start());
@@ -108,7 +111,7 @@ function createQueue<Value>(handle: CollectionHandle): SharedQueue<Value> {
     push: async (item) => {
       const value = valueToText(item);
       const client = await handle.client();
-      // The caller chooses the key, so a push that reaches both sides of a partition is one item afterwards.
+      // The caller chooses the key, so a push that reaches both sides of a partition merges into one item.
       await client.call(handle.id, { operation: 'set', key: client.createId(), value });
     },
     take: async (options = {}) => {

@@ -22,9 +22,9 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
         host.environment.logger[level]('this node keeps no replicas of shared data', { error });
       });
     };
-    // A successor has data that its own program never asks for.
+    // A node that took over data from a leaving node has it on disk, even if its own program never uses it.
     const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
-    // With `copies` a change needs other replicas, also where only one node uses shared data.
+    // With replication (`copies`), a write needs replicas on other nodes, even if only one node uses shared data.
     if (isStored || copiesOf(host) !== undefined) join();
     else new RoleSuccession(host.clusterParts.placementTable, roleName).offer(join);
   },

@@ -9,17 +9,17 @@ import { deleteSome, operations, type Outcome } from './changes.js';
 import { findRecord, type SharedRecord } from './shared-record.js';
 import { type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
 
-/** A collection keeps its log this long after the last call of a follower. */
+/** Time after the last poll of a follower or consumer at which a collection drops its change log. */
 const idleMs = 10_000;
 
-/** What an owner needs. */
 export interface OwnerDeps {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Returns a text that is unique in the cluster, for ever. */
+  /** Returns an id that is unique in the cluster and never reused. */
   readonly createId: () => string;
 }
 
+/** The long polls on one collection: `follow` calls of followers, and `await-item` calls of queue consumers. */
 interface Watchers {
   readonly followers: HeldCalls;
   readonly consumers: HeldCalls;
@@ -33,6 +33,7 @@ export class OwnedSlot {
   readonly #findRoomFault: () => Error | undefined;
   readonly #collections = new Map<string, Collection>();
   readonly #watched = new Map<Collection, Watchers>();
+  /** Collections that have entries with a time to live. */
   readonly #expiring = new Set<Collection>();
 
   constructor(role: PlacedRole, slot: number, deps: OwnerDeps) {
@@ -53,7 +54,7 @@ export class OwnedSlot {
     for (const collection of this.#collections.values()) this.#tidy(collection);
   }
 
-  /** True if `sweep` and `wakeAll` have nothing to look at. */
+  /** True if `sweep` and `wakeAll` have nothing to do. */
   get isIdle(): boolean {
     return this.#watched.size === 0 && this.#expiring.size === 0;
   }
@@ -78,7 +79,7 @@ export class OwnedSlot {
     return { answer: textToBytes(answer), others: writes };
   }
 
-  /** Forgets watchers that have gone, and deletes some expired entries. */
+  /** Drops idle watchers, and deletes a batch of expired entries. Returns the writes to store. */
   sweep(): readonly RecordWrite[] {
     const { clock } = this.#deps;
     for (const [collection, { calledAt }] of this.#watched) {
@@ -99,7 +100,7 @@ export class OwnedSlot {
     return writes;
   }
 
-  /** Answers all held calls: a handover waits for them. */
+  /** Completes all long polls, because a handover waits for them. */
   wakeAll(): void {
     for (const { followers, consumers } of this.#watched.values()) {
       followers.wakeAll();
@@ -115,7 +116,7 @@ export class OwnedSlot {
     return { answer: pageToBytes(collection.page(cursor)) };
   }
 
-  /** It takes nothing, because the caller may be gone when an item comes. */
+  /** Waits until the queue has an item. It does not take the item, because the caller may be gone by then. */
   async #awaitItem(collection: Collection, waitMs: number): Promise<CallResult> {
     const { consumers } = this.#watch(collection);
     if (collection.entries.size === 0) await consumers.hold(this.#deps.clock, Math.min(waitMs, pollMs));
@@ -139,6 +140,7 @@ export class OwnedSlot {
     return collection;
   }
 
+  /** Updates `#expiring`, and forgets a collection that is empty and not watched. */
   #tidy(collection: Collection): void {
     if (collection.expiries.isEmpty) this.#expiring.delete(collection);
     else this.#expiring.add(collection);
@@ -146,17 +148,17 @@ export class OwnedSlot {
   }
 }
 
-/** Calls whose answer waits for a change, in the order of their arrival. */
+/** Long polls that wait for a change, in order of arrival. */
 class HeldCalls {
   readonly #waiting = new Set<() => void>();
 
-  /** Resolves when it is woken, or after the time. */
+  /** Resolves when it is woken, or after `durationMs`. */
   hold(clock: Clock, durationMs: number): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         cancel();
         this.#waiting.delete(wake);
-        // One answer then has all changes of the turn.
+        // Resolve after this turn, so that one response carries all its changes.
         clock.afterTurn(resolve);
       };
       const cancel = clock.setTimer(after(clock.now(), durationMs), wake);

@@ -1,19 +1,23 @@
 import { type Cursor, type EntryChange, noCursor, type Page } from './shared-wire.js';
 
-/** A change that a program can see. `delete` has the last value. */
+/** A change that is visible to a program. A `delete` carries the last value. */
 export interface ReplicaChange {
   readonly type: 'set' | 'delete';
   readonly key: string;
   readonly value: string;
 }
 
-/** The entries of a collection on a node that follows it. A new snapshot is reported as the difference to the old entries. */
+/**
+ * The entries of a collection on a node that follows it. A new snapshot is reported as its difference from the old
+ * entries.
+ */
 export class Replica {
   readonly entries: Map<string, EntryChange> = new Map();
   cursor: Cursor = noCursor;
+  /** The snapshot that is being received, until its last page has arrived. */
   #snapshot: Map<string, EntryChange> | undefined;
 
-  /** Returns `undefined` while a snapshot is incomplete. */
+  /** Applies a page and returns the visible changes, or `undefined` while a snapshot is incomplete. */
   apply({ beginsSnapshot, changes, cursor }: Page): readonly ReplicaChange[] | undefined {
     this.cursor = cursor;
     if (beginsSnapshot) this.#snapshot = new Map();

@@ -19,7 +19,6 @@ const takeNames = new Set(['wait', 'waitMs', 'signal']);
 const retryMs = 250;
 const snapshotMsMax = 60_000;
 
-/** What shared data takes from its node. */
 export interface SharedDeps {
   readonly placement: Placement;
   readonly clock: Clock;
@@ -29,11 +28,11 @@ export interface SharedDeps {
   readonly isStrict?: boolean;
   /** Resolves when placement can hand the collections over, or when no node will take them. */
   readonly findSuccessor: () => Promise<void>;
-  /** No node has taken these entries. */
+  /** Called with the number of entries that no other node has taken over when this node leaves. */
   readonly abandoned: (entries: number) => void;
 }
 
-/** The shared data of one node: it calls the owners of collections, and is an owner itself. */
+/** The shared data of one node. It sends calls to the owners of collections, and runs this node's own `SharedOwner`. */
 export class SharedClient {
   readonly clock: Clock;
   readonly #deps: SharedDeps;
@@ -59,14 +58,14 @@ export class SharedClient {
     return `${this.#idPrefix}.${this.#ids.toString(36)}`;
   }
 
-  /** Calls of this node reach a collection in their order. */
+  /** Calls the owner of a collection. The calls of this node reach a collection in order. */
   async call(id: string, request: SharedRequest): Promise<string> {
     const body = requestToBytes(request);
     return bytesToText(await this.#deps.placement.call({ role: roleName, key: id, body, repeat: true, ordered: true }));
   }
 
   async clear(id: string): Promise<void> {
-    // The number of steps is fixed at the beginning, so writers cannot keep it going.
+    // `left` shrinks in every step, so concurrent writers cannot make the loop endless.
     for (let left = Infinity; left > 0;) {
       left = Math.min(left - deletesMax, Number(await this.call(id, { operation: 'clear' })));
     }
@@ -83,7 +82,7 @@ export class SharedClient {
     abort?.start(() => cancel.cancel());
     try {
       while (!cancel.cancelled) {
-        // This call is never cancelled: its item would be lost.
+        // This call is never cancelled, because its item would be lost.
         const item = await this.call(id, { operation: 'take' });
         const durationMs = Math.min(pollMs, Math.ceil(endAt - this.clock.now()));
         if (item !== '' || durationMs <= 0) return item;
@@ -96,9 +95,9 @@ export class SharedClient {
     }
   }
 
-  /** All entries, as they were at one moment. */
+  /** Loads a consistent snapshot of all entries. */
   async load(id: string): Promise<Replica> {
-    // Earlier calls of this node come first.
+    // This ordered call is a barrier: earlier calls of this node complete before the snapshot is read.
     await this.call(id, { operation: 'size' });
     const replica = new Replica();
     const endAt = after(this.clock.now(), snapshotMsMax);
@@ -110,7 +109,10 @@ export class SharedClient {
     return replica;
   }
 
-  /** Calls the listener after each answer of the owner, until `cancel` or the stop of the node. */
+  /**
+   * Polls the owner for changes and calls the listener after each response, until `cancel` is cancelled or the node
+   * stops.
+   */
   async follow(
     id: string,
     cancel: CancelSource,
@@ -149,5 +151,5 @@ export class SharedClient {
   }
 }
 
-/** Gets the changes of one answer, and the entries after them. */
+/** Receives the changes of one response, and the replica with those changes applied. */
 export type FollowListener = (changes: readonly ReplicaChange[], replica: Replica) => void;

@@ -8,7 +8,10 @@ const slots = 64;
 const tickMs = 100;
 const restMs = 1000;
 
-/** Lets this node own collections. */
+/**
+ * The owner side of shared data. It joins the placement role, serves calls for the slots of this node, and deletes
+ * their expired entries.
+ */
 export class SharedOwner {
   readonly #deps: OwnerDeps;
   readonly #role: PlacedRole;
@@ -39,7 +42,10 @@ export class SharedOwner {
     this.#tick();
   }
 
-  /** Placement hands the slots over afterwards. The timer runs until then, because it answers held calls. */
+  /**
+   * Prepares the shutdown. Placement hands the slots over afterwards. The ticker runs until then, because it completes
+   * the long polls.
+   */
   stop(): void {
     this.#isStopping = true;
   }

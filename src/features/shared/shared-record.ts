@@ -7,13 +7,13 @@ const writer = new ByteWriter();
 
 /** One entry of a collection; see docs/reference/formats.md. */
 export interface SharedRecord {
-  /** Microseconds since 1970. It grows with each write of a collection, also if the clock goes back. */
+  /** Microseconds since 1970. It increases with each write to a collection, even if the clock goes back. */
   readonly writtenAtUs: number;
   readonly expiresAtMs: number;
   readonly value: string;
 }
 
-/** The stored form. */
+/** Encodes a record in its stored format. */
 export function recordToBytes({ writtenAtUs, expiresAtMs, value }: SharedRecord): Uint8Array {
   writer.reset();
   writer.u8(format);
@@ -23,7 +23,7 @@ export function recordToBytes({ writtenAtUs, expiresAtMs, value }: SharedRecord)
   return writer.view().slice();
 }
 
-/** `undefined` if the bytes are no record in a known format. */
+/** Decodes a record. Returns `undefined` if the bytes are not a record in a known format. */
 export function findRecord(bytes: Uint8Array): SharedRecord | undefined {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== format) return undefined;
@@ -31,7 +31,11 @@ export function findRecord(bytes: Uint8Array): SharedRecord | undefined {
   return reader.ok ? record : undefined;
 }
 
-/** Keeps the whole side that was written last. The order of the sides tells only whose owner began last. */
+/**
+ * Resolves a conflict after a partition: of the sides that are not partial, the one written last wins. The order of
+ * `sides` is not used, because it shows only whose owner started last. Calls `dropped` if a different value is
+ * discarded.
+ */
 export function mergeRecords(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
   const whole = sides.filter(({ isPartial }) => isPartial !== true);
   const [kept] = whole.toSorted((left, right) => writtenAtOf(right) - writtenAtOf(left));

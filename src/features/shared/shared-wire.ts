@@ -1,18 +1,18 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { ClusterError } from '../../base/errors.js';
 
-/** The role in placement. */
+/** Name of the placement role. */
 export const roleName = '$shared';
-/** The limit for a key or a member. */
+/** Maximum size of a key or set member. */
 export const keyBytesMax = 1024;
-/** The limit for a value as JSON. */
+/** Maximum size of a value as JSON. */
 export const valueBytesMax = 65_536;
-/** The longest time for which an owner holds back the answer to `follow` or `await-item`. */
+/** Maximum time for which an owner delays its response to `follow` or `await-item`. */
 export const pollMs = 1000;
-/** The most entries that one write deletes. */
+/** Maximum number of entries that one write deletes. */
 export const deletesMax = 2000;
 
-/** The place in this list is the code on the wire: add new ones at the end. */
+/** The index in this list is the operation's code on the wire, so add new operations at the end. */
 const operations = [
   'get',
   'set',
@@ -29,18 +29,18 @@ const operations = [
 
 /** How far a follower has read. */
 export interface Cursor {
-  /** Sequences count from the moment when an owner loaded the collection. This is the id of that load. */
+  /** Identifies one load of the collection by an owner. Sequence numbers restart with each load. */
   readonly loadId: string;
-  /** The last change that the follower knows. */
+  /** Sequence number of the last change that the follower has. */
   readonly sequence: number;
-  /** Within a snapshot: the position of the last entry that the follower has. Otherwise 0. */
+  /** During a snapshot, the position of the last entry that the follower has. Otherwise 0. */
   readonly snapshotAt: number;
 }
 
 /** The cursor of a follower that has nothing. */
 export const noCursor: Cursor = { loadId: '', sequence: 0, snapshotAt: 0 };
 
-/** A call to the owner of a collection. `follow` is answered with a page, the others with a text. */
+/** A call to the owner of a collection. The response to `follow` is a `Page`, and to the others a string. */
 export interface SharedRequest {
   readonly operation: (typeof operations)[number];
   readonly key?: string;
@@ -53,25 +53,24 @@ export interface SharedRequest {
 /** The new state of a key. */
 export interface EntryChange {
   readonly key: string;
-  /** JSON; empty if the key was deleted. */
+  /** The value as JSON, or empty if the key was deleted. */
   readonly value: string;
-  /** 0: never. */
+  /** Expiry time, or 0 for never. */
   readonly expiresAtMs: number;
 }
 
-/** Changes, or a part of a snapshot. */
+/** A batch of changes, or a part of a snapshot. */
 export interface Page {
   readonly beginsSnapshot: boolean;
   readonly cursor: Cursor;
   readonly changes: readonly EntryChange[];
 }
 
-/** Says whether the time to live of an entry is over. */
 export function isExpired({ expiresAtMs }: Pick<EntryChange, 'expiresAtMs'>, nowMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-/** The value of a counter. */
+/** Returns the value of a counter, which is the sum of the shares of all its owners. */
 export function sumOf(shares: ReadonlyMap<string, EntryChange>): number {
   let sum = 0;
   for (const { value } of shares.values()) sum += Number(value);
@@ -80,7 +79,6 @@ export function sumOf(shares: ReadonlyMap<string, EntryChange>): number {
 
 const requestWriter = new ByteWriter();
 
-/** The body of a call. */
 export function requestToBytes(request: SharedRequest): Uint8Array {
   requestWriter.reset();
   requestWriter.u8(operations.indexOf(request.operation));
@@ -91,7 +89,7 @@ export function requestToBytes(request: SharedRequest): Uint8Array {
   return requestWriter.view().slice();
 }
 
-/** Throws `incompatible`. */
+/** Decodes a request. Throws `incompatible` if it is unreadable. */
 export function bytesToRequest(bytes: Uint8Array): Required<SharedRequest> {
   const reader = new ByteReader(bytes);
   const operation = operations[reader.u8()];
@@ -103,7 +101,7 @@ export function bytesToRequest(bytes: Uint8Array): Required<SharedRequest> {
   return { operation, key, value, durationMs, cursor };
 }
 
-/** The answer to `follow`. */
+/** Encodes the response to `follow`. */
 export function pageToBytes({ beginsSnapshot, cursor, changes }: Page): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(Number(beginsSnapshot));
@@ -116,7 +114,7 @@ export function pageToBytes({ beginsSnapshot, cursor, changes }: Page): Uint8Arr
   return writer.view();
 }
 
-/** Throws `incompatible`. */
+/** Decodes the response to `follow`. Throws `incompatible` if it is unreadable. */
 export function bytesToPage(bytes: Uint8Array): Page {
   const reader = new ByteReader(bytes);
   const beginsSnapshot = reader.u8() === 1;

@@ -18,7 +18,7 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
     await new RoleSuccession(host.clusterParts.placementTable, roleName).ask(clock, ownsRecords);
   };
   const abandoned = (entries: number): void => {
-    // A strict role also closes while another node still has its replicas.
+    // A strict role also reports abandoned entries when another node still has their replicas.
     if (isStrict) return;
     if (!isStored) logger.warn(lostText, { entries });
     else if (host.clusterParts.placementTable.nodes().length > 0) logger.warn(storedText, { entries });

@@ -1,24 +1,24 @@
-/** One piece of work, as a worker gets it. */
+/** A task as a worker receives it. */
 export interface WorkTask {
-  /** Names this delivery in `settle`. */
+  /** Identifies this delivery in `settle`. */
   readonly id: string;
-  /** Counts from 1. Calls and the events of a group have only one. */
+  /** The attempt, counted from 1. Calls and the events of a group have only one attempt. */
   readonly attempt: number;
-  /** Of a job: the id of the run. */
+  /** For a job: the id of the run. */
   readonly run?: string;
-  /** Of a job: the fencing token. */
+  /** For a job: the fencing token. */
   readonly token?: number;
-  /** Of a service: the method that was called. */
+  /** For a service: the method that was called. */
   readonly method?: string;
-  /** Of a consumer or a group. */
+  /** For a consumer or a group: the topic of the event. */
   readonly topic?: string;
-  /** Of a consumer: the position of the record. */
+  /** For a consumer: the position of the record. */
   readonly sequence?: number;
-  /** Of a consumer: the partition in which `sequence` counts. */
+  /** For a consumer: the partition to which `sequence` belongs. */
   readonly partition?: number;
-  /** Of a consumer: the key of the record. */
+  /** For a consumer: the key of the record. */
   readonly key?: string;
-  /** Of a consumer: when the event was recorded, in milliseconds since 1970. */
+  /** For a consumer: when the event was recorded, in milliseconds since 1970. */
   readonly timeMs?: number;
   /** The headers of the record, call or event. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -26,11 +26,14 @@ export interface WorkTask {
   readonly value: unknown;
 }
 
-/** The answer of `settle` for one entry. */
+/** The result of `settle` for one entry. */
 export interface SettledTask {
   readonly id: string;
-  /** `ok` for the outcome of a run or record: it is stored. `lost`: the worker no longer holds the task. `retry`: send the entry again. */
+  /**
+   * `ok`: the entry was accepted, and the outcome of a run or record is stored. `lost`: the worker no longer holds the
+   * task. `retry`: send the entry again.
+   */
   readonly status: 'ok' | 'lost' | 'retry';
-  /** Why the node of the task did not answer, or why the progress was not stored. */
+  /** Why the node of the task did not respond, or why the progress was not stored. */
   readonly error?: string;
 }

@@ -4,7 +4,10 @@ import { jobs } from '../jobs/feature.js';
 import type { NodeWorkers } from './start.js';
 import type { WorkersApi } from './wires.js';
 
-/** Runs handlers on behalf of programs that take their work over HTTP. The first of them starts it. */
+/**
+ * Runs handlers on behalf of workers, which are programs that take their work over HTTP. The first worker starts the
+ * feature.
+ */
 export const workers: Feature<NodeWorkers, WorkersApi, unknown> = defineFeature({
   name: 'workers',
   uses: [streams, jobs],

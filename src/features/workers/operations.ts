@@ -8,10 +8,13 @@ import { workersContract, workersRef } from './wires.js';
 import { readWorkId, requireWork } from './work-rights.js';
 
 const wires = wiresOf(workersContract);
-/** A node that does not answer must not hold up the renewals for other nodes. */
+/**
+ * Timeout for forwarding entries to their node. It is short, so that an unresponsive node does not delay the renewals
+ * for other nodes.
+ */
 const forwardMs = 2000;
 
-/** How programs in any language take work. */
+/** The HTTP operations with which programs in any language take and settle work. */
 export const operations = [
   defineOperation({
     summary: 'take the tasks of a job, consumer, service or group',
@@ -39,7 +42,7 @@ export const operations = [
   }),
 ];
 
-/** Asks each node once, and answers in the order of the entries. */
+/** Forwards the entries to their nodes, with one call per node, and returns the results in the order of the entries. */
 async function settle(entries: readonly SettleEntry[], request: OperationRequest): Promise<readonly SettledTask[]> {
   const byNode = new Map<string, SettleEntry[]>();
   for (const entry of entries) {
@@ -57,7 +60,10 @@ async function settle(entries: readonly SettleEntry[], request: OperationRequest
   return entries.flatMap((entry) => answers.get(entry) ?? []);
 }
 
-/** Generated clients send `null` for each unset field, so it yields to any other meaning. Only `working` says afterwards that the task goes on. */
+/**
+ * Validates and normalizes an entry. Generated clients send `null` for each unset field, so a `null` counts only if no
+ * other field has a meaning. In the result, `working` alone says whether the task continues.
+ */
 function readEntry(entry: SettleEntry): SettleEntry {
   const { result, error, code, details, stop } = entry;
   const progress = entry.progress ?? undefined;

@@ -3,7 +3,7 @@ import { boolean, choice, count, data, duration, fields, list, text } from '../.
 import { groupStrategies } from '../../cluster/bus/api.js';
 import { names, optional, required, unchecked, uncheckedFields } from '../../host/operations/inputs.js';
 
-/** The tasks of one worker, and so the entries that one renewal needs. */
+/** Maximum number of tasks of one worker, and therefore of the entries in one renewal. */
 const tasksMax = 1000;
 
 /** The body of `take`. */
@@ -25,7 +25,7 @@ export const takeFields = fields({
   waitMs: optional('end the response after the first tasks, or after this time', duration({ least: '1s', most: '1h' })),
 });
 
-/** What a worker asks for. */
+/** A worker's request for work. */
 export type Take = Resolved<typeof takeFields>;
 
 const entryFields = fields({
@@ -39,7 +39,7 @@ const entryFields = fields({
   stop: optional('ends the response of take', boolean()),
 });
 
-/** What a worker says about a task. */
+/** A worker's report on one task. */
 export type SettleEntry = Resolved<typeof entryFields>;
 
 /** The body of `settle`. */

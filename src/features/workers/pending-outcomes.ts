@@ -3,9 +3,15 @@ import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import type { SettledTask } from './api.js';
 
-/** Any answer can get lost, so entries stay until newer ones replace them. A worker whose entry is forgotten hears `lost`. */
+/**
+ * Maximum number of remembered outcomes. Any response can be lost, so an entry stays until newer ones evict it. After
+ * that, its worker gets `lost`.
+ */
 const outcomesMax = 50_000;
-/** The first answer waits no longer for the store. It is less than another node waits for the answer. */
+/**
+ * Maximum time that the first response waits for the outcome to be stored. It is below the timeout of a node that
+ * forwards the request.
+ */
 const waitMsMax = 1000;
 
 interface PendingOutcome {
@@ -19,7 +25,10 @@ interface KnownOutcome {
   status: SettledTask['status'];
 }
 
-/** Tells workers whether their recent outcomes are stored, also after their sessions have ended. */
+/**
+ * Remembers whether recent outcomes were stored, so that workers can repeat `settle`, even after their sessions have
+ * ended.
+ */
 export class PendingOutcomes {
   readonly #clock: Clock;
   readonly #outcomes = new BoundedMap<string, KnownOutcome>(outcomesMax);
@@ -28,12 +37,12 @@ export class PendingOutcomes {
     this.#clock = clock;
   }
 
-  /** Resolves with the first answer. */
+  /** Adds an outcome, and resolves with the first response, which is `retry` if storing takes too long. */
   async add(id: string, { user, leaseMs, stored }: PendingOutcome): Promise<SettledTask> {
     const outcome: KnownOutcome = { user, status: 'retry' };
     this.#outcomes.set(id, outcome);
     const known = stored.then((isStored) => (outcome.status = isStored ? 'ok' : 'lost'));
-    // A worker gives up its request after a third of the lease.
+    // A worker abandons its request after a third of the lease.
     await endsInTime(this.#clock, Math.min(waitMsMax, leaseMs / 6), known);
     return { id, status: outcome.status };
   }
@@ -42,11 +51,11 @@ export class PendingOutcomes {
     return this.#outcomes.has(id);
   }
 
-  /** Answers a repeated outcome at once, because renewals may wait behind it. */
+  /** Returns the status of a repeated outcome without waiting, because renewals may be queued behind it. */
   answer(id: string, user: string): SettledTask {
     const outcome = this.#outcomes.get(id);
     if (outcome?.user !== user) return { id, status: 'lost' };
-    // Busy workers must not displace an entry that is still asked for.
+    // Refresh the entry, so that busy workers do not evict one that is still being polled.
     this.#outcomes.set(id, outcome);
     return { id, status: outcome.status };
   }

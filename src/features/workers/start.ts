@@ -15,16 +15,19 @@ import { readWorkId, toWorkName } from './work-rights.js';
 import { prepareSource, type WorkSource } from './work-sources.js';
 import { WorkerSession } from './worker-session.js';
 
-/** Each is a handler that the other nodes know. A further one is refused with `overloaded`. */
+/**
+ * Maximum number of workers on a node, since each is a handler that the other nodes must track. Further ones are
+ * refused with `overloaded`.
+ */
 const workersMax = 1000;
-/** The heap that a task takes besides its value, roughly. */
+/** Estimated heap size of a task without its value. */
 const taskBytes = 2048;
-/** A value is weighed up to this size, so that the walk stays short. */
+/** The size of a value is estimated only up to this limit, so that the traversal stays short. */
 const weighedBytes = 16 * 1024 * 1024;
-/** Time for the sources to store the last outcomes. */
+/** Time that the sources get at shutdown to store the last outcomes. */
 const storeMs = 2000;
 
-/** The workers that are connected to this node, or still hold its leases. */
+/** The workers that are connected to this node, or that still hold leases from it. */
 export class NodeWorkers {
   readonly #host: FeatureHost;
   readonly #sessions = new Map<number, WorkerSession>();
@@ -76,7 +79,7 @@ export class NodeWorkers {
       session.close();
       throw error;
     }
-    // The answer is never run if its client has gone, or a quota refuses it.
+    // The response never runs if its client has disconnected or a quota refuses it, so the session is also closed here.
     gone?.listen(() => session.close());
     return new Live((send, end) => session.run(send, end), { hasOwnLimit: true });
   }
@@ -114,7 +117,6 @@ export class NodeWorkers {
   }
 }
 
-/** Lets a node have workers. */
 export function start(host: FeatureHost): NodeWorkers {
   return new NodeWorkers(host);
 }

@@ -5,7 +5,7 @@ import type { OperationRequest } from '../../host/operations/operation-request.j
 import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
 
-/** The service of every node that has had a worker. */
+/** The service through which other nodes forward `settle`. Every node that has had a worker provides it. */
 export const workersContract = defineService('scalebus.workers', {
   version: '1.0.0',
   methods: {
@@ -13,10 +13,10 @@ export const workersContract = defineService('scalebus.workers', {
   },
 });
 
-/** What the operations use of their node. */
+/** The part of a node that the operations use. */
 export interface WorkersApi extends Pick<FeatureHost, 'members'> {
   take(take: Take, request: OperationRequest): Promise<Live<WorkTask>>;
 }
 
-/** This feature, for its own files. */
+/** Reference to this feature, for use in its own files. */
 export const workersRef: FeatureRef<unknown, WorkersApi> = { name: 'workers' };

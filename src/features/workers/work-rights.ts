@@ -6,7 +6,7 @@ import { parsePattern } from '../../base/topic.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
 import type { Take } from './options.js';
 
-/** For each kind of work: its permission, the fields that it needs, and those that it may have. */
+/** For each kind of work: its permission (`right`), its required fields and its optional fields. */
 const kinds = [
   { right: 'work', needed: ['job'], others: ['options', 'limit', 'waitMs'] },
   { right: 'consume', needed: ['stream', 'consumer'], others: ['options', 'limit', 'waitMs'] },
@@ -14,25 +14,25 @@ const kinds = [
   { right: 'join', needed: ['group', 'topics'], others: ['strategy'] },
 ] as const;
 
-/** A job, `stream/consumer`, service or group, with the permission for it. */
+/** The name of a job, `stream/consumer`, service or group, with the permission (`right`) that it requires. */
 export interface WorkName {
   readonly right: (typeof kinds)[number]['right'];
   readonly name: string;
 }
 
-/** What an id says, so that any console can check the permission and find the node. */
+/** The contents of a task id. With them, any console can check the permission and find the node. */
 export interface WorkId extends WorkName {
   readonly node: string;
   readonly epoch: number;
   readonly worker: number;
 }
 
-/** The task 0 names the worker itself. */
+/** Builds the id of a task. Task 0 identifies the worker itself. */
 export function writeWorkId({ node, epoch, worker, right, name }: WorkId, task: number): string {
   return [node, epoch, worker, task, right, name].join('/');
 }
 
-/** Throws `invalid-value`. */
+/** Parses the id of a task. Throws `invalid-value`. */
 export function readWorkId(id: string): WorkId {
   const [, node, epoch, worker, word, name] = /^([^/]+)\/(\d+)\/(\d+)\/\d+\/(\w+)\/(.+)$/s.exec(id) ?? [];
   const right = kinds.find((kind) => kind.right === word)?.right;
@@ -70,7 +70,7 @@ export function requireWork(take: Take, caller: RightHolder): void {
     if (option === 'at') caller.require('start', name);
   }
   limitPatterns(topics);
-  // A member takes its events from the others, so it must be allowed to read all of them.
+  // A member takes events away from the other members of its group, so it must be allowed to read all of them.
   for (const { text } of topics.flatMap((pattern) => parsePattern(pattern))) {
     if (caller.allows('subscribe', toSampleTopic(text))) continue;
     throw new ClusterError('unauthorized', `${caller.name} needs the permission subscribe for all of ${text}`, {
@@ -79,12 +79,18 @@ export function requireWork(take: Take, caller: RightHolder): void {
   }
 }
 
-/** A topic that a permission matches only if it has wildcards where this pattern in normal form has them. */
+/**
+ * Converts a normalized pattern to a sample topic. A permission matches the sample only if it has wildcards wherever
+ * the pattern has them.
+ */
 export function toSampleTopic(pattern: string): string {
   return pattern.replaceAll('**', '%/%').replaceAll('*', '%');
 }
 
-/** The shortest `keep` of all definitions counts, so this option can erase the ids and results of the whole job. */
+/**
+ * True for the job option `keep`. The shortest `keep` of all definitions applies, so this option can erase the ids and
+ * results of the whole job.
+ */
 export function isKeep(option: string): boolean {
   return /^keep(?:Ms)?$/.test(toCamelCase(option));
 }

@@ -1,3 +1,11 @@
+/**
+ * Connects HTTP workers to the four sources of work: jobs, stream consumers, services and groups of the bus. For each
+ * worker, the node registers an ordinary handler, which offers each task to the `WorkerSession` and converts the
+ * outcome to the terms of its source.
+ *
+ * A task that the worker never saw (`returned`) goes back to its source, or on to another instance or member. One-way
+ * calls and group events are not stored, so they are counted as dropped if nobody else takes them.
+ */
 import { call, defineService, oneWay } from '../../cluster/rpc/contract.js';
 import { isNotExecuted, notExecuted } from '../../cluster/rpc/not-executed.js';
 import { type CallContext, passedOn, type ServiceClient } from '../../cluster/rpc/service-types.js';
@@ -24,22 +32,29 @@ import { isKeep, toSampleTopic, type WorkId } from './work-rights.js';
 import { workerMetrics } from './worker-metrics.js';
 import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-session.js';
 
-/** Workers often die together, and a one-way call to one that is gone would be lost. So it waits until their nodes have withdrawn them. */
+/**
+ * Delay before a returned one-way call is resent. Workers often die together, and a one-way call to a dead one would be
+ * lost, so their nodes get this time to withdraw them.
+ */
 const withdrawalsMs = 250;
-/** An event that is passed on may take longer, but its publisher then hears of a failure. */
+/**
+ * Time to wait for another member to handle a forwarded event. The member may take longer, but the publisher then sees
+ * a failure.
+ */
 const passOnMs = 60_000;
 
 /** An ordinary handler that offers its work to a session. */
 export interface WorkSource {
-  /** The `timeout` of a run must not pass while it waits for a place. */
+  /**
+   * Limits how many runs are claimed, so that the `timeout` of a run does not elapse while it waits for a free slot.
+   */
   setCapacity?(count: number): void;
-  /** Takes no more work. */
+  /** Stops taking work. */
   withdraw?(): void;
-  /** Follows when every task has its outcome. */
+  /** Releases the source. Called when every task has its outcome. */
   stop?(): Promise<void>;
 }
 
-/** What a source is made from. */
 export interface SourceParts {
   readonly host: FeatureHost;
   readonly take: Take;
@@ -47,10 +62,10 @@ export interface SourceParts {
   readonly caller: RightHolder;
 }
 
-/** Begins at once, and offers nothing before it returns. Throws `invalid-options`. */
+/** Starts the source immediately. No task is offered before this function returns. Throws `invalid-options`. */
 type Attach = (session: WorkerSession) => WorkSource;
 
-/** Loads what a source needs. Rejects with `not-found` or `unavailable`. */
+/** Loads the feature that a source needs. Rejects with `not-found` or `unavailable`. */
 export async function prepareSource(parts: SourceParts): Promise<Attach> {
   const { right } = parts.id;
   if (right === 'work') return prepareJob(parts);
@@ -74,7 +89,7 @@ async function prepareJob({ host, take: { options = {} }, id }: SourceParts): Pr
         stored: run.ended,
       });
       if (outcome.kind === 'returned') return run.handBack();
-      // A run keeps only the message, which the code would clutter.
+      // A run stores only the error's message, which the code would clutter.
       if (outcome.kind === 'failed') throw new Error(withoutCode(outcome.error.message));
       return outcome.kind === 'lost' ? run.lose() : toResult(outcome);
     });
@@ -123,7 +138,7 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
     );
 }
 
-/** Asks for an event only while the worker has capacity, so that other members get the rest. */
+/** Reads the next event only while the worker has capacity, so that other members get the rest. */
 function consume(
   events: AsyncIterator<Delivery>,
   session: WorkerSession,
@@ -151,7 +166,8 @@ function consume(
     isReading = false;
   };
   void read();
-  // Each partition sends one event ahead, which must not wait behind a long task.
+  // Each partition prefetches one event. Pause the iterator while the worker is busy, so that this event does not wait
+  // behind a long task.
   const cancelTimer = repeat(() => {
     if (!isReading && events instanceof MergedIterator) events.pause();
   });
@@ -178,7 +194,7 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
   const answer = async (value: unknown, { method, headers, signal }: CallContext): Promise<unknown> =>
     toResult(await session.offer({ task: { attempt: 1, method, headers, value }, signal }));
   const accept = async (value: unknown, { method, headers, caller }: CallContext): Promise<unknown> => {
-    // Without the signal, because the deadline would drop a waiting call and nobody would hear of it.
+    // The signal is not passed, because the deadline would drop a waiting one-way call silently.
     const outcome = await session.offer({ task: { attempt: 1, method, headers, value } });
     if (outcome.kind !== 'returned') return toResult(outcome);
     if (session.isOpen) return drop(outcome.error);
@@ -202,12 +218,13 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
     if (!topics.some((one) => caller.principal.allows('receive', { topic: one, value }))) {
       // A broadcast can be wider than the topics of the group.
       if (!isBroadcast) session.close(refusal);
-      // It is not passed on, or it would end one worker after the other.
+      // The event is not forwarded, because it would close one worker after another.
       throw refusal;
     }
     return toResult(await session.offer({ task: { attempt: 1, topic, headers, value } }));
   };
-  // It throws for a publisher that waits for the handler.
+  // Forwards an event that the worker never saw. If no member handles it, this throws, for a publisher that waits for
+  // the handler.
   const recover = async (event: BusEvent, error: unknown): Promise<void> => {
     if (!isNotExecuted(error)) {
       const why = error === refusal ? 'lacks the permission subscribe for this topic' : 'failed';
@@ -219,7 +236,8 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
   };
   const options: SubscribeOptions & SinkOptions = {
     group: { name: id.name, strategy: take.strategy ?? 'random' },
-    // Events wait in the session, which still sends them in a graceful stop. A subscription would drop them.
+    // Events queue in the session, which still sends them during a graceful stop. The subscription's queue would drop
+    // them.
     concurrencyMax: session.concurrency + waitingTasksMax + 1,
     [reportsFailures]: true,
     [aroundDelivery]: (deliver) => async (event) => {
@@ -234,14 +252,17 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
   return { withdraw: () => subscription.stop() };
 }
 
-/** Says whether another member has handled the event. Rejects if none has got it. */
+/**
+ * Forwards an event to another member of the group. Resolves with true if that member handled it, and rejects if no
+ * member received it.
+ */
 async function passOn({ host, id }: SourceParts, event: BusEvent): Promise<boolean> {
   const { bus, links } = host.clusterParts;
   const peers = links.links().map(({ peer }) => peer);
   const earlier = findLacking(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
   const { confirmed, missing } = await bus.bypass.passOn(event, id.name, earlier, passOnMs);
   if (confirmed.length > 0) return true;
-  // The other node reports a failure of its handler, and the bus reports a lost link.
+  // The other node reports a failure of its handler, and the bus reports a lost link, so neither counts as a drop here.
   const isTaken = missing.some(({ why }) => why !== 'refused' && why !== 'dropped');
   if (isTaken) return false;
   throw new ClusterError('no-responders', 'the event has expired, or no other member of the group takes it');

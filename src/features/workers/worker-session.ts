@@ -14,22 +14,21 @@ import type { PendingOutcomes } from './pending-outcomes.js';
 import { type WorkId, writeWorkId } from './work-rights.js';
 import { workerMetrics } from './worker-metrics.js';
 
-/** Work that a source has for a worker. */
+/** A task that a source offers to a worker. */
 export interface Offer {
   readonly task: Omit<WorkTask, 'id'>;
-  /** Aborted when the source no longer wants the outcome. */
+  /** Aborted when the source no longer needs the outcome. */
   readonly signal?: AbortSignal;
   readonly progress?: (value: unknown) => Promise<void>;
-  /** Says whether the source has stored the outcome. It MUST NOT reject. */
+  /** Resolves with whether the source has stored the outcome. It MUST NOT reject. */
   readonly stored?: Promise<boolean>;
 }
 
-/** `lost`: the worker may have begun the task. `returned`: it certainly has not. */
+/** How a task ended. With `lost`, the worker may have begun the task. With `returned`, it certainly has not. */
 export type Outcome =
   | { readonly kind: 'done'; readonly result: unknown }
   | { readonly kind: 'failed' | 'lost' | 'returned' | 'cancelled'; readonly error: ClusterError };
 
-/** What a session needs. */
 export interface SessionParts {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -37,11 +36,14 @@ export interface SessionParts {
   readonly id: WorkId;
   readonly user: string;
   readonly pending: PendingOutcomes;
-  /** Counts a value for the login until the result is called. Throws if the login may not have it. */
+  /**
+   * Charges a value to the login until the returned function is called. Throws if the login has no permission or quota
+   * for it.
+   */
   readonly admit: (value: unknown) => () => void;
-  /** Called with the places that no cancelled task blocks. */
+  /** Called with the worker's concurrency minus the cancelled tasks that it still holds. */
   readonly onCapacity: (count: number) => void;
-  /** Called once, when the source must offer no more. */
+  /** Called once, when the source must stop offering tasks. */
   readonly onWithdrawn: () => void;
   /** Called once, when the response has ended and no lease is left. */
   readonly onEnded: () => void;
@@ -49,36 +51,60 @@ export interface SessionParts {
 
 interface OpenTask extends Offer {
   readonly id: string;
-  /** Only the first call counts. */
+  /** Resolves the offer with its outcome. Only the first call counts. */
   readonly end: (outcome: Outcome) => void;
   cancelLease?: CancelTimer;
 }
 
 type Send = (text: string | Uint8Array) => boolean;
 
-/** Calls and events cannot be slowed down, so this many wait for a busy worker. Further ones are refused. */
+/**
+ * Maximum number of tasks queued for a busy worker. Calls and events have no backpressure, so further ones are refused.
+ */
 export const waitingTasksMax = 1024;
-/** A poll collects further tasks for this time after its first one. */
+/** Time for which a long poll (`waitMs`) collects further tasks after its first one. */
 const collectMs = 50;
 const slowClientPauseMs = 20;
-/** The answer to a renewal waits no longer for the progress to be stored. */
+/** Maximum time that the response to a renewal waits for the progress to be stored. */
 const progressMs = 500;
 
-/** One response of `take`, and the leases of its tasks, which outlive it. */
+/**
+ * One streaming response of `take`, and the leases of its tasks, which outlive the response. A source calls `offer`,
+ * `run` sends the tasks to the worker, and the worker's `settle` requests renew or end their leases.
+ *
+ * States, which only advance:
+ * - `open`: accepts offers and sends them.
+ * - `draining`: accepts no offers, and still sends the queued ones.
+ * - `closed`: the response has ended and the queued tasks were returned. Leases can still be renewed and settled.
+ * - `ended`: closed, and no lease is left.
+ *
+ * Invariants:
+ * - Every offer gets exactly one outcome.
+ * - At most `concurrency` tasks are leased. A lease starts when the task has been sent.
+ * - An expired lease closes the session, so that a dead worker gets no more tasks.
+ */
 export class WorkerSession {
   readonly concurrency: number;
   readonly #parts: SessionParts;
   readonly #take: Take;
+  /** Tasks that were offered and not sent yet, oldest first. */
   readonly #waiting = new Set<OpenTask>();
-  /** A cancelled task stays until the worker settles it. Otherwise a frozen worker whose callers give up would never lose a lease. */
+  /**
+   * Tasks that the worker holds, by id. A cancelled task stays until the worker settles it. Otherwise a frozen worker
+   * whose callers time out would never lose a lease.
+   */
   readonly #leased = new Map<string, OpenTask>();
+  /** Leased tasks that their source has cancelled. */
   readonly #cancelled = new Set<OpenTask>();
+  /** Drains the session when a long poll (`waitMs`) is over. */
   readonly #poll: Alarm;
-  /** `draining`: it takes no offers, and still sends those that wait. */
   #state: 'open' | 'draining' | 'closed' | 'ended' = 'open';
+  /** If set, the response ends with the event `failed` instead of `end`. */
   #failure: ClusterError | undefined;
   #offerCount = 0;
+  /** Writes to the response, and returns false if that is not possible now. Set only while `run` is sending. */
   #send: Send | undefined;
+  /** Resumes the loop of `run`. */
   #wake: (() => void) | undefined;
 
   constructor(take: Take, parts: SessionParts) {
@@ -96,14 +122,14 @@ export class WorkerSession {
     return this.#state === 'open' || this.#state === 'draining';
   }
 
-  /** Never rejects. */
+  /** Queues a task and resolves with its outcome. Never rejects. */
   async offer(offer: Offer): Promise<Outcome> {
     const outcome = await this.#offer(offer);
     workerMetrics.tasks.in(this.#parts.metrics, { outcome: outcome.kind }).add(1);
     return outcome;
   }
 
-  /** Writes the response. */
+  /** Writes the response until the session is closed. */
   async run(send: Send, gone: CancelToken): Promise<void> {
     const { clock, id } = this.#parts;
     const { leaseMs, waitMs = Infinity } = this.#take;
@@ -122,7 +148,7 @@ export class WorkerSession {
     if (!gone.cancelled) send(this.#failure ? toMessage('failed', errorToBody(this.#failure)) : toMessage('end', null));
   }
 
-  /** Takes effect before it returns its promise, so entries count in their order. */
+  /** Applies a worker's entry. It takes effect synchronously, so entries are applied in order. */
   async settle(entry: SettleEntry, user: string): Promise<SettledTask> {
     const { id, progress } = entry;
     const isOwn = user === this.#parts.user;
@@ -142,7 +168,7 @@ export class WorkerSession {
     return { id, status: 'ok', ...(await this.#report(task, progress)) };
   }
 
-  /** Ends the response after the tasks that wait. */
+  /** Stops accepting offers, and ends the response after the queued tasks. */
   drain(): void {
     if (!this.isOpen) return;
     this.#state = 'draining';
@@ -151,7 +177,7 @@ export class WorkerSession {
     this.#wake?.();
   }
 
-  /** Ends the response now. The leases stay. */
+  /** Ends the response immediately and returns the queued tasks. The leases stay. */
   close(failure?: ClusterError): void {
     if (!this.#isSending) return;
     this.drain();
@@ -161,7 +187,7 @@ export class WorkerSession {
     this.#onChange();
   }
 
-  /** Ends the leases too. */
+  /** Ends the response and all leases. */
   abort(error: ClusterError): void {
     this.close(error);
     for (const task of this.#leased.values()) this.#release(task, { kind: 'lost', error });
@@ -197,7 +223,8 @@ export class WorkerSession {
       return this.isOpen ? this.#parts.admit(task.value) : undefined;
     } catch (cause) {
       this.#failure = ClusterError.from(cause, 'internal');
-      // What was admitted is still sent, or a worker with large tasks would never get one.
+      // Drain instead of closing: the admitted tasks must still be sent, or a worker with large tasks would never get
+      // one.
       this.drain();
       return undefined;
     }

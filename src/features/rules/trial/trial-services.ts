@@ -6,16 +6,19 @@ import { selectedValue } from '../steps/step-parts.js';
 import type { RuleServices, StepReport } from '../api/rule-services.js';
 import type { RuleStep, RuleSteps } from '../api.js';
 
-/** Gets what a rule would have sent. */
+/** Records something that a rule would have sent. */
 export type RecordOutput = (action: string, target: string, value: unknown) => void;
 
-/** Services that only record. They read no secret. Their maps begin empty. */
+/**
+ * Rule services that record effects instead of performing them. They read no secrets, and their shared maps start
+ * empty.
+ */
 export interface TrialServices extends RuleServices {
   watchSteps(watcher: (report: StepReport) => void): Unlisten;
   readMap(name: string, key: string): unknown;
 }
 
-/** Creates the services of one dry run. */
+/** Creates the services of one dry run. `answers` holds the simulated results of steps. */
 export function createTrialServices(
   clock: Clock,
   record: RecordOutput,
@@ -65,7 +68,7 @@ export function createTrialServices(
   };
 }
 
-/** The steps of a program for a dry run: filters run, and actions only record. */
+/** Adapts a program's own steps for a dry run: filters still run, and actions are only recorded. */
 export function withoutEffects(steps: RuleSteps, record: RecordOutput): RuleSteps {
   const replace = (name: string, step: RuleStep): RuleStep => ({
     default: step.default,

@@ -3,7 +3,7 @@ import { hasStoredRole } from '../../../state/placement/api/stored-roles.js';
 import { shared } from '../feature.js';
 import { roleName } from '../shared-wire.js';
 
-/** Says whether this node uses shared data, or has some in its data folder. It starts nothing. */
+/** True if this node uses shared data, or has some in its data directory. It does not start the feature. */
 export function hasSharedData(host: FeatureHost): boolean {
   return host.find(shared) !== undefined || (host.storage !== undefined && hasStoredRole(host.storage.state, roleName));
 }
