@@ -4,7 +4,10 @@ import { createInterface, type ReadLineOptions } from 'node:readline';
 import type { Clock } from '../base/clock.js';
 import { endsInTime } from '../base/time/waiting.js';
 
-/** Resolves with `undefined` only if no key was pressed in time. An unfinished line, Ctrl-C and the end of the input mean no. */
+/**
+ * Prompts for a confirmation. Resolves with `undefined` only if no key was pressed in time. An unfinished line, Ctrl-C
+ * and the end of the input all mean no.
+ */
 export async function askYesOrNo(
   question: string,
   timeoutMs: number,
@@ -26,7 +29,10 @@ export async function askYesOrNo(
   return answer;
 }
 
-/** Single keys arrive only in raw mode, and the system suspends a background process that asks for it. */
+/**
+ * True if this process is in the foreground of its terminal. Single key presses arrive only in raw mode, and the system
+ * suspends a background process that enables it.
+ */
 export function isInForeground(): boolean {
   if (process.platform === 'win32') return true;
   if (existsSync('/proc/self/stat')) {

@@ -22,17 +22,17 @@ import { type FileType, loadDocumentKinds, plainFiles } from './file-schemas.js'
 import type { NodeExtensions } from './load-extensions.js';
 import { checkNodeConfig, type NodeConfig } from './node-config.js';
 
-/** What the check of one file has found. */
+/** The result of checking one file. */
 export interface FileReport {
   readonly file: string;
-  /** Missing if the file could not be read, or its fields fit no type. */
+  /** Absent if the file could not be read, or its fields match no type. */
   readonly type?: FileType;
-  /** One line for each mistake. */
+  /** The errors, one line each. */
   readonly faults: readonly string[];
   readonly warnings: readonly string[];
 }
 
-/** Checks a file as the node would that reads it. It starts nothing, and runs no code that the file names. */
+/** Validates a file as a node would when reading it. It starts nothing, and runs no code that the file refers to. */
 export async function checkFile(
   file: string,
   given: FileType | undefined,
@@ -53,7 +53,7 @@ export async function checkFile(
   }
 }
 
-/** Each throws for a mistake, and may return warnings. */
+/** The check for each file type. It throws on an error, and may return warnings. */
 const checks: Readonly<
   Record<FileType, (file: string, extensions: NodeExtensions) => Promise<readonly string[] | void>>
 > = {
@@ -90,7 +90,10 @@ async function checkConfig(file: string, extensions: NodeExtensions): Promise<re
   return [...config.warnings, ...doubts, ...[...unchecked, ...missing].map((line) => `config file ${file}: ${line}`)];
 }
 
-/** The fields whose files may be only on the machine of the node. It returns no path, because a damaged key looks like one. */
+/**
+ * Returns the fields that name files missing on this machine, which may exist on the node's. It returns no paths,
+ * because a malformed private key looks like a path and must not be printed.
+ */
 function findMissingFiles({ node, http, mqtt, registryConfig }: NodeConfig): readonly string[] {
   const places = [mqtt, mqtt?.listen].flat();
   const named = {
@@ -124,7 +127,7 @@ async function checkResources(file: string, extensions: NodeExtensions): Promise
     try {
       const kind = kinds.get(kindOf(draft.resource.id));
       if (kind === undefined) throw new Error(`kind: give one of ${[...kinds.keys()].join(', ')}`);
-      // Other kinds would warn of each template that looks like a placeholder.
+      // Only rules get warnings here. Other kinds would warn about each template that looks like a placeholder.
       const warn =
         kindOf(draft.resource.id) === 'rule' ? (doubt: string) => warnings.push(`${file}: ${doubt}`) : undefined;
       await kind.check({ ...document, warn }, extensions);
@@ -137,7 +140,7 @@ async function checkResources(file: string, extensions: NodeExtensions): Promise
   throw new ClusterError('invalid-options', lines.join('\n'));
 }
 
-/** The type that knows most of the names at the top of the first document. */
+/** Detects the type of a file: the one whose fields match most top-level keys of the first document. */
 async function findType(file: string): Promise<FileType> {
   const documents = [...parseYaml(await readText(file), { merge: true })];
   const [fault] = documents.flatMap((document) => document.findFault() ?? []);

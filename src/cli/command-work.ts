@@ -18,7 +18,7 @@ import { openClient } from './login/console-client.js';
 import { findLogin } from './login/saved-login.js';
 import { findGuestSecurity } from './node-config.js';
 
-/** What the command line is made from. Tests pass their own. */
+/** The dependencies of the command line, which tests replace. */
 export interface CommandContext {
   readonly terminal: Terminal;
   readonly connect: (options: GuestOptions) => Promise<GuestNode>;
@@ -32,7 +32,7 @@ export interface CommonFlags {
   readonly json: boolean;
 }
 
-/** What one run of a command works with. */
+/** Creates the context for one run of a command: its output, and its access to a node or console. */
 export function createWork({ terminal, connect }: CommandContext, flags: CommonFlags, typed: Work['typed']): NodeWork {
   const { json, timeoutMs } = flags;
   const key = flags.key ?? readVariable(terminal.env, 'SCALEBUS_KEY');
@@ -94,7 +94,10 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
   return work;
 }
 
-/** A guest calls by name. This is the one place where the command line trusts a node to answer by the types of a method. */
+/**
+ * Adds the methods that call a node. A guest calls methods by name, so this overload is the one place where the command
+ * line trusts a node's response to have the method's types.
+ */
 function withGuest(work: NodeWork, guest: GuestNode): GuestWork;
 function withGuest(work: NodeWork, guest: GuestNode): object {
   const nodesOf = async ({ name }: BuiltInService): Promise<readonly string[]> =>
@@ -109,7 +112,7 @@ function withGuest(work: NodeWork, guest: GuestNode): object {
       await pause(100);
     }
   };
-  // An import asks for each row.
+  // Cache the node of each service, because an import makes a call for each row.
   const found = new Map<BuiltInService, Promise<AskOptions>>();
   const locate = (service: BuiltInService): Promise<AskOptions> => {
     const place = found.get(service) ?? findService(service);
@@ -140,17 +143,20 @@ function pause(durationMs: number): Promise<void> {
   return sleep(holdProcess(new NodeClock()), durationMs);
 }
 
-/** Checked here, so that the error can name the flag or variable. It never shows the key. */
+/** Validates the cluster key here, so that the error can name the flag or variable. The error never shows the key. */
 function keyOf(key: string | undefined, from: string): Pick<GuestOptions, 'key'> {
   if (key === undefined) return {};
   if (key.length >= 16) return { key };
   throw new ClusterError('invalid-options', `${from} has ${key.length} characters; expected at least 16`);
 }
 
-/** A short `--timeout` is meant for the answer. It must not fail the handshake before it. */
+/** Minimum timeout for connecting. A short `--timeout` is meant for the response, and must not fail the handshake. */
 const connectMinMs = 2000;
 
-/** The search on this machine soon passes over a silent port. A named node may only be busy, so it gets the time of `--timeout`. */
+/**
+ * Returns where to connect. The search for a local node skips a silent port quickly. A node named by `--node` may just
+ * be busy, so it gets the full `--timeout`.
+ */
 function targetOf(
   { node, timeoutMs }: CommonFlags,
   label: string | undefined,

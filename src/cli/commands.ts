@@ -68,7 +68,10 @@ function describeError(error: unknown, json: boolean): string {
     : `scalebus: ${known.message}`;
 }
 
-/** The tree of all commands. A node starts without loading the others. */
+/**
+ * Builds the tree of all commands. With `isNode`, only `scalebus node` is added, so that a node starts without loading
+ * the others.
+ */
 export async function buildCommands(context: CommandContext, isNode = false): Promise<Command> {
   const { terminal } = context;
   const program = new Command('scalebus')
@@ -90,7 +93,7 @@ export async function buildCommands(context: CommandContext, isNode = false): Pr
   return program;
 }
 
-/** A program that runs many commands loads them once. */
+/** Caches the declared commands, for a process that runs many commands. */
 let adding: ReturnType<typeof loadAdding> | undefined;
 
 async function loadAdding(): Promise<(program: Command, context: CommandContext) => void> {
@@ -126,7 +129,8 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
       await runNode(config, terminal, json);
     } catch (error) {
       if (terminal.signal.aborted) throw error;
-      // Only here is it known whether a variable or the config file has asked for JSON.
+      // The error is printed here, because only the resolved config shows whether a variable or the config file selects
+      // JSON.
       terminal.note(describeError(error, json));
       throw new CommandFailure(exitCodeOf(error));
     }

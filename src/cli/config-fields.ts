@@ -1,4 +1,7 @@
-/** What `scalebus node` takes besides the options of `createNode`, and how a config file writes those that are no data in a program. */
+/**
+ * The options that `scalebus node` takes besides those of `createNode`, and the config file syntax of the options that
+ * are not plain data in a program.
+ */
 import { keyField } from '../cluster/access/node-key.js';
 import { lan, local, wan } from '../cluster/membership/node-profiles.js';
 import {
@@ -157,7 +160,7 @@ export const commandFields = fields({
 const self = converted(choice(['self', true]), () => 'self' as const);
 const voters = either([self, writtenVoters], { expected: 'true, or a list such as [a:7700, b:7700, c:7700]' });
 
-/** What only flags and variables say. */
+/** The options that exist only as flags and variables. */
 export const flagFields = fields({
   config: path({
     flag: '--config <FILE>',
@@ -191,7 +194,7 @@ const sizedProfile = fields({
   nodes: count(),
 });
 
-/** The options of the node and of the command, as a config file gives them. */
+/** The options of the node and of the command, in the form that a config file uses. */
 export const configFields = fields({
   ...nodeFields.shape,
   /**

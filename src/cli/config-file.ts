@@ -8,16 +8,18 @@ import { parseYaml, type PlacedFault, type YamlDocument } from '../config/yaml.j
 import { ClusterError, errorText } from '../base/errors.js';
 import { configFileFields } from './config-fields.js';
 
-/** How a config file is read. */
 export interface ConfigReading {
-  /** What secrets may name. Without them, the file is only checked. */
+  /** The variables that secrets may refer to. If undefined, the file is only validated. */
   readonly variables: Variables | undefined;
-  /** Keys that a flag or a variable replaces. They are not read, so their secrets need not be set. */
+  /** Keys that a flag or a variable overrides. They are not read, so their secrets need not be set. */
   readonly replaced: ReadonlySet<string>;
   readonly warn: (message: string) => void;
 }
 
-/** The keys of a config file of `scalebus node`, without defaults. Throws `invalid-options` with file, line and column of each mistake. */
+/**
+ * Reads a config file of `scalebus node`, without applying defaults. Throws `invalid-options` with the file, line and
+ * column of each error.
+ */
 export function readConfigFile(
   file: string,
   { variables, replaced, warn }: ConfigReading,

@@ -70,7 +70,10 @@ async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerato
   yield* checkCluster(deps, { seeds, key, unstarted }, terminal);
 }
 
-/** A node of another name is in the way of the one that is checked. */
+/**
+ * Returns the name of the node that is running at `listen`, unless it differs from the configured name. A different
+ * node on that port is a conflict.
+ */
 async function findOwnNode(
   deps: NetworkDeps,
   listen: Address | undefined,
@@ -96,19 +99,19 @@ async function* checkCluster(
 ): AsyncGenerator<Finding> {
   const login =
     key === undefined ? findLogin(terminal.env, readVariable(terminal.env, 'SCALEBUS_NODE'), key) : undefined;
-  // A seed is tried as the node would try it, and no login says whether that works.
+  // Seeds are checked even with a login, because the console cannot show whether this node could reach them.
   if (login === undefined || seeds.length > 0) {
     yield* await checkSeeds(deps, seeds, (address) => unstarted.has(address));
   }
   if (login !== undefined) yield* await askConsole(login, terminal);
 }
 
-/** What the node of the console finds on its machine and in its cluster. */
+/** Fetches the findings of the console's node about its machine and its cluster. */
 async function askConsole(login: Login, terminal: Terminal): Promise<readonly Finding[]> {
   try {
     const client = openClient(login, terminal);
     const findings = await client.ask<Finding[]>('doctor', undefined, 10_000);
-    // A node of 0.1.0 does not compare versions, but it passes on the tags that tell them.
+    // A node of release 0.1.0 does not compare versions, but it returns the service tags that contain them.
     if (!findings.some(({ check }) => check === versionsCheck)) {
       const instances = await client.ask<readonly ServiceInstance[]>('services', undefined, 10_000);
       findings.push(compareVersions(instances.filter(({ service }) => service.name === nodeServiceName)));
@@ -121,7 +124,10 @@ async function askConsole(login: Login, terminal: Terminal): Promise<readonly Fi
   }
 }
 
-/** Returns the addresses of the free ports: no node can answer there before its start. */
+/**
+ * Checks the TCP ports of the links. Returns the addresses of the free ones, at which no node can respond before it is
+ * started.
+ */
 async function* checkLinkPorts(
   deps: NetworkDeps,
   links: readonly Address[],

@@ -1,4 +1,4 @@
-/** The files that people write, with their declarations. */
+/** The types of files that users write, with their field declarations. */
 import type { Field, Group } from '../config/field.js';
 import { fieldToSchema, type JsonSchema, selectedBy } from '../config/json-schema.js';
 import { choice, either, fields, list, map, name, text } from '../config/kinds.js';
@@ -11,7 +11,7 @@ import { configFileFields } from './config-fields.js';
 import { documentKindsOf } from '../host/feature.js';
 import { tenantName } from '../base/tenant-names.js';
 
-/** The files that are no resources. */
+/** The file types other than resources. */
 export const plainFiles = {
   config: configFileFields,
   rule: ruleFields,
@@ -23,15 +23,17 @@ export const plainFiles = {
   profile: profileFields,
 };
 
-/** What a file is for. */
 export type FileType = 'resources' | keyof typeof plainFiles;
 
-/** The kinds of resources of all features. */
+/** Loads the resource kinds of all features. */
 export function loadDocumentKinds(): Promise<ReadonlyMap<string, DocumentKind>> {
   return documentKindsOf(features);
 }
 
-/** The JSON Schema of each type of file. The fields have their doc comments only while the build runs this. */
+/**
+ * Creates the JSON Schema of each file type. The doc comments of the fields are available only when the build runs
+ * this.
+ */
 export async function createSchemas(): Promise<Readonly<Record<string, JsonSchema>>> {
   const plain = Object.entries(plainFiles).map(
     ([type, field]) => [type, fieldToSchema(field, { isFile: true })] as const,

@@ -6,7 +6,7 @@ import type { NodeExtension } from '../node/node-extension.js';
 import type { DeviceProtocol } from '../features/devices/api/device.js';
 import type { RuleFunctions, RuleSteps } from '../features/rules/api.js';
 
-/** Several extensions as one. */
+/** The extensions of several modules, merged. */
 export interface NodeExtensions {
   readonly steps: RuleSteps;
   readonly functions: RuleFunctions;
@@ -14,7 +14,10 @@ export interface NodeExtensions {
   readonly start: (node: ClusterNode) => Promise<void>;
 }
 
-/** Loads modules. Rejects with `invalid-options` and the file if one cannot be loaded, or adds what another has added. */
+/**
+ * Loads and merges modules. Rejects with `invalid-options`, naming the file, if a module cannot be loaded or defines
+ * something that another has defined.
+ */
 export async function loadExtensions(files: readonly string[]): Promise<NodeExtensions> {
   const extensions: NodeExtension[] = [];
   const owners = new Map<string, string>();
@@ -57,7 +60,7 @@ function isExtension(value: unknown): value is NodeExtension {
   return typeof value === 'object' && value !== null && [...fieldNames].some((name) => name in value);
 }
 
-/** What only one module may add. */
+/** Lists the parts of an extension that only one module may define. */
 function partsOf({ steps = {}, functions = {}, protocol }: NodeExtension): readonly string[] {
   return [
     ...Object.keys(steps).map((name) => `step ${name}`),

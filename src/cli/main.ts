@@ -7,5 +7,6 @@ import { isDevChild } from './project/dev-child.js';
 if (process.argv[2] === 'node') sizeHeap();
 const terminal = createProcessTerminal(process.argv[2]);
 process.exitCode = await createProgram(terminal).run(process.argv.slice(2));
-// Timers and sockets of a project's code must not keep its node from being replaced.
+// Exit explicitly, so that timers and sockets of a project's code cannot prevent `scalebus dev` from replacing its
+// node.
 if (isDevChild()) process.exit();

@@ -7,7 +7,7 @@ import type { Resolved } from '../config/field.js';
 import type { MqttBrokerOptions, MqttListener } from '../features/broker/options.js';
 import type { commandFields } from './config-fields.js';
 
-/** What the broker needs to know besides the options of the command. */
+/** The inputs of the broker's configuration besides the options of the command. */
 export interface MqttSources {
   /** The flag, variable or key that `mqtt` comes from. */
   readonly from: string;
@@ -17,7 +17,10 @@ export interface MqttSources {
   readonly warn: (message: string) => void;
 }
 
-/** The options of the broker of `scalebus node`; `undefined` without one. Throws `invalid-options` or `insecure-address`. */
+/**
+ * Resolves the broker options of `scalebus node`, or returns `undefined` if it has no broker. Throws `invalid-options`
+ * or `insecure-address`.
+ */
 export function resolveMqttConfig(
   { mqtt, mqttPasswords: passwords, mqttAcl: aclFile, devices }: Resolved<typeof commandFields>,
   sources: MqttSources,
@@ -43,8 +46,9 @@ export function resolveMqttConfig(
 }
 
 /**
- * An address keeps the `proxyProtocol` of its listener in the file, which no flag can give. It takes nothing else from there, because the logins
- * and rights of a listener would override the password file and the ACL file of the flags.
+ * Replaces the listeners of the config file with `urls`. An address inherits `proxyProtocol`, which has no flag, from
+ * its listener in the file. It inherits nothing else, because the logins and permissions of a listener would override
+ * the password file and the ACL file of the flags.
  */
 function replaceListeners(urls: readonly string[], { from, written, warn }: MqttSources): (string | MqttListener)[] {
   const listeners = [written?.listen ?? []]
@@ -66,7 +70,7 @@ function isSamePlace(url: string, other: string): boolean {
   return isDeepStrictEqual(findListenerPlace(url), findListenerPlace(other));
 }
 
-/** The protocols of other platforms have their own logins. */
+/** Adds the logins that the JetLinks and ThingsBoard protocols need. */
 function withOwnLogins(options: MqttBrokerOptions, devices: readonly string[]): MqttBrokerOptions {
   const { insecure, logins } = options;
   const own = (['jetlinks', 'thingsboard'] as const).filter((kind) => devices.includes(kind)).map((kind) => ({ kind }));
@@ -75,7 +79,7 @@ function withOwnLogins(options: MqttBrokerOptions, devices: readonly string[]): 
     : { ...options, logins: [own, logins ?? []].flat() };
 }
 
-/** A mistake is reported before the node starts. */
+/** Validates the options, so that an error is reported before the node starts. */
 function check(options: MqttBrokerOptions, where: string): void {
   try {
     resolveBrokerSettings(options);

@@ -37,11 +37,11 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
   const own = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
   const say: Say = (kind, fields) => {
     const time = timeToText(terminal.clock.wallMs());
-    // Scripts read the first and the last word of a line of text, so it has no place for the time.
+    // A plain line has no timestamp, because scripts read its first and last word.
     const text = `${kind} ${describe(fields)}`;
     terminal.line(escapeControls(json ? toJson({ kind, ...fields, ...own, time }) : text));
   };
-  // A supervisor replaces its processes instead.
+  // On SIGHUP, a supervisor replaces its processes instead.
   if (!isSupervised()) reloadAtSignal(terminal, options.logger, say);
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
@@ -52,7 +52,7 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
   return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));
 }
 
-/** The hooks of certbot and logrotate send SIGHUP. */
+/** Reloads the watched files on SIGHUP, which the hooks of certbot and logrotate send. */
 function reloadAtSignal(terminal: Terminal, logger: Logger, say: Say): void {
   terminal.onReload?.(() => {
     logger.info('SIGHUP reads certificates, passwords and ACL files; the config file needs a restart', {
@@ -62,7 +62,7 @@ function reloadAtSignal(terminal: Terminal, logger: Logger, say: Say): void {
   });
 }
 
-/** All processes write their warnings to one terminal. */
+/** Prefixes notes with the process number, because all processes write to one terminal. */
 function withProcessNumber(terminal: Terminal): Terminal {
   const prefix = `[${terminal.env['SCALEBUS_PROCESS']}] `;
   return { ...terminal, note: (text) => terminal.note(prefix + text) };
@@ -78,7 +78,7 @@ interface NodeRun {
 async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeProgress): Promise<void> {
   const { config, terminal, extensions, say } = run;
   auditOf(node).listen((entry) => say('audit', { entry }));
-  // A mistake in a file is reported before any other node sees this one.
+  // Load the files first, so that an error in them is reported before any other node sees this one.
   if (config.products !== undefined) await loadProducts(node, config.products);
   await checkRules(node, config.rules, extensions);
   try {
@@ -106,7 +106,7 @@ async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeP
   }
 }
 
-/** Prints a change on standard output. */
+/** Prints a status event on standard output. */
 type Say = (kind: string, fields: Readonly<Record<string, unknown>>) => void;
 
 /** Starts the node. Resolves with false when the command is interrupted first. */
@@ -128,7 +128,7 @@ async function startModules(
   { rules: files, http, mqtt, node: options }: NodeConfig,
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: Say },
 ): Promise<void> {
-  // A broker that cannot start ends the command.
+  // Keep the node unready until the broker listens. A failure needs no cleanup, because it ends the command.
   const onOpen = mqtt === undefined ? undefined : noteOpening(node.startup, 'mqtt broker');
   await extensions.start(node);
   const { steps, functions } = extensions;
@@ -167,7 +167,10 @@ async function withRegistryFile(config: NodeConfig, { env }: Terminal): Promise<
   return { ...config, node: { ...config.node, registry } };
 }
 
-/** Reports every change of the members. Resolves when the node has stopped by itself, because another node took its name. */
+/**
+ * Prints every change of the membership. Resolves when the node has stopped by itself, for example because another node
+ * took its name.
+ */
 function watchMembers(node: ClusterNode, say: Say): Promise<'replaced'> {
   return new Promise((resolve) => {
     node.members$.subscribe({

@@ -19,7 +19,7 @@ import { commandFields, configFields, flagFields } from './config-fields.js';
 import { readConfigFile } from './config-file.js';
 import { resolveMqttConfig } from './mqtt-config.js';
 
-/** What `scalebus node` runs, after flags, environment and config file are merged. */
+/** The configuration of `scalebus node`, merged from flags, environment variables and the config file. */
 export interface NodeConfig extends Pick<
   Resolved<typeof commandFields>,
   'processes' | 'registryConfig' | 'devices' | 'products' | 'rules' | 'load'
@@ -30,7 +30,7 @@ export interface NodeConfig extends Pick<
   readonly mqtt: MqttBrokerOptions | undefined;
   /** The console. */
   readonly http: ConsoleOptions | undefined;
-  /** What a person should know about the config file. */
+  /** Warnings about the config file. */
   readonly warnings: readonly string[];
 }
 
@@ -44,11 +44,11 @@ export function resolveNodeConfig(flags: Flags, env: Variables): NodeConfig {
   return resolveConfig(flags, env, env);
 }
 
-/** Checks a config file as if no flag and no variable were given, and returns what it says. Its secrets are not resolved. */
+/** Validates and resolves a config file as if no flag or variable were given. Its secrets are not resolved. */
 export function checkNodeConfig(config: string): NodeConfig {
   const resolved = resolveConfig({ config }, {}, undefined);
   const { node, warnings } = resolved;
-  // The key is often a variable of the node, which is not known here.
+  // A missing key is only a warning, because it often comes from a variable of the node, which is unknown here.
   const isOpen =
     node.host !== undefined &&
     !isLoopbackHost(node.host) &&
@@ -77,7 +77,7 @@ function resolveConfig(flags: Flags, env: Variables, variables: Variables | unde
     throw new ClusterError('invalid-options', `config file ${config}: give listen, or host and port, not both`);
   }
   const given = merge(written, [...readShortKeys(written, config), ...outer]);
-  // In a check, the key of an edge counts as given: it is often a variable of the node.
+  // A check assumes that an edge has its key, because the key often comes from a variable of the node.
   const lacksKey = variables === undefined && readField(given['edge'], 'key') === undefined;
   const values = lacksKey ? withValue(given, ['edge', 'key'], standIn) : given;
   const command = read(commandFields, { ...values, mqttBroker: undefined }, { allowsUnknown: true });
@@ -106,7 +106,7 @@ function resolveConfig(flags: Flags, env: Variables, variables: Variables | unde
   };
 }
 
-/** What a command takes from the variables of a node, besides the key, to connect to it. */
+/** Reads the TLS settings and the accepted key from a node's variables, so that a command can connect to that node. */
 export function findGuestSecurity(env: Variables): Pick<GuestOptions, 'acceptedKeys' | 'tls'> {
   const shape = { tls: nodeFields.shape.tls, acceptedKey: commandFields.shape.acceptedKey };
   const values = merge({}, readSettings(shape, {}, env));
@@ -115,11 +115,11 @@ export function findGuestSecurity(env: Variables): Pick<GuestOptions, 'acceptedK
   return withoutUndefined({ acceptedKeys: acceptedKey === undefined ? undefined : [acceptedKey], tls });
 }
 
-/** A value that replaces what the file has at its path. */
+/** A value that overrides the config file at `path`. */
 interface Replacement {
   readonly path: readonly string[];
   readonly value: unknown;
-  /** Its key at the top of a config file. */
+  /** The top-level key of the setting in a config file. */
   readonly key: string;
   readonly from: string;
 }
@@ -132,7 +132,7 @@ function readSettings(shape: Shape, flags: Flags, env: Variables): readonly Repl
   });
 }
 
-/** Such as `tlsCert` for `tls: { cert }`. */
+/** Reads the flat aliases of nested keys, such as `tlsCert` for `tls: { cert }`. */
 function readShortKeys(written: Values, file: string | undefined): readonly Replacement[] {
   return findSettings(configFields.shape).flatMap((setting) => {
     const [{ path }, key = ''] = [setting, findShortKey(setting)];
@@ -184,7 +184,10 @@ function checkTls(tls: unknown): void {
   throw new ClusterError('invalid-options', text);
 }
 
-/** A key without a hub makes no edge, so that hub and edges can share their variables. */
+/**
+ * Returns the edge options, if any. A key without a hub does not make the node an edge, so that hub and edges can share
+ * their variables.
+ */
 function findEdge(edge: unknown, isEdge: boolean): unknown {
   if (readField(edge, 'hub') === undefined) {
     if (!isEdge && readField(edge, 'bytesPerSecond') === undefined) return undefined;
@@ -195,7 +198,7 @@ function findEdge(edge: unknown, isEdge: boolean): unknown {
   throw new ClusterError('invalid-options', text);
 }
 
-/** The flag replaces only the voters of the file. */
+/** Merges the registry flags into the file's registry options. `--registry` replaces only the voters. */
 function findRegistry(written: unknown, { voters, acceptDamage }: Resolved<typeof flagFields>): unknown {
   const damage = acceptDamage === true ? { acceptDamage } : undefined;
   if (voters === false || (voters === undefined && !isRecord(written))) return damage;

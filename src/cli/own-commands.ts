@@ -31,7 +31,10 @@ const withRegistry: WithRegistry = async ({ terminal: { env }, variable }, targe
   }
 };
 
-/** The commands of the terminal itself, and those that need the config, the modules or the links of a node. */
+/**
+ * The commands that no feature declares: those of the terminal itself, and those that need the config, modules or links
+ * of a node.
+ */
 export const ownCommands: readonly Entry[] = [
   ...projectCommands,
   defineCommand({

@@ -8,7 +8,7 @@ import type { Terminal } from '../host/commands/terminal.js';
 import { escapeForTerminal } from '../base/log-text.js';
 import { devStopMaxMs, endAfterDev, followDev, isDevChild } from './project/dev-child.js';
 
-/** The commands that run nodes. Their output is only a log, so they go on without it. */
+/** The commands that run nodes. Their output is only a log, so they continue if it cannot be written. */
 const servingCommands: ReadonlySet<string> = new Set(['node', 'dev']);
 
 /** The terminal of this process, which runs `command`. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
@@ -16,7 +16,8 @@ export function createProcessTerminal(command = ''): Terminal {
   const abort = new AbortController();
   let hasSignal = false;
   const stop = (): void => {
-    // The second signal ends the process at once. A supervised process gets one from the terminal and one from its supervisor.
+    // A second signal exits immediately, except in a supervised process, which gets one from the terminal and one from
+    // its supervisor.
     if (hasSignal && !isSupervised()) process.exit(exitCodes.interrupted);
     hasSignal = true;
     abort.abort();
@@ -28,7 +29,8 @@ export function createProcessTerminal(command = ''): Terminal {
     endAfterDev(devStopMaxMs);
   }
   let hasScreen = false;
-  // Node would end the process as in a crash. The listener that restores the cursor of a screen ends nothing.
+  // Shut down gracefully on a SIGHUP that nobody else handles; by default Node.js would kill the process. A live screen
+  // adds a listener, but that one only restores the cursor.
   process.on('SIGHUP', () => {
     if (hasScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
   });
@@ -37,12 +39,12 @@ export function createProcessTerminal(command = ''): Terminal {
   if (servingCommands.has(command) || isDevChild()) dropOutputErrors();
   else {
     process.stdout.on('error', exitOnOutputError);
-    // Standard error has only notes, so the result is complete without it.
+    // Standard error carries only notes, so the result is complete without it.
     process.stderr.on('error', () => undefined);
   }
   return {
     line: (text) => {
-      // A document that goes into a file must stay as it is, because it may be applied again.
+      // A document that is redirected to a file is not escaped, because it may be applied again.
       const isDocument = !process.stdout.isTTY && text.includes('\n');
       process.stdout.write(`${isDocument ? text : escapeForTerminal(text)}\n`);
     },
@@ -50,7 +52,7 @@ export function createProcessTerminal(command = ''): Terminal {
       process.stderr.write(`${escapeForTerminal(text)}\n`);
     },
     show: async (lines) => {
-      // Loading it would take a fifth of the start of every other command.
+      // Imported lazily, because it would account for a fifth of the startup time of every other command.
       const { default: update } = await import('log-update');
       hasScreen = true;
       // Clear everything first, because a partial update leaves the ends of longer lines behind.
@@ -67,7 +69,7 @@ export function createProcessTerminal(command = ''): Terminal {
   };
 }
 
-/** Some CI systems give their scripts a terminal. */
+/** True if a person can respond to a prompt. Some CI systems give their scripts a terminal, so `CI` is checked too. */
 function hasPerson(): boolean {
   return [0, 1, 2].every((descriptor) => isatty(descriptor)) && (process.env['CI'] ?? '') === '';
 }
@@ -78,7 +80,10 @@ async function confirm(question: string, timeoutMs: number, signal: AbortSignal)
   return askYesOrNo(question, timeoutMs, new NodeClock(), options);
 }
 
-/** In `scalebus sub | head -1` the reader ends first, and nothing is left to do. Any other error leaves the output incomplete. */
+/**
+ * Exits after an error on standard output. A closed pipe, as in `scalebus sub | head -1`, is a success. Any other error
+ * leaves the output incomplete, and is a failure.
+ */
 function exitOnOutputError(error: unknown): never {
   if (['EPIPE', 'ECONNRESET', 'EOF'].includes(String(readField(error, 'code')))) process.exit(exitCodes.done);
   process.stderr.write(`the output cannot be written: ${errorText(error)}\n`);

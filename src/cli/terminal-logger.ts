@@ -2,7 +2,10 @@ import type { Logger, LogLevel } from '../base/logger.js';
 import { type Notice, RepeatLimitLogger, noticeToJson, noticeToLine } from '../io/nodejs/repeat-limit-logger.js';
 import { type Terminal } from '../host/commands/terminal.js';
 
-/** Prints on standard error the log of a node that the command runs. The command itself prints other changes. */
+/**
+ * Creates a logger that prints the log of a node to standard error. The command itself prints status changes to
+ * standard output.
+ */
 export function terminalLogger(terminal: Terminal, json: boolean, level?: LogLevel): Logger {
   const format = json ? noticeToJson : noticeToLine;
   const print = (notice: Notice, timeMs: number): void => {

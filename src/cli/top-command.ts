@@ -17,7 +17,8 @@ export async function showTop({ guest, terminal, json }: GuestWork, once: boolea
   let before: TopSample | undefined;
   while (!signal.aborted) {
     const sample: TopSample = { at: clock.now(), stats: await guest.stats() };
-    // A rate needs two samples, and a node counts topics from the first sample on. So `--once` shows the second one.
+    // A rate needs two samples, and a node starts counting topics at the first one, so `--once` shows the second
+    // sample.
     const isShown = !once || before !== undefined;
     if (isShown && json) terminal.line(toJson(sample.stats));
     else if (isShown && once) for (const line of topLines(sample, before)) terminal.line(line);
@@ -34,7 +35,7 @@ export interface TopSample {
   readonly stats: NodeStats;
 }
 
-/** The view as lines. Rates are events a second since the previous sample. */
+/** Renders the view. Rates are events per second since the previous sample. */
 export function topLines(sample: TopSample, before: TopSample | undefined): string[] {
   const { stats } = sample;
   const seconds = before === undefined ? undefined : (sample.at - before.at) / 1000;

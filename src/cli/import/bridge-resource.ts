@@ -1,12 +1,12 @@
-/** What the bridges of all formats have in common. */
+/** Helpers that the importers of all formats use to write bridge resources. */
 import { basename } from 'node:path';
 import { Scalar } from 'yaml';
 import { withoutUndefined } from '../../base/option-checks.js';
 
-/** Tells the person who imports what to know or do. */
+/** Prints a note for the person who runs the import. */
 export type Note = (text: string) => void;
 
-/** A valid name that `names` does not have yet. It is added to them. */
+/** Derives a valid name that is not in `names` yet, and adds it to `names`. */
 export function drawName(given: string, names: Set<string>): string {
   const stem = given.replaceAll(/[^\w-]|^-/g, '_').slice(0, 56);
   let name = stem;
@@ -15,19 +15,22 @@ export function drawName(given: string, names: Set<string>): string {
   return name;
 }
 
-/** An empty list is left out of a file. */
+/** Returns `undefined` for an empty list, so that it is omitted from the file. */
 export function unlessEmpty<Item>(items: readonly Item[]): readonly Item[] | undefined {
   return items.length === 0 ? undefined : items;
 }
 
-/** The variable for a secret of a bridge. The new file never has the secret itself. */
+/**
+ * Returns a reference to the environment variable for a secret of a bridge. The generated file never contains the
+ * secret itself.
+ */
 export function toVariable(name: string, secret: 'password' | 'passphrase', note: Note): { readonly env: string } {
   const env = `BRIDGE_${name}_${secret}`.toUpperCase().replaceAll('-', '_');
   note(`bridge ${name}: give the node its ${secret} in the variable ${env}`);
   return { env };
 }
 
-/** The field `tls` for these paths. Certificates are sent with the resource, and the key stays on the node. */
+/** Builds the `tls` field for these paths. Certificates are sent with the resource, and the key stays on the node. */
 export function toTlsFiles(name: string, [ca, cert, key]: readonly (string | undefined)[], note: Note): object {
   if (key !== undefined) note(`bridge ${name}: copy ${key} into /run/secrets/bridges on the node`);
   return withoutUndefined({

@@ -7,16 +7,18 @@ import { type ClientLogin, type ClientMessage, serverCodeToText } from '../../io
 import type { PublishPacket } from '../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../io/transport/connections.js';
 
-/** What a visit needs. */
 export interface VisitDeps {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Names the broker in errors. It has no password. */
+  /** Name of the broker in error messages. It contains no password. */
   readonly name: string;
   readonly login: ClientLogin;
 }
 
-/** One connection to a broker, which reads or writes retained messages. Every method rejects when the connection fails. */
+/**
+ * One connection to an MQTT broker, for reading or writing retained messages. Every asynchronous method rejects when
+ * the connection fails.
+ */
 export class BrokerVisit {
   /** The messages that the broker has refused, or that were too large to read, each with the reason. */
   readonly failed: { readonly topic: string; readonly why: string }[] = [];
@@ -26,10 +28,12 @@ export class BrokerVisit {
   readonly #retained = new Map<string, ClientMessage>();
   readonly #onAbort = (): void => this.#fail(new ClusterError('cancelled', 'the command was interrupted'));
   #bytes = 0;
+  /** Time of the last retained message, or of the subscription if none has arrived. */
   #retainedAt = 0;
+  /** Reason codes of the last SUBACK, one per filter. */
   #granted: readonly number[] = [];
   #error: ClusterError | undefined;
-  /** False if the broker has said that it keeps no retained messages, or acknowledges none. */
+  /** False if the broker has announced that it supports no retained messages, or only QoS 0. */
   mayRetain = true;
 
   constructor(connection: Connection, deps: VisitDeps) {
@@ -66,8 +70,9 @@ export class BrokerVisit {
   }
 
   /**
-   * The retained messages of these filters, by topic. MQTT does not mark the last one, so it ends when none has come for `quietMs`. It subscribes
-   * at QoS 0, because mosquitto would drop what does not fit into the queue of a session. Rejects with `unauthorized` if a filter is refused.
+   * Reads the retained messages of these filters, by topic. MQTT does not mark the last one, so the read ends when none
+   * has arrived for `quietMs`. It subscribes at QoS 0, because mosquitto would drop what does not fit into the queue of
+   * a session. Rejects with `unauthorized` if a filter is refused.
    */
   async read(filters: readonly string[], quietMs: number): Promise<ReadonlyMap<string, ClientMessage>> {
     const { clock, name } = this.#deps;
@@ -86,14 +91,14 @@ export class BrokerVisit {
     for (let seenAt = -1; seenAt !== this.#retainedAt;) {
       seenAt = this.#retainedAt;
       await this.#until(() => clock.now() >= seenAt + quietMs, quietMs);
-      // The answer comes behind a large message that is still on its way.
+      // The response to a ping arrives after any large message that is still in transit.
       machine.ping(clock.now());
       await this.#until(() => !machine.isWaiting);
     }
     return this.#retained;
   }
 
-  /** Resolves when the broker has answered each message. */
+  /** Publishes the messages. Resolves when the broker has acknowledged or refused each one. */
   async write(messages: Iterable<ClientMessage>): Promise<void> {
     const { machine } = this.#client;
     for (const message of messages) {
@@ -115,7 +120,7 @@ export class BrokerVisit {
     this.#client.machine.acknowledge(packet);
     if (!retain) return;
     const { correlationData } = packet.properties;
-    // The packet shares memory with what comes next.
+    // Copy the bytes, because the packet shares its buffer with later data.
     const properties = {
       ...packet.properties,
       ...(correlationData && { correlationData: new Uint8Array(correlationData) }),
@@ -129,7 +134,9 @@ export class BrokerVisit {
     );
   }
 
-  /** The machine of the client has the deadline for answers. */
+  /**
+   * Waits until `holds` returns true or the connection fails. The client's state machine enforces the response timeout.
+   */
   async #until(holds: () => boolean, checkMs = answerMs): Promise<void> {
     this.#client.flush();
     while (this.#error === undefined && !holds()) {

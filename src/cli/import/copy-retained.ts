@@ -48,7 +48,7 @@ export async function copyRetained(work: Work, input: CopyInput): Promise<void> 
     withVisit(place, { work, input }, use);
   const [found, unread] = await visit(from, async (one) => [await one.read(filters, quietMs), one.failed] as const);
   const counted = filters.includes('#') ? await visit(from, (one) => findCount(one, quietMs)) : undefined;
-  // As late as possible, because devices that have moved write there meanwhile.
+  // Read the target as late as possible, because devices that have already migrated keep writing to it.
   const known: Messages = replaces ? new Map() : await visit(to, (one) => one.read(filters, quietMs));
   const wanted = [...found.values()].filter(({ topic }) => !known.has(topic));
   const refused = await visit(to, async (one) => {
@@ -68,7 +68,10 @@ export async function copyRetained(work: Work, input: CopyInput): Promise<void> 
   if (failed.length > 0) throw new CommandFailure(exitCodes.failed);
 }
 
-/** How many retained messages a mosquitto says that it has, without its own. */
+/**
+ * Returns the number of retained messages that a mosquitto broker reports, excluding its own in `$SYS`. Returns
+ * `undefined` for other brokers, or if `$SYS` cannot be read.
+ */
 async function findCount(broker: BrokerVisit, quietMs: number): Promise<number | undefined> {
   try {
     const own = await broker.read(['$SYS/#'], quietMs);
@@ -91,7 +94,7 @@ function readPlace(url: string, variable: string | undefined): BrokerPlace {
     /^(?:(mqtts?):\/\/)?(?:([^:/]*)(?::(.*))?@)?([^@/]+)\/?$/.exec(url) ?? [];
   const address = findAddress(host, scheme === 'mqtts' ? 8883 : 1883);
   if (address === undefined || password?.startsWith('//') === true) {
-    // The text may have a password.
+    // The error does not quote the URL, because it may contain a password.
     throw new ClusterError(
       'invalid-options',
       'give each broker as HOST:PORT, mqtt://USER@HOST:PORT or mqtts://USER@HOST:PORT',
@@ -103,7 +106,10 @@ function readPlace(url: string, variable: string | undefined): BrokerPlace {
   return { address, isSecure: scheme === 'mqtts', user, password: user === undefined ? undefined : variable };
 }
 
-/** It tries MQTT 5 first, which has the properties of messages and tells refusals. */
+/**
+ * Connects to a broker while `use` runs. It tries MQTT 5 first, which carries message properties and reports refusals,
+ * and falls back to 3.1.1.
+ */
 async function withVisit<Result>(
   { address, isSecure, user, password }: BrokerPlace,
   { work, input: { ca, cert, certKey: key } }: { readonly work: Work; readonly input: CopyInput },
