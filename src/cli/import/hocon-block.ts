@@ -2,7 +2,10 @@ import { ClusterError } from '../../base/errors.js';
 import type { HoconObject, HoconValue } from './hocon.js';
 import type { LeftOut } from './import-format.js';
 
-/** An object of a HOCON file, which knows what nobody has read. Each method throws `invalid-options` for a value of another kind. */
+/**
+ * Typed access to an object of a HOCON file. It tracks which fields were read, so that the import can report the others
+ * as skipped. Each getter throws `invalid-options` for a value of another type.
+ */
 export class HoconBlock {
   readonly #file: string;
   readonly #path: string;
@@ -21,7 +24,7 @@ export class HoconBlock {
     return [...this.#fields.keys()];
   }
 
-  /** An empty text counts as missing. */
+  /** Reads a string. An empty string counts as missing. */
   text(name: string): string | undefined {
     const content = this.#take(name)?.content;
     if (typeof content === 'object') throw this.fault(name, 'a string');
@@ -43,14 +46,14 @@ export class HoconBlock {
     return text === undefined ? undefined : /^(?:true|on|yes|1)$/i.test(text);
   }
 
-  /** A time with its unit. A number counts seconds. */
+  /** Reads a duration with its unit. A bare number means seconds. */
   time(name: string): string | undefined {
     const text = this.text(name)?.replace(/^\d+$/, '$&s');
     if (text !== undefined && !/^\d+(?:ms|[smhd])$/.test(text)) throw this.fault(name, 'a time, such as 60s');
     return text;
   }
 
-  /** One text, or a list of them. */
+  /** Reads one string or a list of strings. */
   texts(name: string): readonly string[] {
     return this.#items(name).map(({ content }) => {
       if (typeof content !== 'string') throw this.fault(name, 'an array of strings');
@@ -65,7 +68,7 @@ export class HoconBlock {
     return this.#open(name, content);
   }
 
-  /** A list of blocks. A text in it stands for a block with the field `short`. */
+  /** Reads a list of blocks. A string in the list is shorthand for a block with the single field `short`. */
   blocks(name: string, short: string): readonly HoconBlock[] {
     return this.#items(name).map((item) => {
       if (typeof item.content === 'string') return this.#open(name, new Map([[short, item]]));
@@ -74,19 +77,22 @@ export class HoconBlock {
     });
   }
 
-  /** Names a field that was read, if the block has it. */
+  /** Reports a field as skipped, if the block has it. */
   leaveOut(name: string, why: string): void {
     const line = this.#take(name)?.line;
     if (line !== undefined) this.#leftOut.push({ file: this.#file, line, option: this.#path + name, why });
   }
 
-  /** Nothing of this block is used, for the reason that belongs to one of its fields. */
+  /** Skips the whole block, and reports only the field `name`, which is the cause. */
   leaveOutAll(name: string, why: string): void {
     this.leaveOut(name, why);
     for (const other of this.names()) this.#read.add(other);
   }
 
-  /** All that is left out, also in the blocks below. `findReason` gets the name of a field that nobody has read. */
+  /**
+   * Lists all skipped fields, including those of nested blocks. `findReason` gets the path of each field that was never
+   * read.
+   */
   listLeftOut(findReason: (name: string) => string): readonly LeftOut[] {
     for (const name of this.names()) if (!this.#read.has(name)) this.leaveOut(name, findReason(this.#path + name));
     return [...this.#leftOut, ...this.#inner.flatMap((block) => block.listLeftOut(findReason))];

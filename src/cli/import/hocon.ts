@@ -1,28 +1,33 @@
 /**
- * The part of HOCON that NanoMQ reads. The libraries for HOCON forget the line of a value, which the import must name, and follow includes over the
- * network.
+ * A parser for the subset of HOCON that NanoMQ reads. Existing HOCON libraries lose the line of a value, which the
+ * import must report, and follow includes over the network.
  */
 import { ClusterError } from '../../base/errors.js';
 import type { SourceFile } from './import-format.js';
 
-/** A value with its line. Numbers and flags stay texts, because a password may look like one. */
+/** A value with its line number. Numbers and booleans remain strings, because a password may look like one. */
 export interface HoconValue {
   readonly line: number;
   readonly content: string | readonly HoconValue[] | HoconObject;
 }
 
-/** An `include` is a field of that name. */
+/** The fields of an object. An `include` directive is represented as a field named `include`. */
 export type HoconObject = Map<string, HoconValue>;
 
 const depthMax = 32;
 const blanks = /(?:\s+|(?:#|\/\/)[^\n\r]*)/y;
 const quoted = /"""[^]*?"""|"[^"\\\n]*(?:\\.[^"\\\n]*)*"/y;
 const bareKey = /[^\s.=:{}[\],#"]+/y;
-/** `//` begins a comment only after a blank, because people leave out the quotes of an address. */
+/**
+ * An unquoted value. In it, `//` starts a comment only after whitespace, because people omit the quotes around a URL.
+ */
 const bareValue = /[^\n\r,{}[\]#"]+/y;
 const lineEnds = /\r\n?|\n/;
 
-/** Throws `invalid-options` with the line of a mistake. No error quotes the text, which may be a secret. */
+/**
+ * Parses a file. Throws `invalid-options` with the line of an error. No error quotes the content, which may be a
+ * secret.
+ */
 export function readHocon(source: SourceFile): HoconObject {
   return new HoconReader(source).readFile();
 }
@@ -95,11 +100,11 @@ class HoconReader {
     const text = this.#take(quoted);
     if (text === undefined) return undefined;
     if (text.startsWith('"""')) return text.slice(3, -3);
-    // Other backslashes stay, as in a path of Windows.
+    // Other backslashes are preserved, as in a Windows path.
     return text.slice(1, -1).replaceAll(/\\(["\\/])/g, '$1');
   }
 
-  /** The next character that is no blank and no comment. */
+  /** Skips whitespace and comments, and returns the next character. */
   #peek(): string | undefined {
     while (this.#take(blanks) !== undefined);
     return this.#source.text[this.#at];
@@ -125,7 +130,7 @@ class HoconReader {
   }
 }
 
-/** Objects of one name are joined. Anything else replaces the earlier value. */
+/** Sets a field. Two objects of the same name are merged. Any other value replaces the earlier one. */
 function merge(object: HoconObject, name: string, value: HoconValue): void {
   const earlier = object.get(name)?.content;
   if (earlier instanceof Map && value.content instanceof Map) {

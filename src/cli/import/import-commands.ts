@@ -2,7 +2,7 @@ import { duration, fields, list, path } from '../../config/kinds.js';
 import { defineLocalCommand } from '../../host/commands/command.js';
 import { anyText, flag, json, toggle } from '../../host/operations/inputs.js';
 
-/** The commands for a move from another system. */
+/** The commands for migrating from another system. */
 export const importCommands = [
   defineLocalCommand({
     usage: 'import <file>',

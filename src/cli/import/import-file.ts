@@ -9,7 +9,7 @@ import type { ImportFormat, SourceFiles } from './import-format.js';
 import { mosquittoFormat } from './mosquitto-format.js';
 import { nanomqFormat } from './nanomq-format.js';
 
-/** A new format is one more entry. */
+/** The supported formats. A new format needs only an entry here. */
 const formats: readonly ImportFormat[] = [mosquittoFormat, nanomqFormat];
 
 /** The arguments and flags of `scalebus import`. */
@@ -20,7 +20,10 @@ export interface ImportInput {
   readonly force: boolean;
 }
 
-/** `scalebus import`. It writes nothing if the source has a mistake, or if one of the files exists. */
+/**
+ * `scalebus import`. It writes nothing if the source has an error, or if an output file exists and `--force` is not
+ * given.
+ */
 export async function importFile({ print }: Work, { file, as, out, force }: ImportInput): Promise<void> {
   const candidates = formats.filter(({ name }) => as === undefined || name === as);
   if (candidates.length === 0) throw formatError(`there is no format ${as}`);
@@ -46,7 +49,7 @@ export async function importFile({ print }: Work, { file, as, out, force }: Impo
   ]);
 }
 
-/** The text of a file with these documents. */
+/** Serializes documents as one YAML file. */
 export function documentsToYaml(documents: readonly object[]): string {
   return documents.map((one) => stringify(one, { lineWidth: 0, aliasDuplicateObjects: false })).join('---\n');
 }

@@ -1,10 +1,10 @@
-/** A kind of file of another system that `scalebus import` reads. */
+/** A config format of another system that `scalebus import` reads. */
 export interface ImportFormat {
   /** The value of `--as`. */
   readonly name: string;
-  /** Says whether a file is of this kind, if nobody has said so. */
+  /** Detects whether a file has this format. Used only without `--as`. */
   recognizes(source: SourceFile): boolean;
-  /** Throws `invalid-options` with the file and the line of a mistake. */
+  /** Converts a file. Throws `invalid-options` with the file and line of an error. */
   convert(source: SourceFile, files: SourceFiles): Promise<Imported>;
 }
 
@@ -17,11 +17,11 @@ export interface SourceFile {
 /** Reads the files that a source includes. Both methods reject with `invalid-options`. */
 export interface SourceFiles {
   read(path: string): Promise<SourceFile>;
-  /** The names in a folder. */
+  /** Lists the names in a directory. */
   list(folder: string): Promise<readonly string[]>;
 }
 
-/** A setting that the new files do not have. It never has the value, which may be a secret. */
+/** A setting that the import has skipped. It never contains the value, which may be a secret. */
 export interface LeftOut {
   readonly file: string;
   readonly line: number;
@@ -31,9 +31,9 @@ export interface LeftOut {
 
 /** The result of an import. */
 export interface Imported {
-  /** The YAML documents of each file, by its name. */
+  /** The YAML documents of each output file, by file name. */
   readonly files: ReadonlyMap<string, readonly object[]>;
   readonly leftOut: readonly LeftOut[];
-  /** What a person must know or do. */
+  /** Notes on what the user must know or do. */
   readonly notes: readonly string[];
 }

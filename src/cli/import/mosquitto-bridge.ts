@@ -4,7 +4,10 @@ import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { drawName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
 import type { ConfLine, ConfSection } from './mosquitto-lines.js';
 
-/** Converts a `connection` to a resource, with a name that `names` does not have yet. `undefined` if it is left out. */
+/**
+ * Converts a `connection` to a bridge resource, with a name that is not in `names` yet. Returns `undefined` if the
+ * bridge is skipped.
+ */
 export function convertBridge(section: ConfSection, names: Set<string>, note: Note): object | undefined {
   const routes = section.takeAll('topic').flatMap(readRoute);
   const addresses = section.take('address', 'addresses');

@@ -47,7 +47,7 @@ function convert(lines: readonly ConfLine[]): Imported {
     logConnections: logsConnections(all),
   });
   const hasBridges = bridges.length > 0;
-  // Bridges and accounts are resources, which need a registry, and that needs a data folder.
+  // Bridges and accounts are resources, which need a registry, and the registry needs a data directory.
   const hasRegistry = hasBridges || JSON.stringify(mqttBroker).includes('{"kind":"accounts"}');
   const config = {
     ...((isPersistent || hasRegistry) && { data: 'data' }),
@@ -67,13 +67,13 @@ function convert(lines: readonly ConfLine[]): Imported {
   return { files, leftOut, notes: [...notes] };
 }
 
-/** Where the defaults of mosquitto differ from ours. */
+/** Broker options for which mosquitto's behaviour differs from our defaults. */
 const likeMosquitto = { devices: false, p2p: false, delayed: false, whenFull: 'drop-newest', forbiddenWill: 'drop' };
 
 function toSections(lines: readonly ConfLine[]): Sections {
   const all = new ConfSection();
   const isPerListener = lines.findLast(({ option }) => option === 'per_listener_settings')?.flag() === true;
-  // What stands before the first `listener` belongs to the listener of `port` and `bind_address`.
+  // Options before the first `listener` belong to the default listener of `port` and `bind_address`.
   const first = new ConfSection();
   const listeners: ConfSection[] = [];
   const bridges: ConfSection[] = [];
@@ -101,7 +101,7 @@ function findOwner(option: string, isPerListener: boolean): 'first' | 'listener'
   return option === 'connection' || isBridgeOption(option) ? 'bridge' : 'all';
 }
 
-/** Logins that all listeners share are written once. */
+/** Builds the `listen` option. Logins that all listeners share are written once. */
 function toListen(listeners: readonly ImportedListener[], note: (text: string) => void): object {
   const [first] = listeners;
   if (first === undefined) {
@@ -119,7 +119,10 @@ function toListen(listeners: readonly ImportedListener[], note: (text: string) =
   };
 }
 
-/** Here these count for all listeners, so they are taken only if all agree. */
+/**
+ * Reads the limits that mosquitto sets per listener. In scalebus they apply to all listeners, so each is converted only
+ * if all listeners agree.
+ */
 function readListenerLimits(listeners: readonly ImportedListener[], shared: ConfSection | undefined): object {
   const agree = <Value>(option: string, read: (line: ConfLine) => Value, owner?: ConfSection): Value | undefined => {
     const lines = listeners.map(({ section }) => (owner ?? section).take(option));
@@ -176,7 +179,7 @@ function readExpiry(line: ConfLine | undefined): string | number {
   return days > 36_500 ? -1 : `${days}d`;
 }
 
-/** mosquitto writes these lines as notices, unless it is told not to. */
+/** True if mosquitto would log connections, which it does as notices unless they are disabled. */
 function logsConnections(all: ConfSection): boolean {
   const wordsOf = (name: string): readonly string[] =>
     all.lines.flatMap(({ option, words }) => (option === name ? words.slice(0, 1) : []));

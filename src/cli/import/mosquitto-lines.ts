@@ -3,16 +3,16 @@ import { ClusterError } from '../../base/errors.js';
 import { readLines } from '../../features/broker/access/file-lines.js';
 import type { LeftOut, SourceFile, SourceFiles } from './import-format.js';
 
-/** One option of a mosquitto.conf. Each method that reads its value throws `invalid-options` with the place. */
+/** One option of a mosquitto.conf. Each method that reads its value throws `invalid-options` with the file and line. */
 export class ConfLine {
   readonly option: string;
-  /** The rest of the line. */
+  /** The rest of the line after the option's name. */
   readonly text: string;
   readonly #file: string;
   readonly #number: number;
-  /** Where relative paths begin. */
+  /** Base directory of relative paths. */
   readonly #folder: string;
-  /** `undefined` until somebody has decided about it. */
+  /** Whether the line was converted or skipped. Undefined until a converter has decided. */
   outcome: 'taken' | { readonly why: string } | undefined;
 
   constructor(content: string, place: { readonly file: string; readonly number: number; readonly folder: string }) {
@@ -23,7 +23,9 @@ export class ConfLine {
     this.#folder = place.folder;
   }
 
-  /** Its words up to a comment. The first one is never a comment, because `#` is also a topic filter. */
+  /**
+   * The words of the value, up to a comment. The first word never starts a comment, because `#` is also a topic filter.
+   */
   get words(): readonly string[] {
     const all = this.text === '' ? [] : this.text.split(/\s+/);
     const end = all.findIndex((word, at) => at > 0 && word.startsWith('#'));
@@ -46,7 +48,7 @@ export class ConfLine {
     throw this.fault(`an integer from ${least} to ${most}`);
   }
 
-  /** The whole rest of the line, as mosquitto reads names and paths. */
+  /** Returns the whole rest of the line, which is how mosquitto reads names and paths. */
   value(): string {
     if (this.text === '') throw this.fault('a value');
     return this.text;
@@ -61,7 +63,7 @@ export class ConfLine {
   }
 
   toLeftOut(why: string): LeftOut {
-    // A line without a known form may be the second half of a password.
+    // Do not print a line that does not start like an option: it may be the second half of a password.
     const option = /^[a-z][a-z\d_.]{0,63}$/.test(this.option) ? this.option : 'this line';
     return { file: this.#file, line: this.#number, option, why };
   }
@@ -71,11 +73,11 @@ export class ConfLine {
   }
 }
 
-/** The lines of the whole file, of one listener, or of one bridge. Asking for an option marks it as taken. */
+/** The lines of the whole file, of one listener, or of one bridge. Reading an option marks its lines as taken. */
 export class ConfSection {
   readonly lines: ConfLine[] = [];
 
-  /** The last line with one of these names, because it replaces earlier ones. */
+  /** Returns the last line with one of these names, because it overrides earlier ones. */
   take(...options: readonly string[]): ConfLine | undefined {
     return this.takeAll(...options).at(-1);
   }
@@ -91,7 +93,7 @@ export class ConfSection {
   }
 }
 
-/** The lines of a file, with those of `include_dir` in its place. */
+/** Reads the lines of a file, and expands each `include_dir` in place. */
 export async function readConfLines(source: SourceFile, files: SourceFiles): Promise<readonly ConfLine[]> {
   const folder = dirname(source.path);
   const toLines = ({ path: file, text }: SourceFile): ConfLine[] =>
@@ -112,7 +114,7 @@ export async function readConfLines(source: SourceFile, files: SourceFiles): Pro
   return lines;
 }
 
-/** The order of mosquitto: by the alphabet, and each capital before its small letter. */
+/** Compares file names in mosquitto's order: alphabetically, with each capital before its lowercase letter. */
 function compareNames(left: string, right: string): number {
   return toKey(left) < toKey(right) ? -1 : 1;
 }

@@ -2,18 +2,18 @@ import { addressToText, findAddress } from '../../base/address.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { ConfLine, ConfSection } from './mosquitto-lines.js';
 
-/** A listener as our config file has it. */
+/** A listener in the form of a scalebus config file. */
 export interface ImportedListener {
   readonly section: ConfSection;
-  /** Its address, its certificates and its mount point. */
+  /** The listener's address, certificates and mount point. */
   readonly place: { readonly url: string };
-  /** Who may connect, and with which rights. */
+  /** Who may connect, and with which permissions. */
   readonly access: object;
 }
 
 /**
- * Converts a listener. `shared` has its logins: the whole file, or the listener itself. It is `undefined`, with its lines left out, if it would
- * admit other clients here than there.
+ * Converts a listener. `shared` is the section with its logins: the whole file, or the listener itself. Returns
+ * `undefined`, and skips its lines, if the converted listener would admit other clients than it does in mosquitto.
  */
 export function convertListener(
   section: ConfSection,
@@ -52,14 +52,19 @@ function noteIpv4(url: string, note: (text: string) => void): void {
   note('A LISTENER ON :: NOW ALSO TAKES IPV4; give it one address, or close that in a firewall');
 }
 
-/** Says whether there is a plugin. It may have refused clients and topics, which nothing does now. */
+/**
+ * Returns true, and adds a warning, if a plugin is configured. The plugin may have refused clients and topics that are
+ * now allowed.
+ */
 function notePlugin(lines: readonly ConfLine[], note: (text: string) => void): boolean {
   const hasPlugin = lines.some(({ option }) => /^(?:auth_|global_)?plugin$/.test(option));
   if (hasPlugin) note('WHAT A PLUGIN HAS REFUSED IS NOW ALLOWED to users who can log in; give its rules as aclFile');
   return hasPlugin;
 }
 
-/** A text says why the listener is left out. */
+/**
+ * Returns the TLS options, `undefined` for a plain listener, or a string with the reason why the listener is skipped.
+ */
 function readTls(section: ConfSection, needsCertificate: boolean): object | string | undefined {
   const [cert, key, ca, crl] = ['certfile', 'keyfile', 'cafile', 'crlfile'].map((name) => section.take(name));
   if (cert === undefined || key === undefined) {
@@ -87,7 +92,7 @@ function readUrl(section: ConfSection, scheme: string): string {
   return `unix:${listener.path(given)}`;
 }
 
-/** Without `port` and `bind_address`, mosquitto listens only on loopback. */
+/** Reads the address of the default listener. Without `port` and `bind_address`, mosquitto listens only on loopback. */
 function readFirstAddress(section: ConfSection): string {
   const [portLine, hostLine] = [section.take('port'), section.take('bind_address')];
   const line = hostLine ?? portLine;

@@ -1,4 +1,4 @@
-/** What the options of mosquitto 2 belong to, and why some of them have no counterpart. */
+/** The scope of each option of mosquitto 2, and the reasons why some options have no counterpart. */
 
 const toSet = (names: string): ReadonlySet<string> => new Set(names.trim().split(/\s+/));
 
@@ -8,7 +8,7 @@ export const listenerOptions: ReadonlySet<string> = toSet(`
   mount_point protocol psk_hint require_certificate socket_domain tls_engine tls_engine_kpass_sha1 tls_keyform tls_version
   use_identity_as_username use_subject_as_username use_username_as_clientid`);
 
-/** Options that belong to the last `listener` with `per_listener_settings`, and else to all. */
+/** Options that belong to the last `listener` if `per_listener_settings` is on, and otherwise to all listeners. */
 export const accessOptions: ReadonlySet<string> = toSet(`
   acl_file allow_anonymous allow_zero_length_clientid auth_plugin password_file plugin psk_file`);
 
@@ -17,7 +17,7 @@ const bridgeOptions = toSet(`
   notification_topic notifications notifications_local_only password remote_clientid remote_password remote_username restart_timeout round_robin
   start_type threshold topic try_private username`);
 
-/** Says whether an option belongs to the last `connection`. */
+/** True if an option belongs to the last `connection`. */
 export function isBridgeOption(option: string): boolean {
   return option.startsWith('bridge_') || bridgeOptions.has(option);
 }
@@ -49,7 +49,7 @@ const reasons: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** Why an option that nobody has taken is left out; `undefined` for one that is not known. */
+/** Returns why an option that was not converted is skipped, or `undefined` if the option is unknown. */
 export function findReason(option: string): string | undefined {
   return reasons.find(([names]) => names.test(option))?.[1];
 }

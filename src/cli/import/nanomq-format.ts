@@ -7,7 +7,7 @@ import { HoconBlock } from './hocon-block.js';
 import { readHocon } from './hocon.js';
 import type { Imported, ImportFormat, SourceFile } from './import-format.js';
 
-/** The MQTT bridges in a config file of NanoMQ that is written in HOCON. */
+/** Imports the MQTT bridges of a NanoMQ config file in HOCON. */
 export const nanomqFormat: ImportFormat = {
   name: 'nanomq',
   recognizes: ({ text }) => /^[ \t]*bridges(?:\.mqtt\b|[ \t=:]*\{)/m.test(text),
@@ -56,7 +56,7 @@ function convert(source: SourceFile): Imported {
   };
 }
 
-/** Each bridge with its name. It is a block of that name, or an item of the list `nodes`. */
+/** Lists the bridges with their names. A bridge is either a block of that name, or an item of the list `nodes`. */
 function listBridges(all: HoconBlock): readonly (readonly [string, HoconBlock])[] {
   return all.names().flatMap((name) => {
     if (name === 'nodes') return all.blocks(name, 'server').map((item) => [item.text('name') ?? '', item] as const);
@@ -67,7 +67,7 @@ function listBridges(all: HoconBlock): readonly (readonly [string, HoconBlock])[
 
 interface Target {
   readonly name: string;
-  /** Where relative paths begin. */
+  /** Base directory of relative paths. */
   readonly folder: string;
   readonly note: Note;
 }
@@ -78,7 +78,7 @@ function convertBridge(block: HoconBlock, target: Target): object | undefined {
     block.leaveOutAll('enable', 'its bridge is disabled');
     return undefined;
   }
-  // Older files have the settings of the connection in a block of their own.
+  // Older files have the connection settings in a separate block.
   const link = block.block('connector') ?? block;
   const [server, ...others] = readServers(link);
   const forwards = block.blocks('forwards', 'local_topic').flatMap(readForward);
@@ -98,7 +98,7 @@ function convertBridge(block: HoconBlock, target: Target): object | undefined {
     clientId,
     username: link.text('username'),
     password: link.text('password') === undefined ? undefined : toVariable(name, 'password', note),
-    // The defaults of NanoMQ, where ours differ.
+    // Write NanoMQ's defaults explicitly where ours differ.
     protoVer: link.number('proto_ver', 3, 5) ?? 4,
     cleanStart: link.flag('clean_start') ?? true,
     keepalive: link.time('keepalive') ?? '60s',
@@ -127,7 +127,10 @@ function readServers(block: HoconBlock): readonly string[] {
   return [...new Set(addresses)];
 }
 
-/** Here the field `tls` turns TLS on for every server, and in NanoMQ the scheme does. */
+/**
+ * Reads the TLS options. In scalebus the field `tls` enables TLS for every server, whereas in NanoMQ the scheme of each
+ * address does.
+ */
 function readTls(block: HoconBlock, servers: readonly string[], { name, folder, note }: Target): object | undefined {
   const secure = servers.filter((address) => /^(?:tls|ssl|mqtts)/.test(address));
   if (secure.length === 0) block.leaveOut('ssl', 'no address of its bridge has TLS');

@@ -19,7 +19,7 @@ export const accountCommands: readonly Entry[] = [
     }),
     run: async ({ terminal, ask, print }, input) => {
       const typed = await terminal.readSecret(`Password of ${input.name}`, 'new');
-      // In a document, `${` would name a variable.
+      // Escape `${`, which starts a variable in a document.
       const document = { kind: 'account', ...input, password: typed.replaceAll('${', () => '$${') };
       const sources = [{ file: `account ${input.name}`, text: JSON.stringify(document) }];
       if ((await ask(diff, sources))[0]?.action !== 'created') {

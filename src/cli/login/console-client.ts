@@ -9,7 +9,10 @@ import { waitMaxMs } from '../../base/limits.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import type { Login } from './saved-login.js';
 
-/** The console waits as long as the command, and its error says more than ours. */
+/**
+ * Time added to the timeout of a request. The console uses the same timeout as the command, and its error is more
+ * informative than ours.
+ */
 const graceMs = 1000;
 
 /** Sends the requests of one command to a console. It follows no redirect, so a secret goes to no other server. */
@@ -19,7 +22,7 @@ export class ConsoleClient {
   readonly #end = new AbortController();
   readonly #interrupt: AbortSignal;
 
-  /** `authorization` is that header. Throws `insecure-address` if it would cross a network in clear. */
+  /** `authorization` is the value of that header. Throws `insecure-address` if it would cross a network unencrypted. */
   constructor(url: string, authorization: string | undefined, { env, signal }: Pick<Terminal, 'env' | 'signal'>) {
     checkEncrypted(url, env);
     this.#url = url;
@@ -27,7 +30,10 @@ export class ConsoleClient {
     this.#headers = { 'content-type': 'application/json', ...(authorization !== undefined && { authorization }) };
   }
 
-  /** GET, or POST with a body, to an address below `api/`. The console is trusted to answer by the type of its operation. */
+  /**
+   * Sends a GET, or a POST if there is a body, to a path below `api/`. The response is trusted to have the type of its
+   * operation.
+   */
   ask<Answer>(path: string, body: object | undefined, timeoutMs: number): Promise<Answer>;
   async ask(path: string, body: object | undefined, timeoutMs: number): Promise<unknown> {
     const late = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs) + graceMs, waitMaxMs));
@@ -39,7 +45,7 @@ export class ConsoleClient {
     }
   }
 
-  /** The items of an address with server-sent events, until the signal aborts. */
+  /** Yields the items of a path that responds with server-sent events, until the signal aborts. */
   items<Item>(path: string, body: object | undefined, signal?: AbortSignal): AsyncIterable<Item>;
   async *items(path: string, body: object | undefined, signal?: AbortSignal): AsyncIterable<unknown> {
     let response: IncomingMessage | undefined;
@@ -63,7 +69,7 @@ export class ConsoleClient {
     }
   }
 
-  /** Ends all requests that still wait. */
+  /** Aborts all pending requests. */
   stop(): void {
     this.#end.abort();
   }
@@ -105,14 +111,14 @@ export function checkEncrypted(url: string, env: Terminal['env']): void {
   throw new ClusterError('insecure-address', `others could read passwords and tokens on the way to ${url}: ${remedy}`);
 }
 
-/** Only the end of a login has no code. */
+/** Converts an error body. A body without a code reports that the login has ended, and becomes `unauthorized`. */
 function toError(body: unknown, advice = ''): ClusterError {
   const code = readField(body, 'code') ?? 'unauthorized';
   const known = typeof code === 'string' && isErrorCode(code) ? code : 'remote';
   return new ClusterError(known, String(readField(body, 'message')) + advice, { details: readField(body, 'details') });
 }
 
-/** A client that sends the token of a login. */
+/** Creates a client that sends the token of a login. */
 export function openClient({ url, token }: Login, terminal: Pick<Terminal, 'env' | 'signal'>): ConsoleClient {
   return new ConsoleClient(url, token === undefined ? undefined : `Bearer ${token}`, terminal);
 }

@@ -8,7 +8,7 @@ import { guestContract } from '../../node/guests/guest-contract.js';
 import { openClient } from './console-client.js';
 import type { Login } from './saved-login.js';
 
-/** A guest whose calls go through a console, which checks the right of each. */
+/** Creates a guest whose calls are relayed by a console, which checks the permission for each. */
 export function connectConsole(
   login: Login,
   terminal: Pick<Terminal, 'env' | 'signal'>,
@@ -40,7 +40,7 @@ export async function connectConsole(
     for await (const item of client.items('relay', { ...call, isStream: true }, signal)) yield decode(item);
   }
   const own = guestContract.name;
-  // Behind a load balancer the next request may reach another node, so the calls name this one.
+  // Behind a load balancer the next request may reach another node, so later calls name this node explicitly.
   const { node } = (await client.ask<{ readonly node: string } | null>('session', undefined, usualMs)) ?? {};
   const askHost = (method: string, input?: unknown, waitMs = usualMs): Promise<unknown> =>
     invoke(own, method, input, { ...(node !== undefined && { node }), timeoutMs: waitMs });
@@ -64,7 +64,10 @@ export async function connectConsole(
   } satisfies Untyped<GuestNode>;
 }
 
-/** Like a guest on the cluster port, this one trusts the node to answer by the types of its methods. */
+/**
+ * A guest with unchecked result types. Like a guest on the cluster port, it trusts the node's responses to have the
+ * types of its methods.
+ */
 type Untyped<Guest> = {
   readonly [Name in keyof Guest]: Guest[Name] extends (...input: infer Input) => unknown
     ? (...input: Input) => unknown

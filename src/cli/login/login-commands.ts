@@ -15,7 +15,7 @@ type NewToken = TokenInfo & { readonly token: string; readonly missingRights?: r
 const answerMs = 15_000;
 const many = list(anyText);
 
-/** The flags that give rights. */
+/** The flags that grant permissions. */
 export const rightFlags = {
   view: flag('--view <AREA>', 'area that it may view, or *; can be repeated, like the other permissions', many),
   manage: flag('--manage <AREA>', 'area that it may change, or *', many),
@@ -32,7 +32,7 @@ export const rightFlags = {
   join: flag('--join <GROUP>', 'group that it may join, or *', many),
 };
 
-/** The commands by which people and scripts work without the key of the cluster. */
+/** The commands for logins and API tokens, with which people and scripts work without the cluster key. */
 export const loginCommands: readonly Entry[] = [
   defineLocalCommand({
     usage: 'login [url]',
@@ -55,7 +55,7 @@ export const loginCommands: readonly Entry[] = [
     }),
     run: async (work, { label, lifeMs, ...rights }) => {
       const wish = { label, lifeMs, ...(Object.keys(rights).length > 0 && { rights }) };
-      // A script has no password, and gets a token that ends with its own.
+      // A script has no password. The token that it creates expires with the script's own token.
       const isPerson = work.variable('SCALEBUS_TOKEN') === undefined && readLogin(work.terminal.env) !== undefined;
       const password = isPerson ? await work.terminal.readSecret('Your password') : undefined;
       if (password === '') {
@@ -99,14 +99,17 @@ async function logIn({ terminal, print }: Work, url: string, user: string, lifeM
   print({ url, ...info }, `logged in at ${url} as ${user}, until ${timeToText(info.expiresMs)}`);
 }
 
-/** The file stays if the console cannot be reached, because the token is still valid. */
+/**
+ * Revokes the saved token and deletes its file. The file stays if the console cannot be reached, because the token is
+ * still valid.
+ */
 async function logOut({ terminal }: Work): Promise<void> {
   const login = readLogin(terminal.env);
   if (login === undefined) return terminal.note('nobody is logged in');
   try {
     await openClient(login, terminal).ask('tokens/revoke', { id: idOf(login.token) }, answerMs);
   } catch (error) {
-    // Such a token has ended already.
+    // An unauthorized token has already expired or been revoked.
     if (readField(error, 'code') !== 'unauthorized') throw error;
   }
   rmSync(loginPath(terminal.env));

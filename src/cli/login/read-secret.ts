@@ -2,9 +2,12 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { ClusterError } from '../../base/errors.js';
 
+/** The unread lines of standard input, if it is not a terminal. Each secret takes one line. */
 let piped: Promise<string[]> | undefined;
 
-/** See `Terminal.readSecret`. The terminal sends no signal while it hides the keys, so Ctrl-C calls `interrupt`. */
+/**
+ * Implements `Terminal.readSecret`. The terminal sends no signal while input is hidden, so Ctrl-C calls `interrupt`.
+ */
 export async function readSecret(prompt: string, isNew: boolean, interrupt: () => void): Promise<string> {
   if (!process.stdin.isTTY) {
     piped ??= text(process.stdin).then((all) => all.split(/\r?\n/));
@@ -16,7 +19,7 @@ export async function readSecret(prompt: string, isNew: boolean, interrupt: () =
 }
 
 async function askHidden(prompt: string, interrupt: () => void): Promise<string> {
-  // Without an output, it shows nothing that is typed.
+  // Without an output stream, readline does not echo the input.
   const lines = createInterface({ input: process.stdin, terminal: true, historySize: 0 });
   process.stderr.write(`${prompt}: `);
   try {

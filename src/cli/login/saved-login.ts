@@ -6,16 +6,19 @@ import { ClusterError, readField } from '../../base/errors.js';
 
 /** A console, and the token for it. */
 export interface Login {
-  /** Ends with a slash. */
+  /** URL of the console. It ends with a slash. */
   readonly url: string;
-  /** A console without a login needs none. */
+  /** Undefined for a console that requires no login. */
   readonly token: string | undefined;
 }
 
-/** Where a console listens unless it is told otherwise. */
+/** Default URL of a console. */
 export const usualConsole = 'http://127.0.0.1:7780/';
 
-/** The login that a command uses. `undefined`: it goes to the cluster port. A saved token is sent only to the console that made it. */
+/**
+ * Returns the login that a command uses, or `undefined` if it connects to the cluster port. A saved token is sent only
+ * to the console that issued it.
+ */
 export function findLogin(env: Variables, node: string | undefined, key: string | undefined): Login | undefined {
   const token = readVariable(env, 'SCALEBUS_TOKEN');
   if (node !== undefined && /^https?:\/\//.test(node)) {
@@ -24,7 +27,7 @@ export function findLogin(env: Variables, node: string | undefined, key: string 
     return saved?.url === url ? saved : { url, token };
   }
   if (key !== undefined) return undefined;
-  // A certificate is a way into the cluster port, as the key is.
+  // A certificate, like the key, is a credential for the cluster port.
   const isForPort = node !== undefined || readVariable(env, 'SCALEBUS_TLS_CERT') !== undefined;
   if (token === undefined) return isForPort ? undefined : readLogin(env);
   if (node === undefined) return { url: usualConsole, token };
@@ -34,7 +37,9 @@ export function findLogin(env: Variables, node: string | undefined, key: string 
   );
 }
 
-/** Throws `invalid-options`. The error does not show the text, which may hold a password. */
+/**
+ * Normalizes the URL of a console. Throws `invalid-options` without quoting the input, which may contain a password.
+ */
 export function toConsoleUrl(text: string): string {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol) || url.username + url.password + url.search !== '') {
@@ -43,7 +48,7 @@ export function toConsoleUrl(text: string): string {
   return url.origin + url.pathname.replace(/\/?$/, '/');
 }
 
-/** What `scalebus login` has saved. */
+/** Reads the login that `scalebus login` has saved, if any. */
 export function readLogin(env: Variables): (Login & { readonly token: string }) | undefined {
   const path = findPath(env);
   if (path === undefined || !existsSync(path)) return undefined;
@@ -53,7 +58,7 @@ export function readLogin(env: Variables): (Login & { readonly token: string }) 
   throw new ClusterError('invalid-options', `${path} is damaged: delete it, and use scalebus login`);
 }
 
-/** The file of the login. Throws `invalid-options` if the user has no home folder. */
+/** Returns the path of the login file. Throws `invalid-options` if the user has no home directory. */
 export function loginPath(env: Variables): string {
   const path = findPath(env);
   if (path !== undefined) return path;
@@ -63,7 +68,7 @@ export function loginPath(env: Variables): string {
 /** Writes a file that only its owner can read. */
 export function saveLogin(path: string, login: Login): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  // A file that exists would keep its mode.
+  // Delete first, because an existing file would retain its mode.
   rmSync(path, { force: true });
   writeFileSync(path, `${JSON.stringify(login)}\n`, { mode: 0o600, flag: 'wx' });
 }
@@ -78,7 +83,7 @@ function parseLogin(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // The error of the parser would show a part of the token. The caller names the file.
+    // The parser's error would show a part of the token. The caller reports the file instead.
     return undefined;
   }
 }

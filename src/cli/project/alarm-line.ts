@@ -1,7 +1,10 @@
 import { readField } from '../../base/errors.js';
 import { escapeControls } from '../../base/log-text.js';
 
-/** What `dev` prints for an event below `/alarm`; `undefined` if it is no change of an alarm. */
+/**
+ * Returns the line that `dev` prints for an event below `/alarm`, or `undefined` if the event is not a change of an
+ * alarm.
+ */
 export function toAlarmLine(value: unknown): string | undefined {
   const names = ['rule', 'key', 'change', ...(readField(value, 'change') === 'severity' ? ['severity'] : [])];
   const words = names.map((name) => readField(value, name));

@@ -1,12 +1,12 @@
 import { isSupervised } from '../../io/transport/socket-listening.js';
 
-/** `scalebus dev` gives its process id in this variable to the processes that it starts. */
+/** The variable in which `scalebus dev` passes its process id to the processes that it starts. */
 export const devChildVariable = 'SCALEBUS_DEV_CHILD';
 
-/** Time that such a process has to shut down gracefully. */
+/** Time that a child of `scalebus dev` has to shut down gracefully. */
 export const devStopMaxMs = 30_000;
 
-/** Says whether `scalebus dev` has started this process. */
+/** True if `scalebus dev` has started this process. */
 export function isDevChild(): boolean {
   return process.env[devChildVariable] !== undefined && process.send !== undefined && !isSupervised();
 }
@@ -17,14 +17,20 @@ export function followDev(stop: () => void): void {
   else stop();
 }
 
-/** Kills this process `graceMs` after `scalebus dev` has ended. A thread does it, because an endless loop in the code of a project blocks all timers. */
+/**
+ * Kills this process `graceMs` after `scalebus dev` has exited. A worker thread does it, because an endless loop in a
+ * project's code blocks all timers of the main thread.
+ */
 export function endAfterDev(graceMs: number): void {
   const { Worker } = process.getBuiltinModule('node:worker_threads');
   const workerData = { devPid: Number(process.env[devChildVariable]), graceMs };
   new Worker(watchDev, { eval: true, execArgv: [], workerData }).unref();
 }
 
-/** A process whose parent has ended gets another one. Windows keeps the number, and ends the process itself. */
+/**
+ * Source of the watchdog thread. It detects the exit of the parent by a change of `ppid`. On Windows `ppid` does not
+ * change, but the system ends the child itself.
+ */
 const watchDev = `
 const { devPid, graceMs } = process.getBuiltinModule('node:worker_threads').workerData;
 const watch = setInterval(() => {

@@ -14,7 +14,9 @@ import { stampOf } from './file-stamps.js';
 import { layout } from './project-layout.js';
 
 const { everyMs, eventEveryMs, behavior } = simulationFields.shape;
-/** It has no ids, so that it cannot replace the password of a real device. */
+/**
+ * The fields of the simulation file. It cannot set device ids, so that it cannot replace the password of a real device.
+ */
 const fleetFields = list(
   fields({
     product: text({ required: true }),
@@ -30,10 +32,13 @@ const fleetFields = list(
 export class DevDevices {
   readonly #password = randomBytes(16).toString('hex');
   readonly #running: DeviceSimulation[] = [];
-  /** What the running devices were made from. */
+  /** Fingerprint of the file, brokers and products from which the running devices were created. */
   #source = '';
 
-  /** Starts the devices, or starts them again if their file, their product or the brokers have changed. After a mistake the old ones run on. */
+  /**
+   * Starts the devices, or restarts them if their file, their product or the brokers have changed. If the file has an
+   * error, the old devices keep running.
+   */
   async update({ ask, terminal }: GuestWork, brokers: readonly string[]): Promise<void> {
     const stamp = stampOf([layout.simulation]);
     const fleets = existsSync(layout.simulation) ? await readFleets(stamp) : [];

@@ -9,14 +9,14 @@ import { createWork } from '../command-work.js';
 import { checkPorts, type NodePlan, readNodePlan } from './node-plan.js';
 import { checkInProcess, NodeProcess } from './node-process.js';
 
-/** Long enough to see what the other nodes do without it. */
+/** Delay before a node that has exited is restarted. It is long enough to see what the other nodes do without it. */
 const restartMs = 15_000;
 const askMaxMs = 30_000;
 
 /** The node processes of `scalebus dev`. */
 export class DevNodes {
   readonly #terminal: Terminal;
-  /** By config file. */
+  /** The processes by config file. */
   readonly #nodes = new Map<string, NodeProcess>();
   #startsUntilMs = 0;
   #isStopped = false;
@@ -33,26 +33,29 @@ export class DevNodes {
     return this.all.some(({ isReady }) => isReady);
   }
 
-  /** A node has just started, so its resources may still wait for other nodes. */
+  /** True shortly after a node has started, when its resources may still be waiting for other nodes. */
   get isStarting(): boolean {
     return this.#terminal.clock.now() < this.#startsUntilMs;
   }
 
-  /** Starts no node if a file has a mistake or a port is taken. */
+  /** Starts the nodes. It starts none if a file has an error or a port is taken. */
   async start(files: readonly string[]): Promise<void> {
     const plans = files.map((file) => readNodePlan(file, this.#terminal.env));
     await checkPorts(plans);
     await Promise.all(plans.map((plan) => this.#run(plan)));
   }
 
-  /** Restarts nodes one after the other. None of them stops if the check finds a mistake, and the rest run on if one does not start. */
+  /**
+   * Restarts nodes one after the other. No node is stopped if the check finds an error. If one fails to start, the
+   * remaining ones keep running.
+   */
   async restart(files: readonly string[]): Promise<void> {
     const plans = files.map((file) => readNodePlan(file, this.#terminal.env));
     for (const plan of plans) {
       await checkPorts([plan], this.#nodes.get(plan.file)?.plan.ports);
       await checkInProcess(plan, this.#terminal);
     }
-    // A node that is down comes first, so that the others keep their majority.
+    // A node that is down restarts first, so that the others keep their majority.
     const rank = ({ file }: NodePlan): number => Number(this.#nodes.get(file)?.isReady);
     for (const plan of plans.toSorted((left, right) => rank(left) - rank(right))) {
       this.#terminal.line(`restarting node ${plan.name}`);
@@ -66,7 +69,7 @@ export class DevNodes {
     const node = this.all.find(({ isReady }) => isReady);
     if (node?.address === undefined) throw new ClusterError('unavailable', 'no node runs');
     const { key, tls } = node.plan.config.node;
-    // The login and the variables of the user may belong to another cluster.
+    // Hide the user's login and variables, which may belong to another cluster.
     const terminal = { ...this.#terminal, env: {} };
     const connect: typeof connectGuest = (options) => connectGuest({ ...options, ...withoutUndefined({ key, tls }) });
     await createWork({ terminal, connect }, { node: node.address, timeoutMs: askMaxMs, json: false }, []).connect(run);

@@ -11,7 +11,10 @@ import { layout, listYamlFiles } from './project-layout.js';
 
 const readyMaxMs = 20_000;
 
-/** Applies the resources of the project as one commit, waits for the nodes, and names what runs without a file. */
+/**
+ * Applies the resources of the project as one commit, waits for the nodes, and lists the resources that are running but
+ * are in no file.
+ */
 export async function applyResources(
   { ask, terminal }: GuestWork,
   codeKey: string | undefined,
@@ -31,12 +34,18 @@ export async function applyResources(
   }
 }
 
-/** A document of the project must name its tenant. One that belongs to a tenant without that field was applied by the tenant itself. */
+/**
+ * False for a resource that a tenant applied itself. Such a resource belongs to a tenant but has no `tenant` field,
+ * which a document of the project would need.
+ */
 export function mayBeOfProject({ id, text }: Pick<ResourceInfo, 'id' | 'text'>): boolean {
   return tenantOf(id) === undefined || /\btenant["']?\s*:/.test(text);
 }
 
-/** Lines about the nodes that have a trouble. It asks again while something only waits, until `pauseInStart` resolves with false. */
+/**
+ * Returns lines about the nodes that have problems. While all nodes are ready and something is merely waiting, it polls
+ * again, until `pauseInStart` resolves with false.
+ */
 export async function findTroubles(
   askStatus: () => Promise<readonly NodeReport[]>,
   pauseInStart: () => Promise<boolean>,
@@ -50,7 +59,7 @@ export async function findTroubles(
 }
 
 function reportToTroubles(report: NodeReport): readonly string[] {
-  // New data is at risk for a moment, until it has its copies. `scalebus status` shows what stays so.
+  // New data is briefly at risk until it is replicated. `scalebus status` shows data that stays at risk.
   const concerns = (report.concerns ?? []).filter(({ kind }) => kind !== 'at-risk');
   const lines = reportToLines({ ...report, concerns });
   return lines.length > 1 || report.state !== 'ready' ? lines : [];

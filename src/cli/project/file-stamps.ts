@@ -2,12 +2,15 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { readField } from '../../base/errors.js';
 
-/** Hidden files, packages, and what editors write beside a file. */
+/** Names that are not watched: hidden files, packages, tests, and the temporary files of editors. */
 const ignored = /^[.#]|~$|\.(sw.|tmp|bak)$|___$|^node_modules$|^\d+$|\.test\.\w+$/;
-/** Links can form a circle. */
+/** Limit of the recursion, because symbolic links can form a cycle. */
 const depthMax = 8;
 
-/** A text that changes when one of these files, or a file in these folders, is written, replaced, added or deleted. */
+/**
+ * Returns a fingerprint that changes when one of these files, or a file in these directories, is written, replaced,
+ * added or deleted.
+ */
 export function stampOf(paths: readonly string[], depth = 0): string {
   return paths.map((path) => stampOfOne(path, depth)).join('');
 }
@@ -22,16 +25,20 @@ function stampOfOne(path: string, depth: number): string {
       depth + 1,
     );
   } catch (error) {
-    // Who reads the file reports the reason.
+    // The error only becomes part of the fingerprint. Whoever reads the file reports it.
     return `${path} ${String(readField(error, 'code'))}\n`;
   }
 }
 
-/** Finds the parts of a project that were saved. */
+/** Detects, by polling, which parts of a project were saved. */
 export class SavedParts {
+  /** For each part, the fingerprint of its last reported change (`taken`) and of the last poll (`seen`). */
   readonly #stamps = new Map<string, { readonly taken: string; readonly seen: string }>();
 
-  /** True once for each change, when the files look the same in two calls. So a file that an editor has just moved away does not count as deleted. */
+  /**
+   * Returns true once for each change, as soon as two consecutive calls see the same files. A file that an editor has
+   * briefly moved away therefore does not count as deleted.
+   */
   take(part: string, paths: readonly string[]): boolean {
     const stamp = stampOf(paths);
     const { taken, seen } = this.#stamps.get(part) ?? { taken: stamp, seen: stamp };

@@ -9,11 +9,14 @@ import { createNodeFiles } from './node-templates.js';
 import { findNodeFiles, layout } from './project-layout.js';
 import { sampleFiles } from './sample-files.js';
 
-/** The random bytes of each secret. People may have to type a password. */
+/** Number of random bytes in each secret. Passwords are shorter, because people may have to type them. */
 const secretBytes = { 'cluster-key': 32, 'data-key': 32, 'admin-password': 12, 'operator-password': 12 };
 const scripts = { dev: 'scalebus dev', test: 'node --test' };
 
-/** Writes the files of a project that the folder lacks, and returns lines for a person. Throws `invalid-options`. */
+/**
+ * Writes the project files that are missing from the directory, and returns the lines to print. Throws
+ * `invalid-options`.
+ */
 export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
   const earlier = findNodeFiles(folder);
   // A sample that somebody has deleted from a project must not come back.
@@ -23,7 +26,7 @@ export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
   const advice = [...adviseOnDataKey(folder), ...adviseOnGit(folder)];
   const open = { ...(nodes === 1 && isProject ? {} : createNodeFiles(nodes)), ...(isProject ? {} : sampleFiles) };
   const closed = {
-    // They come first, so that git never sees a secret.
+    // The .gitignore files are written first, so that git never sees a secret.
     [`${layout.secrets}/.gitignore`]: '*\n',
     [`${layout.data}/.gitignore`]: '*\n',
     ...Object.fromEntries(
@@ -70,7 +73,7 @@ function checkIgnored(folder: string): void {
   }
 }
 
-/** Must be called before the key is written. */
+/** Warns if the project has stored data but no data key. Must be called before the new key is written. */
 function adviseOnDataKey(folder: string): readonly string[] {
   const [key, data] = [`${layout.secrets}/data-key`, join(folder, layout.data)];
   if (existsSync(join(folder, key)) || !existsSync(data)) return [];
@@ -87,7 +90,7 @@ function adviseOnGit(folder: string): readonly string[] {
   return ['Your .gitignore lets git see the installed packages: add a line with node_modules/ to it.'];
 }
 
-/** The new text of package.json, if it lacks a script. All that it has stays. */
+/** Returns the new content of package.json if a script is missing. Existing entries are preserved. */
 function planManifest(folder: string): { readonly text?: string; readonly lines: readonly string[] } {
   const file = join(folder, 'package.json');
   if (!existsSync(file)) {
@@ -108,7 +111,7 @@ function planManifest(folder: string): { readonly text?: string; readonly lines:
   };
 }
 
-/** `npm init` writes a script that only fails. */
+/** True if a script is unset, or is the failing placeholder that `npm init` writes. */
 function isFree(script: unknown): boolean {
   return script === undefined || script === 'echo "Error: no test specified" && exit 1';
 }
