@@ -7,7 +7,7 @@ import { type NodeConfig, resolveNodeConfig } from '../node-config.js';
 
 /** An address that a node listens on. */
 export interface NodePort extends Address {
-  /** The field of the config file. */
+  /** The config file field that sets the address. */
   readonly field: string;
 }
 
@@ -19,7 +19,7 @@ export interface NodePlan {
   readonly ports: readonly NodePort[];
 }
 
-/** Throws `invalid-options`. */
+/** Reads a config file and lists its ports. Throws `invalid-options`. */
 export function readNodePlan(file: string, env: Variables): NodePlan {
   const config = resolveNodeConfig({ config: file }, env);
   const { name = file, host = '127.0.0.1', port } = config.node;
@@ -35,7 +35,10 @@ export function readNodePlan(file: string, env: Variables): NodePlan {
   return { file, name, config, ports };
 }
 
-/** Throws `address-in-use` with all ports that are taken, except those that the node has `now`. */
+/**
+ * Throws `address-in-use`, listing all ports that are taken or configured twice. The ports in `now`, which the node
+ * itself holds, are not probed.
+ */
 export async function checkPorts(plans: readonly NodePlan[], now: readonly NodePort[] = []): Promise<void> {
   const faults: string[] = [];
   const named = new Map<string, string>();
@@ -54,7 +57,7 @@ export async function checkPorts(plans: readonly NodePlan[], now: readonly NodeP
   throw new ClusterError('address-in-use', [...faults, todo].join('\n'));
 }
 
-/** The node itself reports every other reason why it cannot listen. */
+/** True if the port is in use. Other errors are ignored, because the node itself reports why it cannot listen. */
 async function isTaken({ host, port, field }: NodePort): Promise<boolean> {
   const hasTcp = await new Promise<boolean>((resolve) => {
     const server = createServer((socket) => socket.destroy()).once('error', (error) => resolve(isInUse(error)));

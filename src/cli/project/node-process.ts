@@ -12,13 +12,13 @@ import type { NodePlan } from './node-plan.js';
 type Fields = Readonly<Record<string, unknown>>;
 
 const startMaxMs = 120_000;
-/** What `scalebus node --json` prints by itself. All other lines come from the code of the project. */
+/** The kinds of lines that `scalebus node --json` prints itself. All other lines come from the project's code. */
 const ownKinds = /^(node|http|mqtt|rules|members|audit|joined|updated|suspect|alive|left|failed|stopped|reloaded)$/;
 
-/** One run of `scalebus node`, as a process that ends with this one. */
+/** One run of `scalebus node`, as a child process that ends with this process. */
 export class NodeProcess {
   readonly plan: NodePlan;
-  /** Resolves with the signal that has ended it, or with its exit code. */
+  /** Resolves with the signal that ended the process, or with its exit code. */
   readonly ended: Promise<string | number>;
   address: string | undefined;
   consoleUrl: string | undefined;
@@ -48,7 +48,7 @@ export class NodeProcess {
       void this.ended.then(() => resolve(false));
     });
     readLines(this.#child, 'stderr', (line) => {
-      // Nodes that stop together warn of each other.
+      // Hide the log during shutdown, when nodes that stop together warn about each other.
       if (!terminal.signal.aborted) terminal.note(`[${plan.name}] ${logToText(line)}`);
     });
   }
@@ -61,12 +61,12 @@ export class NodeProcess {
     return this.#state === 'ready';
   }
 
-  /** `stop` was called, so its end is no surprise. */
+  /** True if `stop` was called, so that the exit is expected. */
   get wasStopped(): boolean {
     return this.#wasStopped;
   }
 
-  /** Resolves when its ports are open. Rejects with `unavailable` if it ends before, or takes too long. */
+  /** Resolves when the node's ports are open. Rejects with `unavailable` if it exits first, or takes too long. */
   async ready(): Promise<void> {
     if ((await endsInTime(this.#terminal.clock, startMaxMs, this.#listening)) && (await this.#listening)) return;
     throw new ClusterError('unavailable', `the node of ${this.plan.file} has not started; the lines above say why`);
@@ -81,7 +81,10 @@ export class NodeProcess {
     await this.ended;
   }
 
-  /** Returns the kind of one of the node's own lines. */
+  /**
+   * Handles a line of standard output. Returns its kind if the node itself printed it, and otherwise passes it to the
+   * terminal.
+   */
   #takeLine(line: string): string | undefined {
     const { kind, address, url } = findFields(line) ?? {};
     if (typeof kind !== 'string' || !ownKinds.test(kind)) {
@@ -117,7 +120,10 @@ function startCommand(words: readonly string[], { env }: Terminal): ChildProcess
   });
 }
 
-/** Resolves after its last lines. The event `close` of the process does not always come after `disconnect()`. */
+/**
+ * Resolves with the signal or exit code, after the last output of the process. It does not use the `close` event, which
+ * does not always fire after `disconnect()`.
+ */
 async function whenEnded(child: ChildProcess, terminal: Terminal): Promise<string | number> {
   const outputs = [child.stdout, child.stderr].flatMap((output) => output ?? []);
   const closed = Promise.all(outputs.map((output) => new Promise((resolve) => void output.once('close', resolve))));
@@ -128,7 +134,7 @@ async function whenEnded(child: ChildProcess, terminal: Terminal): Promise<strin
       if (child.pid === undefined) resolve(1);
     });
   });
-  // A program that the project's code has started may hold them open.
+  // A program that the project's code has started may hold the pipes open.
   if (!(await endsInTime(terminal.clock, 2000, closed))) for (const output of outputs) output.destroy();
   return how;
 }
@@ -147,7 +153,7 @@ function findFields(line: string): Fields | undefined {
     const value: unknown = JSON.parse(line);
     return isRecord(value) ? value : undefined;
   } catch {
-    // The code of the project may print any text, and the caller shows it.
+    // The project's code may print lines that are not JSON. The caller shows them unchanged.
     return undefined;
   }
 }
@@ -157,7 +163,7 @@ function logToText(line: string): string {
   if (typeof kind !== 'string' || typeof text !== 'string') {
     return typeof rest['message'] === 'string' && 'error' in rest ? rest['message'] : line;
   }
-  // The line begins with the name of the node.
+  // Omit `nodeName`, because the caller prefixes the line with it.
   const fields = Object.entries(rest).map(([name, value]) => (name === 'nodeName' ? '' : ` ${name}=${toJson(value)}`));
   return `${kind}: ${text}${fields.join('')}`;
 }

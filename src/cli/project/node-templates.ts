@@ -3,7 +3,7 @@ import { layout } from './project-layout.js';
 const names = ['a', 'b', 'c'];
 const addresses = `[${names.map((_, at) => `127.0.0.1:${7700 + at}`).join(', ')}]`;
 
-/** The texts of the config files, by their paths. */
+/** Returns the contents of the config files by path. */
 export function createNodeFiles(count: 1 | 3): Readonly<Record<string, string>> {
   if (count === 1) return { [layout.node]: toNodeFile('main', 0, '', alone) };
   const files = names.map((name, at) => [`${layout.nodes}/${name}.yaml`, toNodeFile(name, at, '../', together)]);

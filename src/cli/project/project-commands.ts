@@ -2,7 +2,7 @@ import { choice, fields } from '../../config/kinds.js';
 import { defineLocalCommand } from '../../host/commands/command.js';
 import { flag } from '../../host/operations/inputs.js';
 
-/** `scalebus init` and `scalebus dev`. Both work in the current folder. */
+/** `scalebus init` and `scalebus dev`. Both work in the current directory. */
 export const projectCommands = [
   defineLocalCommand({
     usage: 'init',

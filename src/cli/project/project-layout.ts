@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Where `init` writes and `dev` reads, from the folder of the project. */
+/** The paths that `init` writes and `dev` reads, relative to the project directory. */
 export const layout = {
   node: 'node.yaml',
   nodes: 'nodes',
@@ -12,14 +12,17 @@ export const layout = {
   data: 'data',
 } as const;
 
-/** The config files of a project, from its folder: those in `nodes`, or else `node.yaml`. A folder that is no project has none. */
+/**
+ * Returns the config files of a project, relative to its directory: those in `nodes`, or else `node.yaml`. A directory
+ * that is not a project has none.
+ */
 export function findNodeFiles(folder: string): readonly string[] {
   const several = listYamlFiles(folder, layout.nodes);
   if (several.length > 0) return several;
   return existsSync(join(folder, layout.node)) ? [layout.node] : [];
 }
 
-/** The YAML files in one folder of a project, which may be missing. */
+/** Lists the YAML files in a subdirectory of a project, which need not exist. */
 export function listYamlFiles(folder: string, part: string): readonly string[] {
   const names = existsSync(join(folder, part)) ? readdirSync(join(folder, part)) : [];
   return names

@@ -20,7 +20,10 @@ import { findNodeFiles, layout } from './project-layout.js';
 const lookEveryMs = 250;
 const parentPid = process.ppid;
 
-/** `scalebus dev`: runs the project of the current folder until the command is interrupted, or its parent process has ended. */
+/**
+ * `scalebus dev`: runs the project in the current directory until the command is interrupted or its parent process
+ * exits.
+ */
 export async function runDev(given: Terminal): Promise<void> {
   const end = new AbortController();
   const terminal = { ...withoutNodeVariables(given), signal: end.signal };
@@ -34,7 +37,7 @@ export async function runDev(given: Terminal): Promise<void> {
   }
   const project = new RunningProject(files, terminal);
   const unlisten = onAbort(given.signal, () => end.abort());
-  // npx does not pass SIGTERM on. A process whose parent has ended gets another one.
+  // npx does not forward SIGTERM, so poll for the exit of the parent, which changes `ppid`.
   const release = every(holdProcess(new NodeClock()), lookEveryMs, () => {
     if (process.ppid === parentPid || end.signal.aborted) return;
     terminal.line('the process that has started this command has ended');
@@ -50,7 +53,7 @@ export async function runDev(given: Terminal): Promise<void> {
       terminal.line('shutting the nodes down gracefully; a second Ctrl-C does not wait for them');
     }
     await project.stop();
-    // Work that was interrupted may have started devices meanwhile.
+    // Stop again, because the interrupted run may have started devices in the meantime.
     await Promise.allSettled([running]);
     await project.stop();
     release();
@@ -59,13 +62,17 @@ export async function runDev(given: Terminal): Promise<void> {
   terminal.line('stopped');
 }
 
+/**
+ * Runs the nodes, resources and simulated devices of a project, and polls its files. When a file is saved, it restarts
+ * the nodes or applies the resources. A failure after the start is only reported, and the next save tries again.
+ */
 class RunningProject {
   readonly #files: readonly string[];
   readonly #terminal: Terminal;
   readonly #nodes: DevNodes;
   readonly #devices = new DevDevices();
   readonly #saved = new SavedParts();
-  /** Nodes that do not run their saved files, because of a mistake. */
+  /** Config files whose nodes have not restarted since the last save, because of an error. */
   readonly #stale = new Set<string>();
 
   constructor(files: readonly string[], terminal: Terminal) {
@@ -110,7 +117,7 @@ class RunningProject {
     const changed = nodes.filter((file) => existsSync(file));
     const wasDown = !this.#nodes.isAnyReady;
     if (changed.length > 0) await this.#restart(changed);
-    // The restart has said what to do, and the next one applies everything.
+    // The failed restart has already printed advice, and the next successful one applies everything.
     if (changed.length > 0 && !this.#nodes.isAnyReady) return;
     if (hasResources || (wasDown && changed.length > 0)) await this.#apply();
     if (hasResources || hasSimulation || changed.length > 0) await this.#simulate();
@@ -152,7 +159,7 @@ class RunningProject {
       untilMs: Infinity,
       wake: (done) => onAbort(signal, done),
       onRetry: (error, attempt) => {
-        // On a busy machine each attempt takes long, so their number is the limit.
+        // Limit the number of attempts instead of the time, because each attempt is slow on a busy machine.
         if (attempt === 6 || signal.aborted) throw error;
         this.#terminal.note(`waiting for the cluster: ${withoutCode(errorText(error))}`);
       },
@@ -184,7 +191,7 @@ class RunningProject {
           }
         });
       } catch (error) {
-        // The end of a node has its own line.
+        // The exit of a node is reported elsewhere.
         if (!isFailover(error) && !terminal.signal.aborted) terminal.note(`alarms are not shown: ${errorText(error)}`);
       }
     } while (await this.#pause(1000));
@@ -215,12 +222,16 @@ class RunningProject {
   }
 }
 
-/** No file of a project has it, and the nodes need the same one as the apply. */
+/**
+ * The one node variable that `dev` passes on. No project file has the code key, and the nodes need the same key as the
+ * apply.
+ */
 const keptVariable = 'SCALEBUS_CODE_KEY';
 
 /**
- * The terminal without the variables that set a field of a node, which it names in a note. They win over the files, and may be meant for another
- * cluster. A node of the project would then join that one, which would get the sample accounts and devices.
+ * Returns the terminal without the variables that configure a node, and lists them in a note. They would override the
+ * files, and may be meant for another cluster. A node of the project would then join that cluster and give it the
+ * sample accounts and devices.
  */
 function withoutNodeVariables(terminal: Terminal): Terminal {
   const ignored = findSettings({ ...flagFields.shape, ...configFields.shape })

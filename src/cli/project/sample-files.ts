@@ -183,7 +183,7 @@ function createBoiler(id) {
 }
 `;
 
-/** The texts that a new project begins with, by their paths. They are the same for any number of nodes. */
+/** The initial files of a new project, by path. They are the same for any number of nodes. */
 export const sampleFiles: Readonly<Record<string, string>> = {
   [`${layout.resources}/boiler.yaml`]: product,
   [`${layout.resources}/too-hot.yaml`]: rule,

@@ -6,7 +6,7 @@ import type { History } from '../../features/history/api.js';
 /** `closed` is final: after `close()`, or when the node refuses the login. */
 export type BrowserState = 'connected' | 'reconnecting' | 'closed';
 
-/** What the client uses of a WebSocket. */
+/** The part of a WebSocket that the client uses. */
 export interface WebSocketLike {
   readonly bufferedAmount: number;
   send(text: string): void;
@@ -14,19 +14,24 @@ export interface WebSocketLike {
   addEventListener(type: 'open' | 'message' | 'error' | 'close', listener: (event: unknown) => void): void;
 }
 
-/** Options of `connect`. Without credentials, the cookies of the page count. */
+/** Options of `connect`. Without credentials, the cookies of the page are used. */
 export interface BrowserOptions {
   /** An account of the cluster, or a user of the console. */
   readonly user?: string;
   /** The password of `user`. */
   readonly password?: string;
-  /** The function `authenticate` of the console gets it as `authorization: Bearer …`. A function is asked for each connection. */
+  /**
+   * A token, which the console's `authenticate` function gets as `authorization: Bearer …`. A function is called for
+   * each connection.
+   */
   readonly token?: string | (() => string | Promise<string>);
-  /** Called for each change after `connect` has resolved. */
+  /** Called for each change of the state after `connect` has resolved. */
   readonly onState?: (state: BrowserState, error: ClusterError | undefined) => void;
-  /** Errors that no caller can catch: of handlers, and of subscriptions that were refused. @defaultValue console.error */
+  /**
+   * Receives errors that no caller can catch: of handlers, and of refused subscriptions. @defaultValue console.error
+   */
   readonly onError?: (error: ClusterError) => void;
-  /** For places without a global one, such as Node 20 with the package `ws`. */
+  /** The WebSocket class for runtimes without a global one, such as Node 20 with the package `ws`. */
   readonly WebSocket?: new (url: string) => WebSocketLike;
 }
 
@@ -38,18 +43,18 @@ export interface BrowserCallOptions {
   readonly signal?: AbortSignal;
   /** Calls only this node. */
   readonly node?: string;
-  /** A repetition with this key gets the first answer. Not for streams. The cluster needs a registry. */
+  /** A repeated call with this key gets the first response. Not for streams. The cluster needs a registry. */
   readonly idempotencyKey?: string;
 }
 
-/** A subscription. It continues after a new connection. */
+/** A subscription. It continues after a reconnect. */
 export interface BrowserSubscription {
   /** Resolves when the nodes know it. Rejects with `unauthorized` or `invalid-topic`, and with `cancelled` if it was stopped before. */
   ready(): Promise<void>;
   stop(): void;
 }
 
-/** A function for each method of a contract. Channels are not possible. */
+/** A function for each method of a contract. Channels are not supported. */
 export type BrowserService<Methods extends ContractMethods> = {
   readonly [Name in keyof Methods]: Methods[Name] extends MethodDefinition<infer Kind, unknown, infer Out>
     ? Kind extends 'channel'
@@ -66,7 +71,7 @@ type EventOptions = Pick<PublishOptions, 'headers' | 'key'>;
 /** A connection to a node. Nothing is sent twice or late: without a connection, everything but `subscribe` rejects with `unavailable`. */
 export interface BrowserClient {
   readonly state: BrowserState;
-  /** `onGap` says that events were missed, with their number if it is known. */
+  /** Subscribes to topics. `onGap` reports missed events, with their number if it is known. */
   subscribe(
     patterns: string | readonly string[],
     handler: (event: BusEvent) => unknown,
@@ -76,7 +81,7 @@ export interface BrowserClient {
     },
   ): BrowserSubscription;
   publish(topic: string, value: unknown, options?: EventOptions): Promise<Receipt>;
-  /** Resolves with the first answer. */
+  /** Resolves with the first reply. */
   request(
     topic: string,
     value?: unknown,

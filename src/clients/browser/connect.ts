@@ -17,8 +17,8 @@ import { createHistory } from './history.js';
 import { SocketLink } from './socket-link.js';
 
 /**
- * Connects to the console of a node, or to the first of several that answers. A URL may be relative to the page. Rejects with `unavailable`
- * or `unauthorized`. After that the client connects again by itself.
+ * Connects to the console of a node, or to the first of several that responds. A URL may be relative to the page.
+ * Rejects with `unavailable` or `unauthorized`. After that, the client reconnects automatically.
  *
  * @example
  * const client = await connect('http://127.0.0.1:7780');
@@ -63,12 +63,25 @@ function toSocketUrl(given: string): string {
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 const random = { below: (bound: number): number => Math.floor(Math.random() * bound) };
 
+/**
+ * The browser client after its first successful login. It uses one `SocketLink` at a time, and replaces it when it
+ * ends.
+ *
+ * States:
+ * - `connected`: requests are sent on the current link.
+ * - `reconnecting`: the link has ended, and the URLs are dialed in turn with backoff. Requests fail immediately, and
+ *   are never queued or resent.
+ * - `closed`: final, after `close()` or when a reconnect is refused with `unauthorized`.
+ *
+ * Only subscriptions outlive a link. Each is attached again after a reconnect, and then reports a gap of unknown size.
+ */
 class Client implements BrowserClient {
   state: BrowserState = 'connected';
   readonly #dial: () => SocketLink;
   readonly #options: BrowserOptions;
   readonly #subscriptions = new Set<{ attach(): void; stop(): void }>();
   #link: SocketLink;
+  /** Number of links that have ended since the last successful login. It sets the backoff. */
   #failures = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -134,7 +147,7 @@ class Client implements BrowserClient {
 
   readonly call: BrowserClient['call'] = async (service, method, input, options) => {
     const link = this.#use(options, 'node', 'timeoutMs', 'signal', 'idempotencyKey');
-    // A node of an earlier release refuses this type. In a `call` it would ignore the key.
+    // A node of an earlier release refuses the type `keyed-call`, whereas in a `call` it would ignore the key.
     const type = options?.idempotencyKey === undefined ? 'call' : 'keyed-call';
     return askOnce(link, { type, service, method, input }, options);
   };
@@ -183,7 +196,10 @@ class Client implements BrowserClient {
     if (error !== undefined && this.#options.onState === undefined) this.#report(error);
   }
 
-  /** A login that has ended is tried once more, because the token or cookie may be a new one. */
+  /**
+   * Handles the end of a link by scheduling a reconnect. An expired login is retried once, because the token or cookie
+   * may have been renewed.
+   */
   #onEnd(error: ClusterError): void {
     if (this.state === 'closed' || (this.state === 'reconnecting' && error.code === 'unauthorized')) {
       this.#close(error);
@@ -198,7 +214,7 @@ class Client implements BrowserClient {
     try {
       this.#link = this.#dial();
     } catch (error) {
-      // A browser refuses some addresses at once, such as plain ones on an HTTPS page.
+      // A browser refuses some URLs synchronously, such as unencrypted ones on an HTTPS page.
       this.#onEnd(ClusterError.from(error, 'unavailable'));
       throw error;
     }
@@ -216,6 +232,7 @@ class Client implements BrowserClient {
     this.#guard(() => this.#options.onState?.(state, error));
   }
 
+  /** Validates the option names, and returns the link. Throws if the client is not connected. */
   #use(options: object | undefined, ...names: string[]): SocketLink {
     if (options !== undefined) checkOptionNames(options, new Set(names), 'this method');
     if (this.state !== 'connected') throw this.#notConnected();
@@ -228,7 +245,7 @@ class Client implements BrowserClient {
     });
   }
 
-  /** An error of the page's code reaches no other handler. */
+  /** Runs the page's code and reports its errors, so that they reach no other handler. */
   #guard(run: () => unknown): void {
     new Promise((resolve) => resolve(run())).catch((error: unknown) =>
       this.#report(ClusterError.from(error, 'handler-failed')),

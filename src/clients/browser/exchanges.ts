@@ -3,12 +3,12 @@ import { ClusterError } from '../../base/errors.js';
 import type { BrowserCallOptions } from './client-types.js';
 import type { Receiver, SocketLink } from './socket-link.js';
 
-/** The node's own timeout comes first, because it knows more. */
+/** Time added to the local timeout, so that the node's own timeout, whose error is more informative, fires first. */
 const graceMs = 1000;
-/** Half of the items that the node may send ahead. */
+/** Number of items after which more credit is granted. It is half of what the node may send ahead. */
 const creditStep = 32;
 
-/** Asks a question with one answer. */
+/** Sends a request that has one response. */
 export function askOnce<T>(link: SocketLink, question: object, options: BrowserCallOptions = {}): Promise<T> {
   return new Promise((resolve, fail) => {
     begin(
@@ -20,7 +20,10 @@ export function askOnce<T>(link: SocketLink, question: object, options: BrowserC
   });
 }
 
-/** Asks a question with many answers, and allows more as they are read. `closed` ends it without an error. */
+/**
+ * Sends a request that has a stream of responses, and grants credit as they are read. `closed` ends it without an
+ * error.
+ */
 export async function* askMany(
   link: SocketLink,
   question: object,

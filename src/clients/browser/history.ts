@@ -10,7 +10,7 @@ import type { BrowserCallOptions, BrowserClient } from './client-types.js';
 
 const timeoutMs = 60_000;
 
-/** `client.history`. */
+/** Creates `client.history`. */
 export function createHistory(client: Pick<BrowserClient, 'service'>): BrowserClient['history'] {
   const service = client.service(
     defineService('scalebus.history', {

@@ -1,4 +1,4 @@
-/** The client for browsers and other places with a WebSocket. It has no dependencies. */
+/** The client for browsers and other runtimes with a WebSocket. It has no dependencies. */
 export { type DefinedEvent, defineEvent, type EventDefinition } from '../../cluster/bus/define-event.js';
 export {
   call,

@@ -2,11 +2,11 @@ import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base
 import { toJson } from '../../base/plain-json.js';
 import type { WebSocketLike } from './client-types.js';
 
-/** A message of the node. */
+/** A message from the node. */
 export interface NodeMessage {
   readonly type: 'result' | 'error' | 'event' | 'item' | 'gap' | 'ping' | 'closed';
   readonly id: number;
-  /** Its type follows from the question, so the receiver names it. */
+  /** The payload. Its type depends on the request, so it is declared as `never` and the receiver chooses it. */
   readonly value: never;
   readonly count?: number;
   readonly error: {
@@ -17,27 +17,28 @@ export interface NodeMessage {
   };
 }
 
-/** Gets the messages of one id. After `fail` nothing follows. */
+/** Receives the messages of one request id. Nothing follows after `fail`. */
 export interface Receiver {
   take(message: NodeMessage): void;
   fail(error: ClusterError): void;
 }
 
 const connectMs = 15_000;
-/** The node sends a ping every ten seconds. */
+/** Period in which a message must arrive. The node sends a ping every ten seconds. */
 const silenceMs = 25_000;
 const messageBytesMax = 1024 * 1024;
 const waitingBytesMax = 16 * 1024 * 1024;
 
-/** One WebSocket, from its login to its end. */
+/** One WebSocket connection, from its login to its end. It multiplexes requests by id; id 0 is the login. */
 export class SocketLink {
   readonly ready: Promise<void>;
-  /** Why it has ended. */
+  /** The reason why the link has ended, or `undefined` while it is open. */
   error: ClusterError | undefined;
   onEnd: ((error: ClusterError) => void) | undefined;
   readonly #socket: WebSocketLike;
   readonly #receivers = new Map<number, Receiver>();
   #lastId = 0;
+  /** True if a message has arrived since the last liveness check. */
   #hasHeard = false;
   #timer = this.#watch(connectMs);
 
@@ -61,7 +62,7 @@ export class SocketLink {
     }
   }
 
-  /** Sends a question and returns its id. Throws if nothing was sent. */
+  /** Sends a request and returns its id. If it throws, nothing was sent. */
   open(question: object, receiver: Receiver): number {
     const id = ++this.#lastId;
     const text = toJson({ ...question, id });
@@ -80,7 +81,7 @@ export class SocketLink {
     if (this.error === undefined) this.#socket.send(JSON.stringify(message));
   }
 
-  /** The node has answered for the last time. */
+  /** Removes the receiver of a request after its last response. */
   forget(id: number): void {
     this.#receivers.delete(id);
   }

@@ -7,7 +7,7 @@ import type { AppendOptions, AppendReceipt, ConsumerOptions } from '../../state/
 
 /** Options of `createClient`. */
 export interface ClusterClientOptions {
-  /** An API token. A function is asked for each request. @defaultValue none, for a console without logins */
+  /** An API token. A function is called for each request. @defaultValue none, for a console without logins */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /** Milliseconds until a request fails with `deadline-exceeded`. @defaultValue 10000 */
   readonly timeoutMs?: number;
@@ -16,7 +16,7 @@ export interface ClusterClientOptions {
 interface Leased {
   /** Tasks that the handler works on at the same time. @defaultValue `limit`, or 1 */
   readonly concurrency?: number;
-  /** After this time without a renewal, the node gives a task up. The client renews by itself. @defaultValue '30s' */
+  /** The node abandons a task after this time without a renewal. The client renews by itself. @defaultValue '30s' */
   readonly lease?: Duration;
 }
 
@@ -30,7 +30,7 @@ interface Polled extends Leased {
 interface JobRequest extends Polled {
   /** The name of the job. */
   readonly job: string;
-  /** As for `jobs.define`. */
+  /** The options of the job, as for `jobs.define`. */
   readonly options?: Omit<JobOptions, 'concurrency'>;
 }
 
@@ -39,16 +39,16 @@ interface ConsumerRequest extends Polled {
   readonly stream: string;
   /** The name of the consumer. */
   readonly consumer: string;
-  /** As for `stream.consumer`. */
+  /** The options of the consumer, as for `stream.consumer`. */
   readonly options?: ConsumerOptions;
 }
 
 interface ServiceRequest extends Leased {
   /** The name of the service. */
   readonly service: string;
-  /** Its version, such as `1.0.0`. */
+  /** The version of the service, such as `1.0.0`. */
   readonly version: string;
-  /** The methods that answer. */
+  /** The methods that return a response. */
   readonly methods: readonly string[];
   /** The one-way methods. @defaultValue none */
   readonly oneWay?: readonly string[];
@@ -59,7 +59,7 @@ interface GroupRequest extends Leased {
   readonly group: string;
   /** The patterns to subscribe to. */
   readonly topics: readonly string[];
-  /** All members need the same one. @defaultValue 'random' */
+  /** The strategy of the group. All members need the same one. @defaultValue 'random' */
   readonly strategy?: CurrentGroupStrategy;
 }
 
@@ -76,7 +76,7 @@ export interface ClientTask extends WorkTask {
 
 /** Options of `work`. */
 export interface WorkOptions {
-  /** Takes no more tasks. `work` resolves when the running ones are settled. */
+  /** Stops taking tasks when aborted. `work` resolves when the running ones are settled. */
   readonly signal?: AbortSignal;
   /** Receives the errors after which the worker continues, also those of the handler. @defaultValue process.emitWarning */
   readonly onError?: (error: ClusterError) => void;
@@ -84,7 +84,7 @@ export interface WorkOptions {
 
 /** The HTTP API of a cluster. It keeps nothing open, so it needs no `close`. Only `work` repeats a request. */
 export interface ClusterClient {
-  /** Resolves with `false` if the job knows the id already. */
+  /** Resolves with `false` if the job already has a run with this id. */
   startJob(job: string, run: JobStart): Promise<boolean>;
   /** Starts any number of runs, in as many requests as they need. After an error, some may be stored: repeat the call with the same ids. */
   startJobs(job: string, runs: readonly JobStart[]): Promise<readonly boolean[]>;

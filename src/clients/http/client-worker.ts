@@ -10,27 +10,35 @@ import type { ClientTask, WorkOptions, WorkRequest } from './client-types.js';
 import { bodyToError, type ConsoleRequests, toBody } from './console-requests.js';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
-/** A stopping worker repeats an entry no longer than this, because a lease can last hours. */
+/** Maximum time for which a stopping worker retries an entry. A lease can last hours. */
 const stopMs = 30_000;
-/** The codes of a handler's error that reach the caller of a service. */
+/** Error codes of a handler that are passed on to the caller of a service. */
 const keptCodes = new Set(['invalid-value', 'unauthorized', 'not-found', 'conflict']);
-/** The same entry would be refused again. */
+/** Error codes that are not retried, because the same entry would be refused again. */
 const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
 
 type Entry = { readonly id: string } & Readonly<Record<string, unknown>>;
 
-/** One call of `work`. */
+/**
+ * Runs one call of `work`. It reads tasks from the event stream of `work/take`, and reconnects unless the request is a
+ * poll. For each task it runs the handler, renews the lease every third of its length, and sends the outcome to
+ * `work/settle`. Tasks outlive the connection that delivered them.
+ */
 export class ClientWorker {
   readonly #requests: ConsoleRequests;
   readonly #request: WorkRequest;
   readonly #handler: (task: ClientTask) => unknown;
   readonly #options: WorkOptions;
   readonly #running = new Map<string, { readonly abort: AbortController; readonly ended: Promise<void> }>();
-  /** A new connection brings tasks while those of the last one still run. */
+  /**
+   * Resumes the tasks that wait for a free slot. A new connection can deliver tasks while those of the previous one
+   * still run.
+   */
   readonly #waiting: (() => void)[] = [];
   readonly #random = createNodeRandom();
+  /** Free handler slots. It is negative while tasks wait in `#waiting`. */
   #freeCount: number;
-  /** 0 until a node has accepted the request. */
+  /** Length of a lease. It is 0 until a node has accepted the request. */
   #leaseMs = 0;
   #failures = 0;
 
@@ -82,7 +90,7 @@ export class ClientWorker {
         this.#running.set(data.id, { abort, ended: this.#work(data, abort) });
       } else if (name === 'ready') {
         [this.#leaseMs, this.#failures] = [data.leaseMs, 0];
-        // The node ends the response. Closing it here could lose a task that is on its way.
+        // On abort, let the node end the response. Closing it here could lose a task that is in transit.
         unlisten = signal && onAbort(signal, () => void this.#tell({ id: data.id, stop: true }, connection));
       }
     };
@@ -115,6 +123,7 @@ export class ClientWorker {
     this.#waiting.shift()?.();
   }
 
+  /** Sends an entry, and aborts `abort` unless the worker still holds the task. Reports errors instead of rejecting. */
   async #tell(entry: Entry, abort: AbortController): Promise<void> {
     try {
       if ((await this.#settle(entry)) !== 'held') abort.abort(lostError());
@@ -123,7 +132,10 @@ export class ClientWorker {
     }
   }
 
-  /** Tries for the length of a lease, and says whether the worker held the task. Rejects if the entry cannot be sent. */
+  /**
+   * Sends an entry, retrying for the length of a lease, and returns whether the worker held the task. Rejects if the
+   * entry can never be sent.
+   */
   async #settle(entry: Entry): Promise<'held' | 'lost' | 'unknown'> {
     const { clock } = this.#requests;
     const body = toBody({ tasks: [entry] });
@@ -141,7 +153,7 @@ export class ClientWorker {
       }
     }
     this.#report(new ClusterError('deadline-exceeded', `the node has not confirmed the update of ${entry.id}`));
-    // Aborting a handler whose lease still holds would fail its attempt.
+    // Aborting a handler whose lease is still valid would fail its attempt.
     return 'working' in entry && clock.now() < leaseEndMs ? 'held' : 'unknown';
   }
 

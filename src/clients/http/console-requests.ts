@@ -4,7 +4,7 @@ import { checkInteger, checkOptionNames, optionError } from '../../base/option-c
 import { toJson } from '../../base/plain-json.js';
 import type { ClusterClientOptions } from './client-types.js';
 
-/** The node sends a comment every 15 s. */
+/** Idle timeout of an event stream. The node sends a comment every 15 s. */
 const silenceMs = 45_000;
 
 /** Sends requests to a console. Every failure is a `ClusterError`. */
@@ -26,7 +26,7 @@ export class ConsoleRequests {
     this.#token = options.token;
   }
 
-  /** A POST, or a GET if `body` is `undefined`. */
+  /** Sends a POST, or a GET if `body` is `undefined`, and parses the JSON response. */
   async ask<Answer>(path: string, body: string | undefined, limitMs: number = Infinity): Promise<Answer> {
     const signal = AbortSignal.timeout(Math.ceil(Math.min(this.timeoutMs, limitMs)));
     try {
@@ -80,7 +80,7 @@ export class ConsoleRequests {
     if (response.ok) return response;
     const text = await response.text();
     if (text.startsWith('{"error":{')) throw bodyToError(readField(JSON.parse(text), 'error'));
-    // A proxy has answered, perhaps after the node has done the work.
+    // The response comes from a proxy, perhaps after the node has done the work.
     throw new ClusterError(
       response.status === 413 ? 'too-large' : 'link-lost',
       `HTTP ${response.status}: ${text.slice(0, 200)}`,
@@ -88,7 +88,7 @@ export class ConsoleRequests {
   }
 }
 
-/** A value as the body of a request. Throws `invalid-value`. */
+/** Encodes a value as the body of a request. Throws `invalid-value`. */
 export function toBody(value: unknown): string {
   try {
     return value === undefined ? '' : toJson(value);
@@ -97,7 +97,7 @@ export function toBody(value: unknown): string {
   }
 }
 
-/** The error that a node has sent. */
+/** Converts an error that a node has sent. */
 export function bodyToError(body: unknown): ClusterError {
   const [code, ran] = [String(readField(body, 'code')), readField(body, 'ran')];
   const context = { details: readField(body, 'details'), ...(typeof ran === 'boolean' && { ran }) };

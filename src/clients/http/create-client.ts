@@ -7,7 +7,7 @@ import type { ClusterClient, ClusterClientOptions } from './client-types.js';
 import { ClientWorker } from './client-worker.js';
 import { ConsoleRequests, toBody } from './console-requests.js';
 
-/** What a console takes in one request. The rest of its 1 MiB is for the name of the job. */
+/** Limits of one request to a console. The rest of its 1 MiB is reserved for the name of the job. */
 const [batchRunsMax, batchBytesMax] = [10_000, 1_000_000];
 
 /**
@@ -35,7 +35,7 @@ export function createClient(url: string, options: ClusterClientOptions = {}): C
   };
 }
 
-/** One request after the other, so that the runs keep their order. */
+/** Sends the batches sequentially, so that the runs stay in order. */
 async function startInBatches(
   runs: readonly JobStart[],
   start: (batch: readonly JobStart[]) => Promise<{ readonly isNew: readonly boolean[] }>,

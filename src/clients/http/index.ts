@@ -1,4 +1,4 @@
-/** The client for programs that are no members of the cluster, such as scripts and serverless functions. */
+/** The client for programs that are not members of the cluster, such as scripts and serverless functions. */
 export { ClusterError, type ErrorCode } from '../../base/errors.js';
 export type { ClientTask, ClusterClient, ClusterClientOptions, WorkOptions, WorkRequest } from './client-types.js';
 export { createClient } from './create-client.js';

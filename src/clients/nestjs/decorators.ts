@@ -25,7 +25,10 @@ export function InjectClient(contract: ServiceContract): PropertyDecorator & Par
 
 /** Calls the method for each event of the patterns, like `bus.subscribe`. */
 export function Subscribe(patterns: string | readonly string[], options?: SubscribeOptions): MethodDecorator;
-/** The same for an event of `defineEvent`, like its `subscribe`. The compiler checks that the method takes the event. */
+/**
+ * Calls the method for each event of a `defineEvent` definition, like its `subscribe`. The compiler checks that the
+ * method takes the event.
+ */
 export function Subscribe<Names extends string, In, Out>(
   event: EventDefinition<Names, In, Out>,
   options?: SubscribeOptions & {
@@ -52,7 +55,7 @@ function isEvent(events: string | readonly string[] | AnyEvent): events is AnyEv
   return typeof events === 'object' && 'subscribe' in events;
 }
 
-/** Answers requests with what the method returns, like `bus.respond`. */
+/** Replies to requests with what the method returns, like `bus.respond`. */
 export function Respond(patterns: string | readonly string[], options: SubscribeOptions = {}): MethodDecorator {
   return addBinding({ kind: 'respond', patterns, options });
 }
@@ -65,7 +68,7 @@ export function Serve<Methods extends ContractMethods>(
   return (target) => record(target, { kind: 'serve', contract, options });
 }
 
-/** What one decorator asks for. */
+/** The registration that one decorator declares. */
 export type Binding =
   | { readonly kind: 'serve'; readonly contract: ServiceContract; readonly options: RegisterOptions }
   | (TopicBinding & { readonly method: string | symbol });
@@ -74,7 +77,7 @@ interface TopicBinding {
   readonly kind: 'subscribe' | 'respond';
   readonly patterns: string | readonly string[];
   readonly options: SubscribeOptions;
-  /** It subscribes in place of the bus. */
+  /** If set, the subscription is made through this event definition instead of the bus. */
   readonly event?: AnyEvent;
 }
 
@@ -86,7 +89,7 @@ export function bindingsOf(target: Class): readonly Binding[] {
   return new Reflector().get<readonly Binding[] | undefined>(bindingsKey, target) ?? [];
 }
 
-/** Bindings are stored on the class, so other decorators may replace the method. */
+/** Creates a method decorator. It stores the binding on the class, so other decorators may replace the method. */
 function addBinding(binding: TopicBinding): MethodDecorator {
   return (prototype, method) => record(prototype.constructor, { ...binding, method });
 }

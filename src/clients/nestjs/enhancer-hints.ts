@@ -3,19 +3,21 @@ import type { ExternalContextCreator } from '@nestjs/core';
 import { isObservable, tap } from 'rxjs';
 import { ClusterError } from '../../base/errors.js';
 
-/** A handler with enhancers. */
+/** Describes a handler that has enhancers (guards, interceptors, pipes or exception filters). */
 interface Subject {
   readonly title: string;
   readonly isEvent: boolean;
   readonly isController: boolean;
-  /** The options of the module ask for enhancers on handlers. */
+  /** True if the options of the module explicitly enable enhancers for handlers. */
   readonly isIntended: boolean;
 }
 
 const advice =
   "if it is only for HTTP, let it pass when getType() is 'rpc', or give ScalebusModule the option enhancers: false, which disables all enhancers of all handlers";
 
-/** Tells a program whose enhancers may be written only for HTTP what it can do. It warns at most once for its handler. */
+/**
+ * Logs advice when the enhancers of a handler may have been written only for HTTP. It warns at most once per handler.
+ */
 export class EnhancerHints {
   readonly #subject: Subject;
   readonly #logger = new Logger('ScalebusModule');
@@ -26,7 +28,10 @@ export class EnhancerHints {
     this.#subject = subject;
   }
 
-  /** An enhancer that wraps answers or swallows errors causes no failure, so only this line points to it. */
+  /**
+   * Logs that enhancers run for a controller's handler. One that wraps responses or swallows errors causes no failure,
+   * so this line is the only clue.
+   */
   announce(): void {
     const { title, isController, isIntended } = this.#subject;
     if (isController && !isIntended) {
@@ -34,7 +39,7 @@ export class EnhancerHints {
     }
   }
 
-  /** Notes the errors of the method itself, for which no enhancer is to blame. */
+  /** Wraps the method to record its own errors, which no enhancer has caused. */
   watchMethod(method: (...args: unknown[]) => unknown): (...args: unknown[]) => unknown {
     const note = (error: unknown): void => {
       if (error instanceof Error) this.#methodErrors.add(error);
@@ -50,7 +55,10 @@ export class EnhancerHints {
     };
   }
 
-  /** No caller learns that a guard stops events, and a filter may hide the fault. So the first time is logged, as NestJS logs for a microservice. */
+  /**
+   * Warns the first time that a guard stops an event, as NestJS does for a microservice. No caller would notice it, and
+   * a filter may hide the error.
+   */
   watchGuards(creator: ExternalContextCreator): void {
     const createGuards = creator.createGuardsFn.bind(creator);
     creator.createGuardsFn = (...input) => {
@@ -67,11 +75,11 @@ export class EnhancerHints {
     };
   }
 
-  /** Takes what the handler has thrown through all its enhancers. */
+  /** Handles an error that came out of the handler and its enhancers, and warns if an enhancer threw it. */
   onFailure(error: unknown): void {
     const { title, isEvent, isController, isIntended } = this.#subject;
     if (isIntended || !(error instanceof Error) || this.#methodErrors.has(error)) return;
-    // A provider has no routes, so its refusals are meant for these callers.
+    // A provider has no HTTP routes, so its refusals are intended for these callers.
     const isAnswer = !isEvent && !isController && (error instanceof HttpException || error instanceof ClusterError);
     if (!isAnswer) this.#warn(`a guard, interceptor, pipe or filter of ${title} has thrown`, error);
   }

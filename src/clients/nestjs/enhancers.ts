@@ -6,7 +6,7 @@ import { withOverflow } from '../../cluster/rpc/sources.js';
 import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import { EnhancerHints } from './enhancer-hints.js';
 
-/** A method of a provider, bound to it. */
+/** A method that is bound to its provider. */
 export type Handler = (...args: unknown[]) => unknown;
 
 /** A method that handles calls or events. */
@@ -15,13 +15,16 @@ export interface Target {
   readonly module: ReturnType<DiscoveryService['getProviders']>[number]['host'];
   readonly name: string | symbol;
   readonly method: Handler;
-  /** `items`: a call with many answers. `event` and `request`: it takes an event, of which NestJS sees the value as the data. */
+  /**
+   * The kind of handler. `items` is a call that returns a stream. `event` and `request` take an event, whose value
+   * NestJS sees as the data.
+   */
   readonly form: 'call' | 'items' | 'event' | 'request';
 }
 
 const controllerKey = '__controller__';
 const filtersKey = '__exceptionFilters__';
-/** Where `UseGuards`, `UseInterceptors`, `UsePipes` and `UseFilters` leave their arguments. */
+/** The metadata keys under which `UseGuards`, `UseInterceptors`, `UsePipes` and `UseFilters` store their arguments. */
 const enhancerKeys = ['__guards__', '__interceptors__', '__pipes__', filtersKey];
 
 const statusCodes: Readonly<Record<number, ErrorCode>> = {
@@ -34,7 +37,7 @@ const statusCodes: Readonly<Record<number, ErrorCode>> = {
   429: 'overloaded',
 };
 
-/** Puts the guards, interceptors, pipes and exception filters of NestJS around handlers. */
+/** Wraps handlers in the enhancers of NestJS: guards, interceptors, pipes and exception filters. */
 export class Enhancers {
   readonly #container: Parameters<typeof ExternalContextCreator.fromContainer>[0];
   readonly #hasGlobal: boolean;
@@ -42,14 +45,18 @@ export class Enhancers {
   readonly #isEnabled: boolean | undefined;
 
   constructor(creator: ExternalContextCreator, hasGlobal: boolean, isEnabled: boolean | undefined) {
-    // NestJS has no switch for global enhancers. It takes them from this field of its container.
+    // NestJS has no switch for global enhancers. It reads them from the container's `applicationConfig`, so hide that
+    // field to disable them.
     const container = Reflect.get(creator, 'container');
     this.#container = hasGlobal ? container : Object.create(container, { applicationConfig: { value: undefined } });
     this.#hasGlobal = hasGlobal;
     this.#isEnabled = isEnabled;
   }
 
-  /** A method without enhancers is called directly. Throws `invalid-options` for an enhancer that NestJS would skip. */
+  /**
+   * Wraps a method in its enhancers. A method without any is called directly. Throws `invalid-options` for an enhancer
+   * that NestJS would skip.
+   */
   wrap(target: Target): Handler {
     const { instance, method } = target;
     if (!this.isEnhanced(target)) return (...args) => Reflect.apply(method, instance, args);
@@ -72,7 +79,8 @@ export class Enhancers {
         throw toClusterError(error);
       }
     };
-    // A guard can set a store only by `enterWith`. In a copy, that reaches neither a sender on this node nor its next handler.
+    // A guard can set an `AsyncLocalStorage` store only with `enterWith`. A new async scope keeps that store from
+    // leaking to a sender on this node, or to its next handler.
     return (...args) => new AsyncResource('scalebus').runInAsyncScope(handle, undefined, ...args);
   }
 
@@ -93,7 +101,7 @@ export class Enhancers {
       return form === 'items' ? keepItems(result) : result;
     };
     const callback = hints.watchMethod(invoke);
-    // So `getHandler()` has the name and the metadata of the method.
+    // Make `getHandler()` return the name and the metadata of the method.
     Object.setPrototypeOf(Object.defineProperty(callback, 'name', { value: method.name }), method);
     const filters = this.#hasGlobal || listOwn(target, filtersKey).length > 0;
     const options = { guards: true, interceptors: true, filters };
@@ -103,7 +111,8 @@ export class Enhancers {
       paramtypes: takesEvent(target) ? [] : Reflect.getMetadata('design:paramtypes', instance, target.name),
       getParamsMetadata: () => [{ index: 0, type: 3, data: '', pipes: [], extractValue: (first: unknown) => first }],
     });
-    // NestJS would give the method only those. The others must not pass the pipes.
+    // NestJS would pass only the declared parameters to the method. Append the other arguments, which must bypass the
+    // pipes.
     const createPipes = creator.createPipesFn.bind(creator);
     creator.createPipesFn = (...input) => {
       const applyPipes = createPipes(...input);
@@ -138,19 +147,19 @@ function listOwn({ instance, method }: Target, key: string): readonly unknown[] 
   return [instance.constructor, method].flatMap((holder) => Reflect.getMetadata(key, holder) ?? []);
 }
 
-/** The event with the value that the pipes have made. */
+/** Returns the event with the value that the pipes have produced. */
 function withValue(event: unknown, value: unknown): unknown {
   const { topic, headers, source, captures, value: given } = Object(event);
   return value === given ? event : { topic, headers, source, captures, value };
 }
 
-/** NestJS would keep only the last item of an Observable. */
+/** Hides an Observable from NestJS, which would keep only its last item. */
 async function keepItems(result: unknown): Promise<unknown> {
   const source: unknown = await result;
   return isObservable(source) ? withOverflow(source, 'error') : source;
 }
 
-/** A refusal of a guard or a pipe is an answer for the caller, and no bug. */
+/** Converts an `HttpException` of a guard or pipe, which is a refusal for the caller and not a bug. */
 function toClusterError(error: unknown): unknown {
   if (!(error instanceof HttpException)) return error;
   const code = statusCodes[error.getStatus()];

@@ -1,3 +1,6 @@
-/** `scalebus/nestjs`: a node as a NestJS module. This folder is bundled separately, and may use only what `scalebus` exports. */
+/**
+ * `scalebus/nestjs`: a node as a NestJS module. This directory is bundled separately, and may use only what `scalebus`
+ * exports.
+ */
 export { clientToken, InjectClient, InjectNode, nodeToken, Respond, Serve, Subscribe } from './decorators.js';
 export { type ScalebusAsyncOptions, ScalebusModule, type ScalebusModuleOptions } from './scalebus-module.js';

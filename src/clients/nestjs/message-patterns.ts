@@ -2,13 +2,19 @@ import { createHash } from 'node:crypto';
 import { defineService, type MethodDefinition, type ServiceContract, stream } from '../../cluster/rpc/contract.js';
 import { topicSegment } from '../../base/topic.js';
 
-/** One answer to a message. An error is an item too, so that the caller gets the value of NestJS's exception filter. */
+/**
+ * One response to a message. An error is sent as an item too, so that the caller gets the value of NestJS's exception
+ * filter.
+ */
 export type MessageAnswer = { readonly response: unknown } | { readonly err: unknown };
 
 /** The contract of one message pattern. */
 export type MessageContract = ServiceContract<{ readonly send: MethodDefinition<'stream', unknown, MessageAnswer> }>;
 
-/** Each message pattern is a service, so a message goes only to nodes that handle it. */
+/**
+ * Returns the contract of a message pattern. Each pattern is a separate service, so a message goes only to nodes that
+ * handle it.
+ */
 export function patternToContract(pattern: string): MessageContract {
   const readable = pattern.replaceAll(/[^\w.-]+/g, '_').slice(0, 64);
   const suffix = readable === pattern ? '' : `.${createHash('sha256').update(pattern).digest('hex').slice(0, 16)}`;
@@ -16,12 +22,15 @@ export function patternToContract(pattern: string): MessageContract {
   return defineService(`nest.${readable}${suffix}`, { version: '1.0.0', methods });
 }
 
-/** An event pattern that begins with a slash is a topic already. */
+/** Returns the topic of an event pattern. A pattern that begins with a slash is already a topic. */
 export function patternToTopic(pattern: string): string {
   return pattern.startsWith('/') ? pattern : `/nest/${topicSegment(pattern)}`;
 }
 
-/** The other transports of NestJS send JSON. Applications rely on that for class instances and `toJSON`. */
+/**
+ * Passes a value through JSON, as the other transports of NestJS do. Applications rely on that for class instances and
+ * `toJSON`.
+ */
 export function toJsonData(value: unknown): unknown {
   return value === undefined ? undefined : JSON.parse(JSON.stringify(value));
 }

@@ -1,6 +1,6 @@
 import type { FeatureHost } from '../../host/feature.js';
 
-/** What is used of the response of Node.js. */
+/** The part of Node.js's `ServerResponse` that is used here. */
 interface ServerResponse {
   shouldKeepAlive: boolean;
   readonly headersSent: boolean;
@@ -11,7 +11,10 @@ interface Server {
   prependListener(event: 'request', listener: (request: unknown, response: ServerResponse) => void): unknown;
 }
 
-/** The open requests of an HTTP server. The server stays open, because an application may serve on during its shutdown hooks. */
+/**
+ * Tracks the open requests of an HTTP server. It does not close the server, because an application may keep serving
+ * during its shutdown hooks.
+ */
 export class OpenRequests {
   readonly #responses = new Set<ServerResponse>();
   #isEnding = false;
@@ -24,11 +27,14 @@ export class OpenRequests {
     });
   }
 
-  /** Lets the stop wait for the requests that are open now, and ends keep-alive, with which a busy client would keep the server from closing. */
+  /**
+   * Makes the node's stop wait for the requests that are open now. It also disables keep-alive, with which a busy
+   * client could keep the server from closing.
+   */
   end(host: Pick<FeatureHost, 'holdStop'>): void {
     this.#isEnding = true;
     for (const response of this.#responses) {
-      // Such as server-sent events, which may never end.
+      // Do not wait for a response that has begun, such as server-sent events, which may never end.
       if (response.headersSent) continue;
       response.shouldKeepAlive = false;
       response.once('close', host.holdStop());

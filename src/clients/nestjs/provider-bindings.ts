@@ -9,7 +9,10 @@ import { type Binding, bindingsOf } from './decorators.js';
 import type { Enhancers, Handler, Target } from './enhancers.js';
 import { OpenRequests } from './open-requests.js';
 
-/** Connects the decorated providers and controllers with the node. NestJS calls the methods. */
+/**
+ * Connects the decorated providers and controllers to the node. Its methods are called during the lifecycle of the
+ * NestJS application.
+ */
 export class ProviderBindings {
   readonly #node: ClusterNode;
   readonly #discovery: DiscoveryService;
@@ -25,7 +28,7 @@ export class ProviderBindings {
     this.#discovery = discovery;
   }
 
-  /** All providers are initialized now, so they can take events and calls. */
+  /** Binds the handlers. All providers are initialized at this point, so they can take events and calls. */
   onApplicationBootstrap(): void {
     for (const [instance, module] of this.#findInstances()) {
       for (const binding of bindingsOf(instance.constructor)) this.#bind({ instance, module }, binding);
@@ -35,7 +38,10 @@ export class ProviderBindings {
     if (server !== undefined && this.#services.length > 0) this.#requests = new OpenRequests(server);
   }
 
-  /** Runs before any provider is destroyed. The node runs on, because open HTTP requests may still use it. */
+  /**
+   * Ends the handlers before any provider is destroyed. The node keeps running, because open HTTP requests may still
+   * use it.
+   */
   async endHandlers(): Promise<void> {
     if (this.#node.state === 'stopping') return this.#node.stop();
     // Like `hostOf`, which the package does not export to this entry.
@@ -45,7 +51,10 @@ export class ProviderBindings {
     await host.endHandlers();
   }
 
-  /** NestJS destroys this global module last. Until then, the hooks of other providers can call the services of their own application. */
+  /**
+   * Stops the services. NestJS destroys this global module last, so until then the hooks of other providers can call
+   * the services of their own application.
+   */
   onModuleDestroy(): void {
     if (!this.#isRunning()) return;
     for (const service of this.#services) service.stop();
@@ -59,7 +68,10 @@ export class ProviderBindings {
     return this.#node.state === 'running';
   }
 
-  /** An alias of a provider has the same instance, which must be bound only once. */
+  /**
+   * Finds the instances that have bindings. An alias of a provider has the same instance, which must be bound only
+   * once.
+   */
   #findInstances(): Map<object, Target['module']> {
     const instances = new Map<object, Target['module']>();
     for (const wrapper of [...this.#discovery.getProviders(), ...this.#discovery.getControllers()]) {
@@ -100,14 +112,20 @@ export class ProviderBindings {
     else binding.event.subscribe(bus, handler, options);
   }
 
-  /** A synchronous method needs no queue, so its program has planned none. But NestJS runs all enhancers asynchronously. */
+  /**
+   * True if a subscription needs a larger queue. A synchronous method needs no queue, so its program has configured
+   * none, but NestJS runs all enhancers asynchronously.
+   */
   #needsCapacity(target: Target, { overflow, queueMax }: SubscribeOptions): boolean {
     const isPlanned = overflow !== undefined || queueMax !== undefined || types.isAsyncFunction(target.method);
     return target.form === 'event' && !isPlanned && this.#enhancers.isEnhanced(target);
   }
 }
 
-/** Capacity for a batch import. A method that returns a promise without `async` gets it too, so it must not fill the heap. */
+/**
+ * Queue size for a burst such as a batch import. It also applies to a method that returns a promise without being
+ * `async`, so it must not fill the heap.
+ */
 const burstMax = 100_000;
 
 function methodOf(instance: object, name: string | symbol): Handler {

@@ -7,7 +7,7 @@ import { patternToContract, patternToTopic, toJsonData } from './message-pattern
 export interface ScalebusClientOptions {
   /** A running node. Closing the client does not stop it. */
   readonly node: ClusterNode;
-  /** Time for all answers of one `send`, in milliseconds. Give `Infinity` for endless streams. @defaultValue 30000 */
+  /** Time for all responses to one `send`, in milliseconds. Give `Infinity` for endless streams. @defaultValue 30000 */
   readonly timeoutMs?: number;
 }
 
@@ -23,11 +23,11 @@ export class ScalebusClient extends ClientProxy {
   }
 
   async connect(): Promise<void> {
-    // The node keeps the connections.
+    // The node manages the connections.
   }
 
   close(): void {
-    // The node keeps the connections.
+    // The node manages the connections.
   }
 
   /** Returns the `ClusterNode`. */
