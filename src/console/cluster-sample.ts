@@ -8,15 +8,18 @@ import { ask } from '../host/operations/ask-nodes.js';
 import { nodeWires, type SummaryStats } from '../node/operations.js';
 import type { ConsoleNode } from './console-node.js';
 
-/** One node in a sample. It has neither `stats` nor `error` until its first answer. */
+/** One node in a sample. It has neither `stats` nor `error` until its first response. */
 export interface SampledNode extends Partial<NodeVersion> {
   readonly name: string;
   readonly address: string;
-  /** How the node of this console sees it. */
+  /** The node's membership status, as the node of this console sees it. */
   readonly status: string;
-  /** In a cluster of more than 30 nodes, its `members` are empty. */
+  /** The node's counters. In a cluster of more than 30 nodes, `members` is empty. */
   readonly stats?: SummaryStats;
-  /** Members that it sees differently than the node of this console, at most 30. The status `missing` says that it does not know one. */
+  /**
+   * Up to 30 members whose status this node sees differently than the node of this console. The status `missing` means
+   * that it does not know the member.
+   */
   readonly differences?: NodeSummary['members'];
   readonly error?: string;
 }
@@ -37,6 +40,10 @@ export interface ClusterSampleData {
   readonly gone: readonly GoneNode[];
 }
 
+/**
+ * The latest stats query to one node. While it is running, `result` is that of the previous query, unless that is
+ * stale.
+ */
 interface Question {
   readonly at: MonotonicMs;
   running: Promise<void> | undefined;
@@ -44,7 +51,7 @@ interface Question {
 }
 
 const answerMs = 1000;
-/** A sample waits this long. For a slower node it has the answer before. */
+/** Maximum time that a sample waits for responses. A slower node is shown with its previous result. */
 const waitMs = 100;
 const staleMs = 10_000;
 const smallClusterMax = 30;
@@ -62,7 +69,9 @@ const metrics = [
   'registry_sessions',
 ].map((name) => `scalebus_${name}`);
 
-/** Asks every node for its counters, once for all viewers, and only while somebody looks. */
+/**
+ * Polls every node for its counters. All viewers share the queries, and none are sent while nobody reads the sample.
+ */
 export class ClusterSample {
   readonly #node: ConsoleNode;
   readonly #clock: Clock;
@@ -74,7 +83,7 @@ export class ClusterSample {
     this.#clock = clock;
   }
 
-  /** Milliseconds between two questions to a node: about one second, and four with 200 nodes. */
+  /** Interval between two queries to a node: about one second, rising to about four with 200 nodes. */
   get periodMs(): number {
     return Math.min(800 + 15 * this.#questions.size, 3800);
   }

@@ -53,13 +53,12 @@ import { notForTenants } from '../host/operations/tenant-call.js';
 import { consoleMetrics } from './console-metrics.js';
 import { findTrace, withTrace } from '../host/operations/trace-headers.js';
 
-/** What the console is made from. */
 export interface ConsoleParts extends GuardParts {
   readonly node: ConsoleNode;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly usage: Usage;
-  /** The answer to `/metrics`. */
+  /** Produces the body of `/metrics`. */
   readonly readMetrics: () => Promise<Uint8Array>;
   readonly schemas: SchemaRounds;
   readonly sample: ClusterSample;
@@ -67,34 +66,55 @@ export interface ConsoleParts extends GuardParts {
   readonly api: OperationRequest['api'];
   readonly routes: readonly Route[];
   readonly setPassword: PasswordParts['setPassword'];
-  /** Also those without an address. */
+  /** All operations, including those without an HTTP route. */
   readonly operations: readonly Operation[];
   readonly page: ReadPage;
 }
 
 type HeldRequest = ConsoleRequest & Pick<OwnRequest, 'hold' | 'countAsTraffic'>;
 
-/** What every address takes that asks another node. */
+/** The query parameters that every endpoint accepts for its calls to other nodes. */
 const everyQuery = { timeoutMs: duration({ most: waitMaxMs }) };
-/** Largest body of a client that has not logged in. */
+/** Maximum body size for a client that has not logged in. */
 const loginBytesMax = 16 * 1024;
-/** Between two checks that the viewer of live data is still logged in, for an end that nobody announces. */
+/** Interval at which the login of a live viewer is checked again, in case it has ended without a notification. */
 const recheckMs = 10_000;
-/** One account must not take all places for live data. */
+/** Maximum live responses of one account, so that it cannot take all slots. */
 const viewersOfUserMax = 25;
-/** A tenant makes its own accounts. */
+/** Maximum live responses of one tenant. A tenant creates its own accounts, so the limit per account is not enough. */
 const viewersOfTenantMax = 50;
-/** A longer body is read in slices. */
+/** A body above this size is parsed in time slices. */
 const shortBodyBytesMax = 65_536;
-/** The bytes of the requests that begin in one turn of the event loop, and what each counts besides its body. */
+/**
+ * The byte budget for the requests that start in one turn of the event loop, and the fixed cost of a request besides
+ * its body.
+ */
 const [turnBytes, requestBytes] = [100_000, 8192];
-/** The same poll is recorded again after this time, or earlier if there are more different ones than this. */
+/**
+ * An identical poll is written to the audit log at most once in `pollAuditMs`, unless there are more than
+ * `auditedPollsMax` different polls.
+ */
 const [pollAuditMs, auditedPollsMax] = [3_600_000, 10_000];
 
-/** Answers the HTTP requests of the console. It knows no socket. */
+/**
+ * Handles the HTTP requests of the console, independent of any socket. `HttpListener` passes it each request, and
+ * writes the response.
+ *
+ * A request passes these stages in order:
+ * 1. Health probes, which need no checks.
+ * 2. Checks of the source and content type, and CORS preflights.
+ * 3. The files of the page and the session endpoints, which need no login.
+ * 4. Authentication. Only then is the body of an API request read.
+ * 5. Routing, quotas and memory accounting.
+ * 6. Scheduling, so that neither many requests nor a large body block the event loop.
+ * 7. The operation, with its permission check and its audit entry.
+ *
+ * A live response (server-sent events) stays charged to its login, and ends when that login ends.
+ */
 export class ConsoleApp {
   readonly guard: RequestGuard;
   readonly #parts: ConsoleParts;
+  /** The callers of the open live responses, except those that have their own limit. */
   readonly #viewers = new Set<Caller>();
   readonly #polls = new KeyLimit(pollAuditMs, auditedPollsMax);
   readonly #budget: TurnBudget;
@@ -107,7 +127,10 @@ export class ConsoleApp {
     this.#longBodies = new SliceQueue(parts.clock);
   }
 
-  /** Never rejects. With `pending`, the body is read from there, and only when the request needs it. */
+  /**
+   * Handles a request. Never rejects. If `pending` is given, the body is read from it, and only when the request needs
+   * it.
+   */
   async answer(request: ConsoleRequest, pending?: PendingBody): Promise<Answer> {
     const { logger, metrics } = this.#parts;
     const answer = await this.#answer(request, pending).catch((error: unknown) => {
@@ -125,7 +148,7 @@ export class ConsoleApp {
   async #answer(request: ConsoleRequest, pending: PendingBody | undefined): Promise<Answer> {
     const { node, page, corsOrigins } = this.#parts;
     const { method, path } = request;
-    // Probes ask by the address of a container, and have no password.
+    // Probes skip all checks: they use the IP address of a container, and have no password.
     if (path === '/livez') return textAnswer('ok');
     if (path === '/readyz') return readiness(node);
     if (!isAnswered(node, path)) throw new ClusterError('stopped', 'the node stops: ask another one', { ran: false });
@@ -147,7 +170,9 @@ export class ConsoleApp {
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#parts.readMetrics() };
   }
 
-  /** The client decides how long its body takes, so its login may have ended by then. */
+  /**
+   * Reads the body, and authenticates again if the login may have changed. The client controls how long its body takes.
+   */
   #answerWithBody(request: ConsoleRequest, pending: PendingBody | undefined, first: Caller): Promise<Answer> {
     const { clock } = this.#parts;
     const { principal } = first;
@@ -175,7 +200,7 @@ export class ConsoleApp {
     return this.#runCounted(found, request, caller);
   }
 
-  /** The body counts for its login from before it is parsed until the answer has ended. */
+  /** Runs a route, and charges the body to the login from before it is parsed until the response has ended. */
   async #runCounted(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
     const { usage } = this.#parts;
     const counted = { isTraffic: false };
@@ -187,7 +212,7 @@ export class ConsoleApp {
     let heldBytes = 0;
     let close: (() => void) | undefined;
     const hold = (bytes: number): void => {
-      // It is opened anew, so that it is not refused for its own first part.
+      // Release and reopen the reservation, so that its earlier part does not cause a refusal.
       close?.();
       close = undefined;
       heldBytes += bytes;
@@ -197,12 +222,12 @@ export class ConsoleApp {
       hold(findJsonHeapBytes(request.body));
       const answer = await this.#runInTenantTurn(found, { ...request, hold, countAsTraffic }, caller);
       if (!('run' in answer)) return answer;
-      // An operator must be able to watch a node whose heap is full, so only the quota refuses.
+      // Only the connection quota can refuse here, because an operator must be able to watch a node whose heap is full.
       if (counted.isTraffic && caller.principal.quotas.connectionsMax !== undefined) {
         throwRefusal(usage.findRefusal(caller.principal, 'connections'));
       }
       const live = this.#whileAdmitted(answer, request, caller);
-      // A live answer keeps its input, and is never run if its client has gone.
+      // A live response retains its input. Release it when the client disconnects, because the response may never run.
       if (close !== undefined) request.gone.listen(close);
       close = undefined;
       return live;
@@ -211,7 +236,9 @@ export class ConsoleApp {
     }
   }
 
-  /** A tenant's event waits like those of its other clients. Its administration does not. */
+  /**
+   * Applies fair scheduling to a tenant's publish, as for its other clients. Its administrative requests do not wait.
+   */
   #runInTenantTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<Answer> {
     const { tenant } = caller;
     const run = (): Promise<Answer> => this.#runInTurn(found, request, caller);
@@ -219,7 +246,10 @@ export class ConsoleApp {
     return Promise.resolve(tenantTurnsOf(this.#parts.clock).admit(tenant, run));
   }
 
-  /** Requests wait here with their connections, so the limits of the port bound them. */
+  /**
+   * Runs a request within the budget of the current turn, or later. A waiting request holds its connection, so the
+   * limits of the port bound the queue.
+   */
   #runInTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<Answer> {
     const run = (): Promise<Answer> => this.#run(found, request, caller);
     if (request.body.length > shortBodyBytesMax) return this.#longBodies.run(prepareJson(request)).then(run);
@@ -246,7 +276,8 @@ export class ConsoleApp {
     } finally {
       if (audit !== undefined) {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, answer) };
-        // The requests of producers must not push those of administrators out of the log.
+        // Log common requests separately, so that producers cannot push the entries of administrators out of the audit
+        // log.
         const isCommon = right === undefined || findNamedRight(operation, caller) !== undefined;
         const kind = isCommon || result === 'unauthorized' ? 'other' : 'administration';
         const entry = { ...caller.author, from: request.from, ...change, result };
@@ -309,7 +340,10 @@ export class ConsoleApp {
     }
   }
 
-  /** Ends live data after a logout or a new password. The status is sent already, so an error becomes the event `failed`. */
+  /**
+   * Wraps a live response so that it ends after a logout or a password change. The status has already been sent, so an
+   * error becomes the event `failed`.
+   */
   #whileAdmitted({ run, hasOwnLimit = false }: LiveAnswer, request: ConsoleRequest, caller: Caller): LiveAnswer {
     if (!hasOwnLimit) this.#checkViewers(caller);
     const { clock, usage } = this.#parts;
@@ -356,7 +390,10 @@ async function withBody(
   return body === undefined ? refusal(413, `the body is larger than ${bytesMax} bytes`) : answer({ ...request, body });
 }
 
-/** A node that stops waits for the tasks of its workers. */
+/**
+ * True if the node serves this path in its current state. A stopping node still accepts `settle`, because it waits for
+ * the tasks of its workers.
+ */
 function isAnswered({ state }: ConsoleNode, path: string): boolean {
   return state === 'running' || (state === 'stopping' && path === '/api/work/settle');
 }
@@ -366,7 +403,10 @@ function readiness(node: ConsoleNode): PlainAnswer {
   return found.isReady ? textAnswer('ok') : textAnswer(found.reason, 503);
 }
 
-/** Browsers send JSON to another site only after they have asked it, and this server agrees only for `corsOrigins`. */
+/**
+ * Refuses a POST that is not JSON, as a CSRF defence. Browsers send JSON cross-site only after a preflight, which this
+ * server grants only to `corsOrigins`.
+ */
 function checkType(request: ConsoleRequest): PlainAnswer | undefined {
   const type = readHeader(request, 'content-type')?.split(';')[0]?.trim().toLowerCase();
   if (request.method !== 'POST' || type === 'application/json') return undefined;

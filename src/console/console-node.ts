@@ -1,9 +1,9 @@
 import type { AskedNode } from '../host/operations/operation-request.js';
 import type { Startup } from '../host/startup.js';
 
-/** What the console uses of its node: what every guest can do, and the state of the process. */
+/** The part of a node that the console uses: what every guest can do, plus the state of the process. */
 export interface ConsoleNode extends AskedNode {
-  /** `running` when the node takes work. */
+  /** State of the node. It is `running` when the node takes work. */
   readonly state: string;
   readonly startup: Pick<Startup, 'parts'>;
 }

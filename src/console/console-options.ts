@@ -78,10 +78,10 @@ export const consoleFields = fields({
 /** How a node shows its cluster over HTTP. */
 export interface ConsoleOptions extends Given<typeof consoleFields> {}
 
-/** The options of a console after all checks. */
+/** The options of a console after validation. */
 export type ConsoleSettings = Resolved<typeof consoleFields>;
 
-/** Says whether the options, or the rights of some accounts, ask for a login. */
+/** True if the options, or the permissions of any of the named accounts, require a login. */
 export function hasLogin(
   options: ConsoleOptions,
   access: FixedAccess,

@@ -6,7 +6,7 @@ import { FleetRecord } from './fleet/fleet-record.js';
 import { hostOf } from '../host/host-of.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 
-/** What all consoles of one node share. */
+/** The state that all consoles of one node share. */
 export interface ConsoleState {
   readonly sessions: SessionTable;
   readonly sample: ClusterSample;
@@ -14,7 +14,10 @@ export interface ConsoleState {
   readonly schemas: SchemaRounds;
 }
 
-/** Offers the sessions of a node to the consoles of other nodes, until the node stops. */
+/**
+ * Returns the shared state, and creates it on first use. From then on, the node offers its sessions to the consoles of
+ * other nodes until it stops.
+ */
 export function serveConsole(node: ClusterNode): ConsoleState {
   return hostOf(node).keep('console', () => createState(node));
 }

@@ -15,17 +15,17 @@ import { checkRunning } from '../host/running-node.js';
 export interface NodeConsole {
   /** `http://host:port/`. Throws `not-started` before `start` has resolved. */
   readonly url: string;
-  /** Answers requests in a server of the program: `app.use('/console', console.handler)`. It needs no `start`. */
+  /** Handles requests in the program's own server: `app.use('/console', console.handler)`. It needs no `start`. */
   readonly handler: RequestListener;
-  /** Takes the clients of `scalebus/browser` in a server of the program: `server.on('upgrade', console.upgrade)`. */
+  /** Accepts the clients of `scalebus/browser` in the program's own server: `server.on('upgrade', console.upgrade)`. */
   readonly upgrade: (request: IncomingMessage, socket: Duplex, head: Uint8Array) => void;
   /** Starts to listen. Rejects with `address-in-use`. */
   start(): Promise<void>;
-  /** Ends all answers and stops listening. Idempotent. The node does it when it stops. */
+  /** Ends all responses and stops listening. Idempotent. The node calls it when it stops. */
   stop(): Promise<void>;
 }
 
-/** Time for running requests when the console stops. */
+/** Time that running requests get to finish when the console stops. */
 const lastAnswersMs = 2000;
 
 /**
@@ -52,7 +52,8 @@ class ConsoleOnNode implements NodeConsole {
     this.#node = node;
     this.#listen = listen;
     this.#options = options;
-    // Probes get answers until the node has stopped.
+    // A stopping node ends only the live responses. The server closes afterwards, so that probes get responses until
+    // the node has stopped.
     const forgetModule = node.parts.onStop('console', () => this.#endLiveAnswers());
     const end = node.members$.subscribe({ complete: () => void this.stop() });
     this.#forget = () => {
@@ -73,7 +74,7 @@ class ConsoleOnNode implements NodeConsole {
   readonly handler: RequestListener = (request, response) => void this.#handle(request, response);
 
   readonly upgrade: NodeConsole['upgrade'] = (request, socket, head) => {
-    // Node's server has removed its own listener, and a reset would end the process.
+    // The HTTP server has removed its own error listener, so a connection reset would crash the process.
     socket.on('error', () => socket.destroy());
     if (this.#stopping === undefined) {
       this.#load()
@@ -119,7 +120,7 @@ class ConsoleOnNode implements NodeConsole {
   }
 
   async #endLiveAnswers(): Promise<void> {
-    // If the start failed, its caller has got the error.
+    // If the start failed, its caller already has the error.
     const [loaded] = await Promise.allSettled([this.#loading, this.#starting]);
     if (loaded.status === 'fulfilled') loaded.value?.stop();
   }
@@ -130,7 +131,7 @@ class ConsoleOnNode implements NodeConsole {
     const server = this.#server;
     if (server === undefined) return;
     const { clock } = this.#node.parts;
-    // Browsers open connections in advance, which never count as idle.
+    // Browsers open connections in advance, which never count as idle, so close all connections after the grace period.
     const cancel = clock.setTimer(after(clock.now(), this.#node.state === 'stopped' ? 0 : lastAnswersMs), () =>
       server.closeAllConnections(),
     );
@@ -141,7 +142,7 @@ class ConsoleOnNode implements NodeConsole {
     cancel();
   }
 
-  /** Only nodes with a console load its modules. */
+  /** Loads the console's modules on first use, so that nodes without a console never load them. */
   #load(): Promise<OpenConsole> {
     this.#loading ??= import('./open-console.js').then(({ openConsole }) => openConsole(this.#node, this.#options));
     return this.#loading;

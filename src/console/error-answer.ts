@@ -8,7 +8,7 @@ import { writeAnswerToSend } from '../io/codec/json-writer.js';
 import { textToBytesInSlices } from '../io/codec/text-bytes.js';
 import type { PlainAnswer } from './http-message.js';
 
-/** The HTTP status of an error. Codes that are not named here are faults of the server. */
+/** The HTTP status of each error code. Codes that are not listed are server errors (500). */
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
   'invalid-options': 400,
   'invalid-topic': 400,
@@ -32,18 +32,17 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
   'deadline-exceeded': 504,
 };
 
-/** An answer that says in JSON what went wrong, and in `ran` whether the work may have been done. */
+/** Converts an error to a JSON response. Its field `ran` says whether the work may have been done. */
 export function errorToAnswer(error: unknown): PlainAnswer {
   const body = errorToBody(error);
   return jsonAnswer({ error: body }, statuses[body.code] ?? 500);
 }
 
-/** An answer with a value as JSON. */
 export function jsonAnswer(value: unknown, status = 200): PlainAnswer {
   return bodyToAnswer(`${toJson(value)}\n`, status);
 }
 
-/** The same for the answer of an operation, which can have any size. */
+/** Creates the JSON response for the result of an operation, which can have any size and is encoded in time slices. */
 export async function longJsonAnswer(clock: Clock, value: unknown): Promise<PlainAnswer> {
   const page = findPageJson(value);
   if (page === undefined) return bodyToAnswer(await writeAnswerToSend(clock, value, ['', '\n']), 200);
@@ -54,12 +53,12 @@ function bodyToAnswer(body: string | Uint8Array, status: number): PlainAnswer {
   return { status, type: 'application/json; charset=utf-8', body };
 }
 
-/** An answer for people and probes. */
+/** Creates a plain text response, for people and probes. */
 export function textAnswer(text: string, status = 200): PlainAnswer {
   return { status, type: 'text/plain; charset=utf-8', body: `${text}\n` };
 }
 
-/** An error of HTTP itself, in the same form as all others. */
+/** Creates the response for an HTTP-level error, in the same form as all other errors. */
 export function refusal(status: 401 | 403 | 404 | 405 | 413 | 415 | 503, message: string): PlainAnswer {
   return jsonAnswer({ error: { code: refusalCodes[status] ?? 'invalid-options', message } }, status);
 }

@@ -13,17 +13,20 @@ import { findCorsOrigin, originToHeaders } from './access/cors.js';
 import { RequestBody } from './request-body.js';
 import { SlowReader, type UnreadBytes } from '../io/transport/unread-bytes.js';
 
-/** Bytes that may wait for a slow viewer. */
+/** Maximum number of bytes buffered for a slow viewer. */
 const waitingBytesMax = 1024 * 1024;
-/** Viewers of live data at a time. */
+/** Maximum number of concurrent viewers of live data. */
 const viewersMax = 100;
-/** Proxies close connections on which nothing happens, nginx after 60 s. */
+/** Interval of heartbeats in a live response. Proxies close idle connections, nginx after 60 s. */
 const heartbeatMs = 15_000;
 /** A comment, which readers of server-sent events skip. */
 const heartbeat = ':\n\n';
 const clientGone = 'the client has gone';
 
-/** Nothing of the page comes from another site, and no other site may show it in a frame. */
+/**
+ * Security headers of every response. The page loads nothing from other sites, and no other site may show it in a
+ * frame.
+ */
 const safety: Readonly<Record<string, string>> = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; " +
@@ -37,7 +40,7 @@ const safety: Readonly<Record<string, string>> = {
   'cache-control': 'no-store',
 };
 
-/** Connects the console with Node's HTTP server, or with any framework that takes such a function. */
+/** Connects the console to Node's HTTP server, or to any framework that accepts a request listener. */
 export class HttpListener {
   readonly #app: ConsoleApp;
   readonly #logger: Logger;
@@ -48,7 +51,7 @@ export class HttpListener {
   readonly #readers = new WeakMap<Socket, SlowReader>();
   readonly #closings = new WeakMap<Socket, CancelSource>();
   readonly #viewers = new Set<ServerResponse>();
-  /** The live answers that have their own limit. */
+  /** The live responses that have their own limit, and do not count against `viewersMax`. */
   readonly #others = new Set<ServerResponse>();
 
   constructor(
@@ -73,7 +76,7 @@ export class HttpListener {
     });
   };
 
-  /** Ends what would never end by itself. */
+  /** Ends the live responses, which would never end by themselves. */
   stop(): void {
     for (const response of [...this.#viewers, ...this.#others]) response.end();
   }
@@ -81,7 +84,8 @@ export class HttpListener {
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const gone = new CancelSource();
     response.on('close', () => gone.cancel(clientGone));
-    // An answer that waits behind another one has no socket yet, and gets no `close` if the client leaves.
+    // A pipelined response that waits behind another one has no socket yet, and gets no `close` event if the client
+    // leaves.
     if (response.socket === null) gone.listen(this.#closingOf(request.socket).listen(() => gone.cancel(clientGone)));
     if ('encrypted' in request.socket) response.setHeader('strict-transport-security', 'max-age=86400');
     const folder = findFolderWithoutSlash(request);
@@ -106,7 +110,10 @@ export class HttpListener {
     else this.#countAnswer(response, writePlain(response, answer, request.method === 'HEAD'));
   }
 
-  /** The files of the page are the same bytes for all clients, so they count once. */
+  /**
+   * Charges a body that is still buffered to the connection's reader. The files of the page are the same bytes for all
+   * clients, so they count once.
+   */
   #countAnswer(response: ServerResponse, body: Uint8Array): void {
     if (response.writableLength === 0) return;
     const reader = this.#readerOf(response.req.socket);
@@ -114,7 +121,10 @@ export class HttpListener {
     reader.hold(body);
   }
 
-  /** An answer that waits behind another one gets no `close`, so the count ends with the socket. */
+  /**
+   * Returns the tracker of a socket's unread bytes. It ends with the socket, because a pipelined response gets no
+   * `close` event.
+   */
   #readerOf(socket: Socket): SlowReader {
     const known = this.#readers.get(socket);
     if (known !== undefined) return known;
@@ -124,7 +134,7 @@ export class HttpListener {
     return reader;
   }
 
-  /** One listener on the socket serves all its requests. */
+  /** Returns a token that is cancelled when the socket closes. All requests of a socket share this one listener. */
   #closingOf(socket: Socket): CancelSource {
     const known = this.#closings.get(socket);
     if (known !== undefined) return known;
@@ -144,10 +154,10 @@ export class HttpListener {
       writePlain(response, refusal(503, `${viewersMax} others look at live data already`), false);
       return;
     }
-    // The last one is for nginx, which would collect events before it passes them on.
+    // `x-accel-buffering` stops nginx from buffering the events.
     response.writeHead(200, { ...safety, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' });
     response.flushHeaders();
-    // One connection can have several live answers, each with bytes of its own.
+    // One connection can have several live responses, so each tracks its own unread bytes.
     const reader = new SlowReader(this.#unread, () => response.req.socket.destroy());
     const count = (): void => reader.count(response.writableLength);
     gone.listen(() => reader.end());
@@ -169,13 +179,16 @@ export class HttpListener {
   }
 }
 
-/** Express gives `/` to a handler at `/cluster`. The page needs the slash, because it names its files relative to itself. */
+/**
+ * Returns the last segment of the mount path if the request omitted the final slash. Express passes `/cluster` as `/`
+ * to a handler mounted there, but the page needs the slash, because it loads its files by relative URLs.
+ */
 function findFolderWithoutSlash(request: IncomingMessage): string | undefined {
   const original: unknown = Reflect.get(request, 'originalUrl');
   return request.url === '/' && typeof original === 'string' ? /\/([\w.~%-]+)$/.exec(original)?.[1] : undefined;
 }
 
-/** The request of Node's server as the console reads it, without its body. */
+/** Converts a request of Node's server to a `ConsoleRequest` without its body. */
 export function toRequest(request: IncomingMessage, gone: CancelSource, from: string): ConsoleRequest {
   const { method = 'GET', url = '/', headers, socket } = request;
   const mark = url.indexOf('?');
@@ -191,7 +204,7 @@ export function toRequest(request: IncomingMessage, gone: CancelSource, from: st
   };
 }
 
-/** Returns the bytes that it has sent as the body. */
+/** Writes a response, and returns the bytes that were sent as its body. */
 function writePlain(response: ServerResponse, answer: PlainAnswer, isHead: boolean): Uint8Array {
   const { status, type, body, headers } = answer;
   const bytes = typeof body === 'string' ? new TextEncoder().encode(body) : body;

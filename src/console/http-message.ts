@@ -4,31 +4,31 @@ import type { Live } from '../host/operations/live.js';
 /** An HTTP request whose body was read. */
 export interface ConsoleRequest {
   readonly method: string;
-  /** Without the query, and without the folder where the console is mounted. */
+  /** The path without the query, and without the prefix at which the console is mounted. */
   readonly path: string;
   readonly query: URLSearchParams;
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   /** The address of the client. */
   readonly from: string;
-  /** It came over TLS. */
+  /** True if the request came over TLS. */
   readonly isSecure: boolean;
   readonly body: Uint8Array;
   /** Cancelled when the client has gone. */
   readonly gone: CancelToken;
 }
 
-/** The body of a request, while it is not read yet. */
+/** The body of a request that has not been read yet. */
 export interface PendingBody {
-  /** `undefined`: it is larger. */
+  /** Reads the body. Resolves with `undefined` if it is larger than `bytesMax`. */
   read(bytesMax: number): Promise<Uint8Array | undefined>;
-  /** The client has logged in. */
+  /** Called when the client has been authenticated. */
   onLogin(): void;
 }
 
-/** Largest body of a request. */
+/** Maximum size of a request body. */
 export const bodyBytesMax = 1024 * 1024;
 
-/** An answer with a body of known length. */
+/** A response with a body of known length. */
 export interface PlainAnswer {
   readonly status: number;
   readonly type: string;
@@ -36,10 +36,9 @@ export interface PlainAnswer {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** An answer that goes on until the client leaves: server-sent events. */
+/** A response of server-sent events, which continues until the client leaves. */
 export type LiveAnswer = Pick<Live<unknown>, 'run' | 'hasOwnLimit'>;
 
-/** What a route returns. */
 export type Answer = PlainAnswer | LiveAnswer;
 
 /** The first value of a header. */

@@ -13,29 +13,29 @@ import type { Caller } from '../node/logins/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
 import { WrittenValue } from './written-value.js';
 
-/** What a viewer wants to see. */
+/** What a viewer has requested to see. */
 export interface FeedRequest {
   /** Patterns of topics. */
   readonly topics: readonly string[];
-  /** Also the state of all nodes, again and again. */
+  /** If true, the state of all nodes is also sent periodically. */
   readonly sample: boolean;
-  /** Most events a second; the others are counted. */
+  /** Maximum events per second. Further ones are only counted. */
   readonly eventsPerSecond: number;
-  /** Only events whose JSON contains this text are sent. */
+  /** Only events whose JSON contains this string are sent. */
   readonly search: string;
   readonly caller: Caller;
 }
 
-/** What a feed is made from. */
 export interface FeedParts {
   readonly bus: BusApi;
   readonly clock: Clock;
   readonly sample: ClusterSample;
 }
 
-/** Most bytes of events a second for each viewer. */
+/** Maximum bytes of events per second for each viewer. */
 const bytesPerSecond = 1_000_000;
 
+/** Cache with which the feeds of a node share the JSON of an event's value. */
 const findWritten = perClock(() => new WrittenValue());
 
 /** The JSON of an event before and after its value. */
@@ -47,18 +47,21 @@ function toEventEnds(atMs: number, { topic, headers, source }: BusEvent): JsonEn
 type Send = (text: string | Uint8Array) => boolean;
 
 /**
- * Sends events and samples to one viewer, as server-sent events: `event`, `sample`, and `left-out` with the number of events that came too fast.
+ * Sends events and samples to one viewer as server-sent events: `event`, `sample`, and `left-out` with the number of
+ * events that were dropped because they came too fast.
  */
 export class LiveFeed {
   readonly #parts: FeedParts;
   readonly #request: FeedRequest;
   readonly #send: Send;
   readonly #stops: (() => void)[] = [];
-  /** Of the running second. */
+  /** Events sent in the current second. */
   #events = 0;
+  /** Size of the events encoded in the current second. */
   #bytes = 0;
+  /** Dropped events that have not been reported yet. */
   #leftOut = 0;
-  /** Later events would overtake a long one that is being written, so they are left out. */
+  /** True while a large event is being encoded in slices. Later events would overtake it, so they are dropped. */
   #isWriting = false;
   #isGone = false;
 
@@ -121,10 +124,10 @@ export class LiveFeed {
     this.#isWriting = false;
   }
 
-  /** The message for an event, unless the search rejects it. */
+  /** Returns the message for an event, or `undefined` if it does not match the search. */
   #toWanted(json: string): string | undefined {
     const text = jsonToMessage('event', json);
-    // An event that the search rejects has cost as much.
+    // An event that does not match was just as costly to encode, so it counts too.
     this.#bytes += text.length;
     return text.includes(this.#request.search) ? text : undefined;
   }

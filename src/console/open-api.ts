@@ -52,7 +52,10 @@ function describeRoute({ method, path, query, body, operation }: Route): unknown
   };
 }
 
-/** Gives the objects in each named union schemas of their own. openapi-python-client drops an inline one that contains further objects. */
+/**
+ * Moves the object variants of each named union into named schemas, because openapi-python-client drops an inline
+ * variant that contains further objects.
+ */
 function withNamedVariants(schemas: Readonly<Record<string, unknown>>): Record<string, unknown> {
   const named = { ...schemas };
   for (const [name, schema] of Object.entries(schemas)) {

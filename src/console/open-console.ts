@@ -39,18 +39,18 @@ import { followLabels } from '../features/devices/api/follow-labels.js';
 import { guessesOf } from '../host/node-guesses.js';
 import { usageOf } from '../host/node-usage.js';
 
-/** A console that can answer requests. */
+/** A console that is ready to handle requests. */
 export interface OpenConsole {
   readonly app: ConsoleApp;
   readonly listener: HttpListener;
   readonly sockets: SocketListener;
-  /** A server with limits and certificates. It does not listen yet. */
+  /** Creates a server with the console's limits and certificates. It is not listening yet. */
   createServer(): Promise<Server>;
   stop(): void;
 }
 
 const connectionsMax = 1000;
-/** A connection with more unanswered requests is not read. */
+/** Reading from a connection pauses while it has more pending requests than this. */
 const pipelinedMax = 8;
 
 let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
@@ -65,7 +65,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const audit = auditOf(node);
   await followLabels(node);
   const logins = openLogins(node, options);
-  // It never turns false: deleting the last account must not open the console.
+  // Once true, this stays true: deleting the last account must not open the console to everyone.
   let needsLogin = hasLogin(options, access);
   const unlisten = access.listen((account) => void (needsLogin ||= hasLogin(options, access, [account])));
   const app = new ConsoleApp({
@@ -141,7 +141,7 @@ function withFileReserve(server: Server, { parts: { clock, logger, metrics } }: 
 
 async function loadPage(): Promise<ReadonlyMap<string, PageFile>> {
   const files = new Map<string, PageFile>();
-  // One after the other, so that the other threads of the pool stay free for the disk.
+  // Compress the files sequentially, so that the other threads of the pool stay free for disk I/O.
   for (const [name, text] of Object.entries(await readPackedPage())) {
     const body = textToBytes(text);
     files.set(name, { body, gzip: await promisify(gzip)(body) });
@@ -163,7 +163,7 @@ async function createServer(tls: ConsoleSettings['tls'], files: WatchedFiles): P
   return server;
 }
 
-/** Creates the parts of a console that know its users. */
+/** Creates the parts of a console that authenticate its users. */
 function openLogins(
   node: ClusterNode,
   options: ConsoleSettings,

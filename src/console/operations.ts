@@ -16,12 +16,15 @@ import { relayCall } from './relay-call.js';
 import { tokenOperations } from './access/token-operations.js';
 import { LiveFeed } from './live-feed.js';
 
-/** Devices have logins too, and each answer asks the nodes. */
+/**
+ * Requires the `view` permission for at least one area. A login is not enough, because devices have logins too and each
+ * request queries the nodes.
+ */
 function requireSomeView(_input: unknown, caller: RightHolder): void {
   if (!caller.principal.hasAny('view')) caller.require('view', 'cluster');
 }
 
-/** The addresses that need what only a console has. */
+/** The endpoints that need the state of a console. */
 export const operations = [
   defineOperation({
     summary: 'show all nodes with their counters, and the members as each of them sees them',

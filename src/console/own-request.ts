@@ -8,7 +8,7 @@ import type { ConsoleNode } from './console-node.js';
 import type { FleetRecord } from './fleet/fleet-record.js';
 import type { AuditChange } from '../host/audit-log.js';
 
-/** The request of an operation, with what only a console knows. */
+/** The request of an operation, extended with what only a console provides. */
 export interface OwnRequest extends OperationRequest {
   readonly node: ConsoleNode;
   readonly caller: Caller;
@@ -19,13 +19,16 @@ export interface OwnRequest extends OperationRequest {
   readonly operations: readonly Operation[];
   /** The header `Idempotency-Key`. */
   readonly idempotencyKey: string | undefined;
-  /** Gives the caller a new password. Rejects with `unauthorized` unless the old one is right. */
+  /** Changes the caller's password. Rejects with `unauthorized` unless the old one is correct. */
   readonly changePassword: (old: string, password: string) => Promise<void>;
-  /** Says whether the caller has given its password. Rejects with `unauthorized` if it is wrong, or if a session gives none. */
+  /**
+   * Resolves with whether the caller has proved its password. Rejects with `unauthorized` if the password is wrong, or
+   * if the caller uses a session and gives none.
+   */
   readonly confirmPassword: (password: string | undefined) => Promise<boolean>;
-  /** Counts more bytes of the heap for the caller, until the request has ended. Throws `overloaded`. */
+  /** Charges more heap bytes to the caller until the request has ended. Throws `overloaded`. */
   readonly hold: (bytes: number) => void;
-  /** Puts the request under the quotas for messages and connections. Throws `overloaded` or `too-large`. */
+  /** Subjects the request to the quotas for messages and connections. Throws `overloaded` or `too-large`. */
   readonly countAsTraffic: () => void;
   /** Writes into the audit log, with the name and address of the caller. */
   readonly record: (change: Omit<AuditChange, 'user' | 'from'>, kind: 'administration' | 'other') => void;

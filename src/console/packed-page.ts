@@ -1,7 +1,10 @@
-/** The texts of the files of the page, by name. */
+/** The contents of the page's files, by name. */
 type PackedPage = Readonly<Record<string, string>>;
 
-/** In a clone this builds the page. In the package, scripts/bundle.ts has replaced this file by the result. */
+/**
+ * Returns the files of the page. In a checkout, it builds them. In the package, scripts/bundle.ts has replaced this
+ * file with the prebuilt result.
+ */
 export async function readPackedPage(): Promise<PackedPage> {
   const script = new URL('../../scripts/build-page.ts', import.meta.url);
   const { buildPage }: { readonly buildPage: () => Promise<PackedPage> } = await import(script.href);

@@ -16,13 +16,19 @@ const types: Readonly<Record<string, string>> = {
   svg: 'image/svg+xml',
 };
 
-/** Gives the files of the page by name. */
+/** Returns the files of the page by name. */
 export type ReadPage = () => Promise<ReadonlyMap<string, PageFile>>;
 
-/** The code of the first answers is still slow, and the port parses further requests in the same turn. */
+/**
+ * Number of waiting requests that resume per turn after the page has loaded. The code of the first responses is still
+ * cold, and the port parses further requests in the same turn.
+ */
 const firstAnswersPerTurn = 8;
 
-/** Thousands of requests can arrive while the page loads. They go on over several turns, and later ones do not wait for them. */
+/**
+ * Spreads the requests that waited for the page to load, which can be thousands, over several turns. Later requests do
+ * not wait for them.
+ */
 export function throttlePage(clock: Clock, read: ReadPage): ReadPage {
   const budget = new TurnBudget(clock, firstAnswersPerTurn);
   let isLoaded = false;
@@ -34,7 +40,7 @@ export function throttlePage(clock: Clock, read: ReadPage): ReadPage {
   };
 }
 
-/** Answers with a file of the page. The files hold no data, so they need no login. */
+/** Responds with a file of the page. The files contain no data, so they need no login. */
 export function pageAnswer(files: ReadonlyMap<string, PageFile>, request: ConsoleRequest): PlainAnswer {
   const { method, path } = request;
   if (method !== 'GET' && method !== 'HEAD') return { ...refusal(405, 'use GET'), headers: { allow: 'GET' } };
@@ -49,7 +55,7 @@ export function pageAnswer(files: ReadonlyMap<string, PageFile>, request: Consol
     headers: {
       vary: 'accept-encoding',
       ...(isPacked ? { 'content-encoding': 'gzip' } : {}),
-      // The names of the other files change with their content.
+      // The other files can be cached forever, because their names change with their content.
       ...(name === 'index.html' ? {} : { 'cache-control': 'public, max-age=31536000, immutable' }),
     },
   };

@@ -11,7 +11,7 @@ import { prepareLongValue } from './clients/long-values.js';
 import type { ConsoleRequest } from './http-message.js';
 import { isJsonTooDense, tooDenseText } from '../base/json-size.js';
 
-/** Reads what follows the question mark. Empty and unknown parameters do not count. Throws `invalid-options`. */
+/** Reads the query string. Empty and unknown parameters are ignored. Throws `invalid-options`. */
 export function readQuery<S extends Shape>(shape: S, { query }: Pick<ConsoleRequest, 'query'>): ResolvedShape<S> {
   const given = Object.entries(shape).flatMap(([name, field]) =>
     spellingsOf(shape, name)
@@ -21,7 +21,7 @@ export function readQuery<S extends Shape>(shape: S, { query }: Pick<ConsoleRequ
   return readFields(shape, Object.fromEntries(given), 'text');
 }
 
-/** Throws `invalid-options` for a parameter, or a further value of one, that `readQuery` would leave out. */
+/** Throws `invalid-options` for a parameter, or a repeated value of one, that `readQuery` would ignore. */
 export function checkQuery(shape: Shape, { query }: Pick<ConsoleRequest, 'query'>): void {
   const names = Object.keys(shape);
   for (const key of new Set(query.keys())) {
@@ -38,8 +38,9 @@ export function checkQuery(shape: Shape, { query }: Pick<ConsoleRequest, 'query'
 }
 
 /**
- * For an endpoint that was released with the promise to ignore unknown parameters, such as cache busters. Throws `invalid-options` for one
- * that is clearly meant as an option: a field of the body, or an option that the same work has in a program.
+ * A lenient check of the query, for endpoints that were released with the promise to ignore unknown parameters such as
+ * cache busters. Throws `invalid-options` only for a parameter that is clearly meant as an option: a field of the body,
+ * or an option that the same operation has in the library.
  */
 export function refuseMisplaced(
   shape: Shape,
@@ -51,7 +52,7 @@ export function refuseMisplaced(
   for (const name of [...Object.keys(body ?? {}), 'group', 'idempotencyKey']) {
     if (name in shape || spellingsOf(body ?? {}, name).every((key) => (query.get(key) ?? '') === '')) continue;
     const isField = body !== undefined && name in body;
-    // A client that sends a field in both places has lost nothing.
+    // If the client also sends the field in the body, nothing is lost.
     if (isField && spellingsOf(body, name).some((key) => readField(readJson(request), key) !== undefined)) continue;
     const advice = isField ? ': put it into the body' : '';
     throw new ClusterError('invalid-options', `this endpoint has no parameter ${name}${advice}`);
@@ -70,7 +71,7 @@ export function readBody<S extends Shape>(shape: S, request: Pick<ConsoleRequest
   throw new ClusterError('invalid-value', `the body has the field ${unknown}; possible are ${names.join(', ')}`);
 }
 
-/** `timeoutMs` is also read as `timeout` and `timeout_ms`. */
+/** Lists the accepted spellings of a field. For example, `timeoutMs` is also read as `timeout` and `timeout_ms`. */
 function spellingsOf(shape: Shape, name: string): readonly string[] {
   const withUnit = shape[name] && unitNameOf(shape, name, shape[name]);
   return [name, ...bothCases(name), ...(withUnit === undefined ? [] : bothCases(withUnit))];
@@ -87,18 +88,21 @@ function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'te
   try {
     return read(fields(shape), given, { from, allowsEmpty: 'except-data' });
   } catch (cause) {
-    // Its details serve only to find the lines in a file.
+    // Drop the error's details, which serve only to find the lines in a file.
     throw new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause });
   }
 }
 
-/** The body as a value; nothing at all is `undefined`. */
+/** Parses the body as JSON. An empty body is `undefined`. */
 export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
   const known = readAhead.get(body);
   return known === undefined ? finishNow(readInSlices(body)) : known();
 }
 
-/** Reads a long body with pauses, so that `readJson` takes no time. It is also `readJson` that throws, because a route may ignore its body. */
+/**
+ * Parses a large body in time slices ahead of time, so that `readJson` returns immediately. An error is stored and
+ * thrown by `readJson`, because a route may ignore its body.
+ */
 export function* prepareJson({ body }: Pick<ConsoleRequest, 'body'>): Sliced<void> {
   try {
     const value = yield* readInSlices(body);
@@ -111,6 +115,7 @@ export function* prepareJson({ body }: Pick<ConsoleRequest, 'body'>): Sliced<voi
   yield;
 }
 
+/** The results of `prepareJson`, by body. Each function returns the value or throws the error. */
 const readAhead = new WeakMap<Uint8Array, () => unknown>();
 
 function* readInSlices(body: Uint8Array): Sliced<unknown> {
@@ -134,7 +139,7 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
     return value;
   }
   yield;
-  // A later field with the same name may have replaced the wrong one.
+  // Check the whole value again, because a later field with the same name may have replaced the invalid one.
   const fault = yield* findFaultInSlices(value);
   if (fault === undefined) return value;
   throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {

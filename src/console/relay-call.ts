@@ -18,32 +18,32 @@ import { allowCall } from './clients/service-calls.js';
 import type { OwnRequest } from './own-request.js';
 import { isTraffic } from './traffic.js';
 
-/** One call of a command that has a login in place of the cluster key. */
+/** A call that a command makes through the console, because it has a login instead of the cluster key. */
 export interface RelayedCall {
   readonly service: string;
   readonly method: string;
-  /** Encoded by the codec, as Base64, because JSON would change bytes, dates and large numbers. */
+  /** The input, encoded by the codec and then as Base64, because JSON would change bytes, dates and large numbers. */
   readonly input: string;
   readonly node?: string;
   readonly timeoutMs?: number;
   readonly isStream?: boolean;
 }
 
-/** A call as it will run. */
+/** How a relayed call is run and audited. */
 interface Plan {
   readonly audit: AuditRule | undefined;
-  /** Checks the rights first. Gives a promise, or the items of a stream. */
+  /** Checks the permissions and makes the call. Returns a promise, or the items of a stream. */
   readonly run: (options: InvokeOptions) => unknown;
 }
 
 const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false });
-/** About what the JSON of the other addresses may take. */
+/** Heap limit of a decoded input. It is about what the JSON body of the other endpoints may take. */
 const inputHeapBytesMax = 16 * 1024 * 1024;
 
 /** Runs the call if the operation of its method admits the caller. See docs/decisions/0054-people-and-scripts.md. */
 export async function relayCall(call: RelayedCall, request: OwnRequest): Promise<Uint8Array | Live<Uint8Array>> {
   const input = decodeInput(call.input);
-  // One byte of the codec can be a whole object, so the size of the body says little.
+  // One encoded byte can become a whole object, so charge the decoded size and not that of the body.
   request.hold(toHeapBytes(input));
   const { audit, run } = isSystemService(call.service)
     ? planOperation(call, input, request)
@@ -61,7 +61,7 @@ export async function relayCall(call: RelayedCall, request: OwnRequest): Promise
     );
   }
   try {
-    // A change is not cancelled with its request, so that the audit log gets the result.
+    // An audited change is not cancelled with its request, so that the audit log gets the result.
     const answer = await run({ ...(audit === undefined && request.options()), ...place });
     record('done', answer);
     return await (encodeLater(request.clock, codec, answer) ?? codec.encode(answer));
@@ -95,7 +95,8 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
     run: (options) => {
       operation.admit(operation.right === undefined ? readNamed(operation, input) : Object(input), caller);
       checkKind(call, wire.method.kind === 'stream');
-      // Another node counts the items for this user too, and a history says who gave a command.
+      // Pass the user's name, so that another node charges the items to this user too, and the history records who gave
+      // a command.
       const named = { ...options, headers: { 'scalebus-user': caller.name } };
       const send = (given: unknown): Promise<unknown> => ask(node.rpc, wire, given, named);
       const items = (given: unknown): AsyncIterable<unknown> => follow(node.rpc, wire, given, named);
@@ -105,7 +106,10 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
   };
 }
 
-/** A right that depends on the input reads names from it, so these are checked as for the address. */
+/**
+ * Validates the required and string fields of the input as the HTTP endpoint would, because a permission that depends
+ * on the input reads names from it.
+ */
 function readNamed({ input: shape }: Operation, input: unknown): object {
   const named = Object.entries(shape).filter(
     ([name, field]) =>
@@ -120,7 +124,7 @@ function planCall(call: RelayedCall, input: unknown, { node, caller, countAsTraf
   countAsTraffic();
   const { service, method } = call;
   return {
-    // Braces in an action would be filled from the input.
+    // Replace braces, because in an audit action they are placeholders for the input.
     audit: { action: `services/${service}/${method}`.replaceAll('{', '('), subject: ['at'], isFrequent: true },
     run: ({ cancel, ...options }) => {
       const allowed = allowCall(node, caller, { service, method, input, options });
@@ -134,7 +138,10 @@ function checkKind({ method, isStream = false }: RelayedCall, isDeclared: boolea
   throw new ClusterError('invalid-options', `${method} is ${isDeclared ? 'a' : 'no'} stream`, { ran: false });
 }
 
-/** Ends when the rights of the caller change, because its scope went into the input. */
+/**
+ * Yields the encoded items of a stream. It fails when the caller's permissions change, because the caller's scope was
+ * built into the input.
+ */
 async function* readItems(
   open: () => unknown,
   { caller, clock }: OwnRequest,

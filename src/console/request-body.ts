@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { ByteWriter, emptyBytes } from '../base/bytes.js';
 import { bodyBytesMax } from './http-message.js';
 
-/** The body of one request. It lies in one buffer, however small its pieces are. */
+/** The body of one request. It is collected in a single buffer, however small its chunks are. */
 export class RequestBody {
   readonly #request: IncomingMessage;
   #bytesMax = bodyBytesMax;
@@ -11,17 +11,24 @@ export class RequestBody {
 
   constructor(request: IncomingMessage) {
     this.#request = request;
-    // Node keeps an object for each chunk that nobody reads, which costs far more than the bytes while a slow login is checked.
+    // Start reading a chunked body immediately. Node.js holds an object for each unread chunk, which costs far more
+    // than the bytes while a slow login is checked.
     if (request.headers['transfer-encoding'] !== undefined) this.#whole = this.#collect();
   }
 
-  /** The connection can take another request: the rest of this body has come, or is short and will be skipped. */
+  /**
+   * True if the connection can take another request: the rest of this body has arrived, or is short and will be
+   * skipped.
+   */
   get leavesConnectionUsable(): boolean {
     const { complete, headers } = this.#request;
     return complete || (headers['transfer-encoding'] === undefined && this.#announcedBytes <= bodyBytesMax);
   }
 
-  /** `undefined`: it is larger. A client that goes away in the middle leaves a body that nobody will need. */
+  /**
+   * Reads the body. Resolves with `undefined` if it is larger than `bytesMax`, or if the client disconnects before its
+   * end.
+   */
   async read(bytesMax: number): Promise<Uint8Array | undefined> {
     this.#bytesMax = Math.min(this.#bytesMax, bytesMax);
     if (Math.max(this.#announcedBytes, this.#writer?.length ?? 0) > bytesMax) return undefined;
@@ -29,7 +36,7 @@ export class RequestBody {
     return body !== undefined && body.length <= bytesMax ? body : undefined;
   }
 
-  /** Keeps no further bytes. */
+  /** Drops the collected bytes and any that follow. */
   discard(): void {
     this.#bytesMax = 0;
     this.#writer = undefined;
@@ -57,7 +64,7 @@ export class RequestBody {
   }
 }
 
-/** The body that a framework has read already, as `express.json()` does. */
+/** Returns the body that a framework has already read, as `express.json()` does. */
 function parsedBody(request: IncomingMessage): Uint8Array {
   const body: unknown = Reflect.get(request, 'body');
   return body instanceof Uint8Array ? body : new TextEncoder().encode(body === undefined ? '' : JSON.stringify(body));

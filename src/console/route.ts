@@ -4,16 +4,16 @@ import type { Entry, Operation } from '../host/operations/operation.js';
 /** The HTTP side of an operation. */
 export interface Route {
   readonly method: string;
-  /** `/api/services/{service}`: a part in braces is an input. */
+  /** A path such as `/api/services/{service}`, in which a segment in braces is an input. */
   readonly path: string;
-  /** The inputs that may follow the question mark. */
+  /** The inputs that are query parameters. */
   readonly query: Shape;
-  /** The fields of the JSON body. Without it the body is any value, or none. */
+  /** The fields of the JSON body. If undefined, the body is any value, or none. */
   readonly body: Shape | undefined;
   readonly operation: Operation;
 }
 
-/** The routes of the operations that have an address. */
+/** Creates the routes of the operations that have an HTTP endpoint. */
 export function toRoutes(entries: readonly Entry[]): readonly Route[] {
   return entries.flatMap((operation) => {
     if (operation.kind !== 'operation' || operation.http === undefined) return [];
@@ -30,7 +30,7 @@ export interface FoundRoute {
   readonly path: Readonly<Record<string, string>>;
 }
 
-/** Finds the route of a path. Returns the methods that the path has, when it has no other one. */
+/** Finds the route of a request. If no route has its method, returns the methods that the path supports. */
 export function findRoute(
   routes: readonly Route[],
   method: string,
@@ -67,7 +67,7 @@ function decodePart(text: string): string | undefined {
   try {
     return decodeURIComponent(text);
   } catch {
-    // Not UTF-8 behind a percent sign: no route has such a name.
+    // The percent-encoding is invalid, so no route matches.
     return undefined;
   }
 }

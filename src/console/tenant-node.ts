@@ -7,7 +7,10 @@ import type { Operation } from '../host/operations/operation.js';
 import { notForTenants, type TenantCall } from '../host/operations/tenant-call.js';
 import type { ConsoleNode } from './console-node.js';
 
-/** The node as the operations of a tenant see it. Its bus has only the tenant's topics, and it calls only the methods that declare a translation. */
+/**
+ * Returns the node as the operations of a tenant see it. Its bus has only the tenant's topics, and it can call only
+ * methods that declare a translation for tenants (`TenantCall`).
+ */
 export function toTenantNode(node: ConsoleNode, tenant: string, operations: readonly Operation[]): ConsoleNode {
   const { name, state, startup, cluster } = node;
   const rpc = toTenantRpc(node, tenant, operations);
@@ -49,7 +52,7 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
       }
     },
   };
-  // So a method that `RpcApi` gets later is closed too.
+  // Deny by default, so that a method added to `RpcApi` later is also closed to tenants.
   return new Proxy(rpc, {
     get: (_rpc, key) => {
       if (!Object.hasOwn(allowed, key)) throw notForTenants();
@@ -58,7 +61,10 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
   });
 }
 
-/** A translation throws a `TypeError` for an input of a wrong shape. */
+/**
+ * Converts an error to the tenant's own names. The default code is `invalid-value`, because a translation throws a
+ * `TypeError` for a malformed input.
+ */
 function toOwnError(tenant: string, error: unknown): ClusterError {
   const { code, message, details, ran } = ClusterError.from(error, 'invalid-value');
   return new ClusterError(code, toOwnText(tenant, withoutCode(message)), {

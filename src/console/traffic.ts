@@ -1,6 +1,6 @@
 import type { Operation } from '../host/operations/operation.js';
 
-/** The operations that carry messages, by address, or by method if they have none. */
+/** The operations that carry messages, by HTTP endpoint, or by method if they have none. */
 export const trafficOperations: ReadonlySet<string> = new Set([
   'POST /api/publish',
   'POST /api/request',
@@ -22,7 +22,10 @@ export function toTrafficName({ http, wire }: Operation): string {
   return http ?? `${wire?.service.name}/${wire?.name}`;
 }
 
-/** Says whether the quotas for messages and connections can refuse an operation. An administrator needs the others most when those are used up. */
+/**
+ * True if the quotas for messages and connections can refuse an operation. The other operations are exempt, because an
+ * administrator needs them most when the quotas are used up.
+ */
 export function isTraffic(operation: Operation): boolean {
   return trafficOperations.has(toTrafficName(operation));
 }

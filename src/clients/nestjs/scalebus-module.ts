@@ -34,7 +34,10 @@ const optionsToken = 'scalebus:options';
 // oxlint-disable-next-line typescript/no-extraneous-class -- NestJS identifies a module by its class
 class ScalebusDrainModule {}
 
-/** NestJS destroys modules by their distance from the root, and global ones last. This one comes even before the root. */
+/**
+ * A module that ends the handlers before any provider is destroyed. NestJS destroys modules in order of their distance
+ * from the root, and global ones last, so a distance of -1 puts this one before the root.
+ */
 const drainModule: DynamicModule = {
   module: ScalebusDrainModule,
   providers: [

@@ -15,7 +15,9 @@ export interface ScalebusServerOptions {
   readonly group?: string;
 }
 
-/** Answers of one message that may wait for a slow caller. An Observable cannot be slowed down. */
+/**
+ * Maximum number of responses to one message that are buffered for a slow caller. An Observable has no backpressure.
+ */
 const answersMax = 65_536;
 
 /** The strategy that serves `@MessagePattern` as calls and `@EventPattern` as subscriptions. */
@@ -82,14 +84,14 @@ export class ScalebusServer extends Server implements CustomTransportStrategy {
       const answers = this.#run(handler, data, context).pipe(
         map((response) => ({ response: toJsonData(response) })),
         catchError((error: unknown) => {
-          // JSON would make an empty object of an Error.
+          // Rethrow an `Error`, which JSON would turn into an empty object.
           if (error instanceof Error) throw error;
           return of({ err: toJsonData(error) });
         }),
       );
       return withOverflow(answers, 'error', answersMax);
     };
-    // A stopping node gives other streams only a short time.
+    // Mark the stream as finite, because a stopping node gives other streams only a short time.
     Reflect.set(send, Symbol.for('scalebus.finite'), true);
     const service = this.#options.node.rpc.register(patternToContract(pattern), { send });
     this.#closers.push(() => service.stop());
