@@ -1,30 +1,40 @@
 import type { BusEvent } from '../cluster/bus/api.js';
 import type { JsonEnds } from '../io/codec/json-writer.js';
 
-/** A shorter message is written anew for each subscription. */
+/** Messages up to this length are not cached. Each subscription serializes them itself. */
 const sharedTextLength = 512;
 
 interface Written {
   readonly event: BusEvent;
   readonly json: string;
+  /** The subscriptions that have already used `json`. */
   readonly readers: Set<object>;
 }
 
-/** The JSON of a value that one subscription has written, for the other subscriptions that get the event now. */
+/**
+ * Caches the JSON of the value that one subscription has serialized, for the other subscriptions that receive the same
+ * event. The cache is cleared in a microtask.
+ */
 export class WrittenValue {
   #written: Written | undefined;
 
-  /** Keeps the value from the text of a whole message. `toEnds` gives what stands before and after the value there. */
+  /**
+   * Caches the value's part of `text`, the JSON of a whole message. `toEnds` returns the JSON before and after the
+   * value.
+   */
   keep(event: BusEvent, reader: object, text: string, toEnds: () => JsonEnds): void {
     if (text.length <= sharedTextLength) return;
     const [before, after] = toEnds();
-    // A value that has no JSON is left out.
+    // The prefix does not match if the value has no JSON form, because its field is then omitted.
     if (!text.startsWith(before)) return;
     if (this.#written === undefined) void Promise.resolve().then(() => (this.#written = undefined));
     this.#written = { event, json: text.slice(before.length, -after.length), readers: new Set([reader]) };
   }
 
-  /** If a subscription comes again, the value was published again and may have changed. */
+  /**
+   * Returns the cached JSON of the event's value. A second call by the same subscription clears the cache, because it
+   * means that the value was published again and may have changed.
+   */
   find({ topic, value }: BusEvent, reader: object): string | undefined {
     const written = this.#written;
     if (written?.event.topic !== topic || written.event.value !== value) return undefined;

@@ -4,27 +4,35 @@ import { requireWholeLogin } from '../../node/logins/api-tokens.js';
 import type { Caller } from '../../node/logins/caller.js';
 import type { RequestGuard } from './request-guard.js';
 
-/** What a change of a password needs. */
 export interface PasswordParts {
   readonly guard: RequestGuard;
   readonly setPassword: (account: string, password: string) => Promise<unknown>;
 }
 
-/** What `scalebus login`, `password` and `logout` ask. A token ends with the password from which it was made. */
+/**
+ * The endpoints that a caller may use before it has replaced its password: those of `scalebus login`, `password` and
+ * `logout`. A token created then is only valid as long as the old password.
+ */
 const firstAddresses: ReadonlySet<string | undefined> = new Set([
   'POST /api/password',
   'POST /api/tokens/create',
   'POST /api/tokens/revoke',
 ]);
 
-/** Throws `unauthorized` if the caller must replace its password before it uses this address. It has no rights until then; this says why. */
+/**
+ * Throws `unauthorized` if the caller must replace its password before it uses this endpoint. Such a caller has no
+ * permissions anyway, but this error explains why.
+ */
 export function requireOwnPassword(caller: Caller, address: string | undefined): void {
   if (!caller.mustChangePassword || firstAddresses.has(address)) return;
   const text = `${caller.name} must first replace its password: log in at the console, or use scalebus password`;
   throw new ClusterError('unauthorized', text, { ran: false });
 }
 
-/** Changes the caller's own password. The old one is asked again, so that an open page or a token is not enough to take an account. */
+/**
+ * Changes the caller's own password. The old password is required, so that an open page or a token is not enough to
+ * take over an account.
+ */
 export async function changePassword(
   { guard, setPassword }: PasswordParts,
   caller: Caller,
@@ -42,7 +50,7 @@ export async function changePassword(
       `${name} has neither the view nor the manage permission, so an administrator sets its password`,
     );
   }
-  // It would be stored as it is, with the costs that it names.
+  // A hash would be stored unchanged, with whatever cost parameters it specifies.
   if (isPasswordHash(password)) throw new ClusterError('invalid-options', 'give a password, not its hash');
   const known = await guard.checkPassword(name, old, from);
   if (known?.user.account !== name) throw new ClusterError('unauthorized', 'the old password is wrong');

@@ -4,22 +4,35 @@ import type { IpRange } from '../../base/ip-range.js';
 import { findForwardedHost } from '../../io/transport/forwarded-for.js';
 import { type MovableStranger, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
 
-/** Time of a client to send a whole request. */
+/** Time that a client has to send a complete request. */
 export const requestMs = 30_000;
-/** A load balancer keeps an idle connection for a minute. If the server closes it first, a request that crosses the close fails with 502. */
+/**
+ * Keep-alive timeout. Load balancers keep an idle connection for a minute. If the server closes it first, a request
+ * that races with the close fails with 502.
+ */
 const keepAliveMs = 75_000;
-/** Idle connections must not keep new ones out. */
+/**
+ * Keep-alive timeout while more than half of the allowed connections are open, so that idle connections do not keep new
+ * ones out.
+ */
 const crowdedKeepAliveMs = 5000;
-/** Connections without a login. Node.js reads all that send at the same moment in one turn of the event loop. */
+/**
+ * Maximum number of unauthenticated connections. Node.js reads all connections that send at the same moment in one turn
+ * of the event loop.
+ */
 const strangersMax = 1000;
 
-/** The connections of a console: where each comes from, and the limits of those that have not logged in. */
+/**
+ * Tracks the connections of a console's HTTP server. It determines the client address of each, and limits those that
+ * are not authenticated.
+ */
 export class ConsolePort {
   readonly #strangers: StrangerLimit;
   readonly #proxies: readonly IpRange[];
+  /** The entry in `#strangers` of each unauthenticated connection, by TCP socket. */
   readonly #places = new Map<object, MovableStranger>();
 
-  /** `proxies` may name the client in `X-Forwarded-For`. */
+  /** `proxies` are the addresses whose `X-Forwarded-For` header is trusted. */
   constructor(parts: StrangerParts, proxies: readonly IpRange[]) {
     this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
     this.#proxies = proxies;
@@ -48,7 +61,8 @@ export class ConsolePort {
       if (place === undefined) return;
       const client = this.findClient(request);
       place.moveTo(client);
-      // Probes and proxies ask without a login on one connection for hours, so each answered request begins a new time.
+      // Health probes and proxies send unauthenticated requests on one connection for hours, so each response restarts
+      // the timeout.
       response.once('finish', () => {
         if (this.#places.has(socket) && !socket.destroyed) this.#enter(socket, client, keepAliveMs);
       });
@@ -57,13 +71,13 @@ export class ConsolePort {
     server.on('upgrade', (request) => this.onLogin(request.socket));
   }
 
-  /** The connection is no stranger any more. */
+  /** Stops counting the connection as unauthenticated, which exempts it from that limit and its timeout. */
   onLogin(socket: Socket): void {
     this.#places.get(below(socket))?.leave();
     this.#places.delete(below(socket));
   }
 
-  /** The address of the client, which a trusted proxy may name. */
+  /** Returns the address of the client, from `X-Forwarded-For` if the peer is a trusted proxy. */
   findClient({ socket, headers }: IncomingMessage): string {
     return findForwardedHost(hostOf(socket), headers['x-forwarded-for'], this.#proxies);
   }
@@ -82,7 +96,10 @@ function hostOf({ remoteAddress }: Socket): string {
   return remoteAddress?.replace(/^::ffff:/, '') ?? 'unknown';
 }
 
-/** A request of HTTPS names the TLS socket, but the server has accepted the TCP socket below it. */
+/**
+ * Returns the underlying TCP socket. An HTTPS request exposes the TLS socket, but the `connection` event gives the TCP
+ * socket.
+ */
 function below(socket: Socket & { readonly _parent?: Socket | null }): Socket {
   const { _parent: parent } = socket;
   return parent ?? socket;

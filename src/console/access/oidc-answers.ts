@@ -4,20 +4,23 @@ import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-messa
 import type { GuardParts } from './request-guard.js';
 
 const noProvider = 'this console has no OIDC provider';
-/** Time that a person has at the provider. */
+/** Time that a user has to log in at the provider. */
 const loginSeconds = 600;
 
-/** Sends a browser to the provider. Its cookie holds the values of the login, so a node keeps nothing for strangers, and any node can finish. */
+/**
+ * Redirects a browser to the provider. The state of the login is in a cookie, so a node stores nothing for
+ * unauthenticated clients, and any node can complete the login.
+ */
 export async function beginOidc({ oidc }: GuardParts): Promise<PlainAnswer> {
   if (oidc === undefined) return refusal(404, noProvider);
   const { url, pending } = await (await oidc.provider()).begin();
   const secure = oidc.settings.url.startsWith('https:') ? '; Secure' : '';
   const value = `${pending.state}.${pending.nonce}.${pending.verifier}`;
-  // The browser comes back from another site, and would not send a strict cookie.
+  // `SameSite=Lax`, because the browser returns from another site and would not send a `Strict` cookie.
   return redirect(url, `scalebus-oidc=${value}; Max-Age=${loginSeconds}; HttpOnly; SameSite=Lax${secure}`);
 }
 
-/** Takes a browser back from the provider, and opens its session. */
+/** Handles the redirect back from the provider, and opens a session for the browser. */
 export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promise<PlainAnswer> {
   const { oidc, guesses, cookies, audit, logger } = parts;
   if (oidc === undefined) return refusal(404, noProvider);
@@ -51,7 +54,7 @@ export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promi
   };
   audit.record({ ...entry, result: user === undefined ? 'unauthorized' : 'done' });
   if (user === undefined) return textAnswer('The provider knows you, but you have no role in this cluster.', 403);
-  // A proxy may have ended TLS, and a browser names no origin when it follows a redirect.
+  // A proxy may have terminated TLS, and a browser sends no `Origin` header when it follows a redirect.
   const isSecure = request.isSecure || oidc.settings.url.startsWith('https:');
   return redirect(
     '../',

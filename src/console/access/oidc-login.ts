@@ -9,10 +9,10 @@ import type { SessionUser } from '../../node/logins/logins.js';
 import type { OidcSettings } from './oidc-options.js';
 import type { Claims, OidcProvider } from './oidc-provider.js';
 
-/** A user of the provider who has a role here. */
+/** A user of the provider who has at least one role in this cluster. */
 export interface OidcUser {
   readonly name: string;
-  /** The values of the claim that have roles. */
+  /** The values of the roles claim that are mapped to roles. */
   readonly groups: readonly string[];
 }
 
@@ -22,9 +22,15 @@ interface OidcParts {
   readonly secrets: Secrets;
 }
 
-/** Strangers must not make the console ask a provider that is down with each request. */
+/**
+ * Delay before a failed discovery is retried, so that unauthenticated clients cannot trigger one per request while the
+ * provider is down.
+ */
 const retryMs = 5000;
-/** The client library takes the error of the clock only once, so a larger change needs a new client. */
+/**
+ * Change of the clock skew above which the provider is discovered again. The client library takes the skew only when a
+ * client is created.
+ */
 const skewChangeMsMax = 15_000;
 
 /** Turns the users of an OpenID Connect provider into callers. */
@@ -32,7 +38,9 @@ export class OidcLogin {
   readonly settings: OidcSettings;
   readonly #parts: OidcParts;
   #provider: Promise<OidcProvider> | undefined;
+  /** Set after a failed discovery. Until this time, `#provider` remains the rejected promise. */
   #retryAt: MonotonicMs | undefined;
+  /** The cluster's majority time minus this machine's time, as given to the current `#provider`. */
   #skewMs = 0;
 
   /** Throws `invalid-options`. */
@@ -47,7 +55,7 @@ export class OidcLogin {
     this.#parts = parts;
   }
 
-  /** Rejects with `unavailable`. */
+  /** Returns the provider, which is discovered on first use. Rejects with `unavailable`. */
   provider(): Promise<OidcProvider> {
     const { clock } = this.#parts;
     if (this.#retryAt !== undefined && clock.now() >= this.#retryAt) this.#provider = this.#retryAt = undefined;
@@ -62,12 +70,12 @@ export class OidcLogin {
     return this.#provider;
   }
 
-  /** The name under which wrong tries count. */
+  /** Returns the account name under which failed attempts are counted. All OIDC users share it. */
   nameOf(): string {
     return 'user of the provider';
   }
 
-  /** The caller of an access token. */
+  /** Verifies an access token and returns its caller, or `undefined` if the token is not accepted. */
   async check(token: string): Promise<Caller | undefined> {
     const { audience } = this.settings;
     if (audience === undefined) return undefined;
@@ -77,7 +85,10 @@ export class OidcLogin {
     return user && this.#toCaller(user, { endMs: provider.findEndMs(claims) });
   }
 
-  /** `undefined` if no claim gives a role. The mark keeps the name apart from the names of accounts. */
+  /**
+   * Returns `undefined` if the claims have no name or map to no role. The suffix `(oidc)` distinguishes the name from
+   * account names.
+   */
   findUser(claims: Claims): OidcUser | undefined {
     const { nameClaim, rolesClaim, roles } = this.settings;
     const name = readClaim(claims, nameClaim);
@@ -86,12 +97,18 @@ export class OidcLogin {
     return typeof name === 'string' && groups.length > 0 ? { name: `${name.slice(0, 200)} (oidc)`, groups } : undefined;
   }
 
-  /** The proof makes consoles without this provider refuse the session, also those of older releases. */
+  /**
+   * Creates the session data of a user. Because of `proof`, consoles without this provider reject the session,
+   * including those of older releases.
+   */
   toSession({ name, groups }: OidcUser, token: string): SessionUser {
     return { user: { name }, groups, proof: this.#prove(token) };
   }
 
-  /** The caller of a session, by the mapping of this console. */
+  /**
+   * Returns the caller of a session, with the roles that this console maps its groups to. Returns `undefined` for a
+   * session of another provider.
+   */
   resume({ user: { name }, groups = [], proof }: SessionUser, token: string): Caller | undefined {
     const isOurs = proof !== undefined && this.#parts.secrets.isEqual(proof, this.#prove(token));
     return isOurs ? this.#toCaller({ name, groups }) : undefined;
@@ -108,7 +125,7 @@ export class OidcLogin {
   }
 }
 
-/** The name of a claim may itself have dots, as a URL has. */
+/** Reads a claim by its full name or else as a dotted path, because a name such as a URL may itself contain dots. */
 function readClaim(claims: Claims, name: string): unknown {
   return claims[name] ?? name.split('.').reduce<unknown>((value, step) => readField(value, step), claims);
 }

@@ -3,7 +3,7 @@ import { converted, fields, having, list, map, pem, secret, text } from '../../c
 import { isLoopbackHost } from '../../base/address.js';
 import { clientTls } from '../../io/tls/tls-fields.js';
 
-/** Codes and cookies travel to this address. */
+/** A URL that is HTTPS or loopback, because authorization codes and cookies are sent to it. */
 const safeUrl = converted(text(), (given) => {
   const url = URL.canParse(given) ? new URL(given) : undefined;
   const isLocal = url?.protocol === 'http:' && isLoopbackHost(url.hostname.replace(/^\[(.*)\]$/, '$1'));
@@ -42,5 +42,5 @@ export const oidcFields = fields({
   }),
 });
 
-/** That option after all checks. */
+/** The `oidc` option after validation, with its defaults. */
 export type OidcSettings = Resolved<typeof oidcFields>;

@@ -8,21 +8,27 @@ import { toConnectTls } from '../../io/tls/tls-options.js';
 import { createFetch } from './provider-fetch.js';
 import type { OidcSettings } from './oidc-options.js';
 
-/** What a provider says about a user. */
+/** The claims of a token, by name. */
 export type Claims = Readonly<Record<string, unknown>>;
 
-/** The random values of one login, which its browser keeps until it comes back. */
+/** The random values of a login in progress. The browser stores them until it returns from the provider. */
 export type Pending = Readonly<Record<'state' | 'nonce' | 'verifier', string>>;
 
-/** The talk with one provider. */
+/** A client for one OpenID Connect provider. */
 export interface OidcProvider {
-  /** Where the browser must go. */
+  /** Starts a login, and returns the authorization URL to which the browser is redirected. */
   begin(): Promise<{ readonly url: string; readonly pending: Pending }>;
-  /** The claims of the ID token for the answer that a browser brings. Rejects if anything does not fit. */
+  /**
+   * Exchanges the authorization code in the callback's query for an ID token, and returns its claims. Rejects if any
+   * check fails.
+   */
   finish(query: URLSearchParams, pending: Pending): Promise<Claims>;
-  /** `undefined` for a token that is not valid here. Rejects if the keys of the provider cannot be read. */
+  /**
+   * Returns the claims of an access token, or `undefined` if it is invalid. Rejects if the provider's keys cannot be
+   * fetched.
+   */
   verify(token: string, audience: string, nowMs: number): Promise<Claims | undefined>;
-  /** From when on `verify` refuses the token with these claims. */
+  /** Returns the time from which `verify` rejects the token with these claims. */
   findEndMs(claims: Claims): number;
 }
 
@@ -30,8 +36,8 @@ const timeoutSeconds = 5;
 const clockToleranceSeconds = 30;
 
 /**
- * Reads the configuration of the provider. Only a console that is asked to use one loads this file. `finish` judges ID tokens by the time of the
- * machine plus `skewMs`.
+ * Fetches the configuration of the provider. This file is imported on demand, when a console first uses a provider.
+ * `finish` validates ID tokens against the machine's time plus `skewMs`.
  */
 export async function discoverProvider(settings: OidcSettings, skewMs: number): Promise<OidcProvider> {
   const { issuer, clientId, clientSecret, scope } = settings;
@@ -76,5 +82,5 @@ export async function discoverProvider(settings: OidcSettings, skewMs: number): 
   };
 }
 
-/** These say nothing about the token. */
+/** Error codes that mean that the provider's keys are unavailable, not that the token is invalid. */
 const outages: ReadonlySet<string> = new Set(['ERR_JOSE_GENERIC', 'ERR_JWKS_TIMEOUT', 'ERR_JWKS_INVALID']);

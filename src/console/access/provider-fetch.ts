@@ -4,7 +4,7 @@ import { ByteWriter } from '../../base/bytes.js';
 import { ClusterError } from '../../base/errors.js';
 import type { ConnectTls } from '../../io/tls/tls-options.js';
 
-/** What the libraries for OIDC give to `fetch`. */
+/** The options that the OIDC libraries pass to `fetch`. */
 interface Asked {
   readonly method?: string;
   readonly headers?: Headers | Readonly<Record<string, string>>;
@@ -14,7 +14,10 @@ interface Asked {
 
 const answerBytesMax = 1024 * 1024;
 
-/** A `fetch` for forms over HTTPS that follows no redirect. That of Node cannot be told which authority to trust. */
+/**
+ * Creates a minimal HTTPS `fetch` that only sends form bodies and follows no redirects. The built-in `fetch` cannot be
+ * given a CA to trust.
+ */
 export function createFetch(tls: ConnectTls): (url: string, asked: Asked) => Promise<Response> {
   return async (url, { method, headers, body, signal }) => {
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {

@@ -24,7 +24,6 @@ export type ConsoleAuthenticate = (request: {
   readonly from: string;
 }) => ConsoleUser | undefined | Promise<ConsoleUser | undefined>;
 
-/** What the guard is made from. */
 export interface GuardParts {
   readonly clock: Clock;
   readonly access: Access;
@@ -36,42 +35,53 @@ export interface GuardParts {
   readonly audit: AuditLog;
   readonly guesses: GuessLimit;
   readonly authenticate: ConsoleAuthenticate | undefined;
-  /** Time between two questions to a hook about the user of a connection. */
+  /** Interval at which a hook is called again to verify the user of an open connection. */
   readonly recheckMs: number;
   readonly needsLogin: () => boolean;
-  /** Other sites whose pages may use the API. */
+  /** Other origins whose pages may use the API. */
   readonly corsOrigins?: readonly string[] | undefined;
 }
 
-/** How a caller has logged in. */
+/** How a caller has logged in, which determines how the end of its login is detected. */
 interface Origin {
   readonly source?: 'hook' | 'cookie';
-  /** Answers from what this node knows. */
+  /** Checks whether the login has ended, using only this node's state. */
   readonly hasEnded?: (() => boolean) | undefined;
 }
 
-/** Without a login everybody on this machine may do everything. */
+/** The user of a console without logins, where any client on this machine has all permissions. */
 const localUser: ConsoleUser = { name: 'local', mayChange: true };
-/** Time that a function of the program has to find a user. */
+/** Timeout for checking credentials, including the hooks of the application. */
 const hookMs = 10_000;
 
-/** Decides who may send a request. */
+/**
+ * Authenticates the HTTP requests and WebSocket connections of the console.
+ *
+ * `checkSource` first rejects cross-site requests and, if no login is configured, other machines. `findCaller` then
+ * tries the `authenticate` hook, and otherwise uses a bearer token (API or OIDC), Basic credentials or the session
+ * cookie, in that order. Failed passwords and tokens are rate-limited.
+ *
+ * An open connection must not outlive its login. The guard therefore remembers how each caller has logged in, and
+ * `follow` triggers a new check after a revocation, an expiry or a logout, and periodically for hooks. A connection
+ * never changes its identity.
+ */
 export class RequestGuard {
   readonly #parts: GuardParts;
   readonly #origins = new WeakMap<Caller, Origin>();
+  /** True once the warning about a token without TLS has been logged. */
   #hasWarned = false;
 
   constructor(parts: GuardParts) {
     this.#parts = parts;
   }
 
-  /** Returns the caller, or the refusal. Rejects like `checkPassword`. */
+  /** Returns the caller, or the response that rejects the request. Rejects like `checkPassword`. */
   async admit(request: ConsoleRequest): Promise<Caller | PlainAnswer> {
     const found = this.checkSource(request) ?? (await this.findCaller(request)) ?? askForLogin(request);
     return (found instanceof Caller ? this.checkTenant(found.account) : undefined) ?? found;
   }
 
-  /** Refuses the account of a tenant that can do nothing. */
+  /** Returns a 403 response if the account belongs to a tenant that is not active. */
   checkTenant(account: string | undefined): PlainAnswer | undefined {
     const tenant = account === undefined ? undefined : this.#parts.access.findTenantOf(account);
     return tenant?.phase === undefined
@@ -79,7 +89,7 @@ export class RequestGuard {
       : refusal(403, `tenant ${tenant.name} is suspended: ask the operator`);
   }
 
-  /** Refuses pages of other sites that are not listed, and other machines while there is no login. */
+  /** Returns a 403 response for pages of unlisted origins and, if no login is configured, for other machines. */
   checkSource(request: ConsoleRequest): PlainAnswer | undefined {
     const isListed = findCorsOrigin(request, this.#parts.corsOrigins) !== undefined;
     const foreign = isListed ? undefined : findForeignSite(request);
@@ -88,9 +98,12 @@ export class RequestGuard {
   }
 
   /**
-   * Finds the caller of a request that has passed `checkSource`. `before` is the one that an open connection has. If this node knows that its
-   * login has ended, the answer waits neither for another node nor for a hash, and the old secret counts as no guess. A login that has become
-   * somebody else has ended too, because all that the connection has open was begun for `before`.
+   * Authenticates a request that has passed `checkSource`.
+   *
+   * `before` is the current caller of an open connection. If this node knows that its login has ended, the method
+   * returns `undefined` without a remote call or a password hash, and the old secret is not counted as a failed
+   * attempt. It also returns `undefined` if the credentials now identify someone else, because everything that is open
+   * on the connection was authorized for `before`.
    */
   async findCaller(request: ConsoleRequest, before?: Caller): Promise<Caller | undefined> {
     if (before !== undefined && this.#hasEnded(before)) return undefined;
@@ -110,11 +123,11 @@ export class RequestGuard {
     const ends = [caller.onRevoked(() => void check()), caller.onExpired(clock, () => void check())];
     if (source === 'cookie') ends.push(cookies.onEnd(request, () => void check()));
     if (source === 'hook') {
-      // A hook cannot announce a change. A slow one is not asked again before it has answered.
+      // A hook cannot announce a change, so it is polled, with at most one call in flight.
       let asking: Promise<unknown> | undefined;
       ends.push(every(clock, recheckMs, () => void (asking ??= check().finally(() => (asking = undefined)))));
     }
-    // No listener has heard of an end between the login and now.
+    // The login may have ended before the listeners above were registered.
     if (this.#hasEnded(caller)) void check();
     return () => ends.forEach((end) => end());
   }
@@ -125,7 +138,10 @@ export class RequestGuard {
     return (caller.token ?? this.#origins.get(caller))?.hasEnded?.() === true;
   }
 
-  /** Says whether a password has come with the request. A session must give one, so that a stolen cookie makes nothing that outlives it. */
+  /**
+   * Returns true if a correct password was given, and false if none was. Throws `unauthorized` for a wrong one. A
+   * cookie session must give its password, so that a stolen cookie cannot create anything that outlives it.
+   */
   async confirmPassword(caller: Caller, password: string | undefined, from: string): Promise<boolean> {
     if (password === undefined && this.#origins.get(caller)?.source !== 'cookie') return false;
     if (password !== undefined && (await this.checkPassword(caller.name, password, from)) !== undefined) return true;
@@ -192,8 +208,9 @@ export class RequestGuard {
     this.#parts.logger.warn('a token has come over the network without TLS: give the console a certificate', { from });
   }
 
+  /** Applies the `hookMs` timeout to a credential check, and hides the details of its errors from the client. */
   #inTime<T>(work: Promise<T>): Promise<T> {
-    // The client is not known yet, so only the log gets the cause.
+    // The client is not authenticated yet, so the cause only goes to the log.
     const guarded = work.catch((cause: unknown) => {
       if (cause instanceof EarlyLogin) throw cause;
       if (cause instanceof ClusterError && cause.code === 'overloaded') {
@@ -212,14 +229,15 @@ function askForLogin(request: ConsoleRequest): PlainAnswer {
       ? 'a user and a password are needed'
       : 'the token is wrong, has expired or was revoked';
   const answer = refusal(401, readCredentials(request) === undefined ? missing : 'wrong user or password');
-  // The page has its own form. With `Basic` the browser would show another one.
+  // The console's page has its own login form. With `Basic`, the browser would also show its dialog.
   const scheme = readHeader(request, 'x-requested-with') === undefined ? 'Basic' : 'Cookie';
   return { ...answer, headers: { 'www-authenticate': `${scheme} realm="scalebus", charset="UTF-8"` } };
 }
 
 /**
- * A page of another site can make a browser send requests here, with the password that the browser has. Browsers say where a request comes from;
- * programs do not.
+ * CSRF check. Returns an error message if a browser has sent the request from a page of another site, because the
+ * browser adds its stored credentials to such requests. Other programs send neither `Sec-Fetch-Site` nor `Origin`, and
+ * pass.
  */
 function findForeignSite(request: ConsoleRequest): string | undefined {
   const site = readHeader(request, 'sec-fetch-site');
@@ -233,7 +251,10 @@ function findForeignSite(request: ConsoleRequest): string | undefined {
   return 'requests from pages of other sites are refused';
 }
 
-/** A site can point its own name at this machine, and then its page counts as local. So without a login only local names are answered. */
+/**
+ * Without a login, only loopback clients with a loopback `Host` header are served. The `Host` check prevents DNS
+ * rebinding, in which a site points its own name at this machine.
+ */
 function checkLocal(request: ConsoleRequest): PlainAnswer | undefined {
   if (!isLoopbackHost(request.from)) return refusal(403, 'the console has no login, so it answers only this machine');
   const host = readHeader(request, 'host')?.replace(/:\d+$/, '') ?? '';
@@ -258,7 +279,7 @@ function base64ToText(text: string): string | undefined {
   try {
     return bytesToText(Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0)));
   } catch {
-    // Not base64, or not UTF-8: the same as no credentials.
+    // Invalid base64 or UTF-8 is treated like missing credentials.
     return undefined;
   }
 }

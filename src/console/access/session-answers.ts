@@ -8,7 +8,7 @@ import { readBody } from '../read-input.js';
 import { beginOidc, endOidc } from './oidc-answers.js';
 import type { GuardParts, RequestGuard } from './request-guard.js';
 
-/** What the page needs to know first. A client that has not logged in gets `null`. */
+/** The response of `GET /api/session`, which the page requests first. An unauthenticated client gets `null`. */
 export interface SessionInfo {
   readonly user: string;
   readonly needsLogin: boolean;
@@ -18,17 +18,17 @@ export interface SessionInfo {
   readonly manage: readonly AdminArea[];
   readonly maySubscribe: boolean;
   readonly mayPublish: boolean;
-  /** It may read the records of some stream. */
+  /** The user may read the records of at least one stream. */
   readonly mayFollow: boolean;
   /** The user is an account that can change its password. */
   readonly isAccount: boolean;
-  /** The user has no rights until it has replaced its password. */
+  /** The user has no permissions until it has replaced its password. */
   readonly mustChangePassword?: true;
-  /** The tenant of its account. Only operations that keep tenants apart answer it. */
+  /** The tenant of the account. Such a user can only use operations that isolate tenants. */
   readonly tenant?: string;
-  /** It is not limited to some devices, by the right `devices` or by a tenant. */
+  /** The user is not restricted to some devices, either by the `devices` permission or by a tenant. */
   readonly hasAllDevices: boolean;
-  /** The built-in services that some node runs, without `scalebus.`. */
+  /** The built-in services that run on any node, without the prefix `scalebus.`. */
   readonly modules: readonly string[];
 }
 
@@ -39,7 +39,7 @@ interface SessionParts extends GuardParts {
 
 type SessionAnswer = (parts: SessionParts, request: ConsoleRequest) => Promise<PlainAnswer>;
 
-/** The requests that the page sends without a login, by method and path. */
+/** Handlers of the requests that need no login, by method and path. */
 export const sessionAnswers: ReadonlyMap<string, SessionAnswer> = new Map([
   ['GET /api/session', describe],
   ['POST /api/login', logIn],
@@ -89,7 +89,7 @@ async function logOut({ cookies, audit }: SessionParts, request: ConsoleRequest)
   if (user !== undefined) {
     audit.record({ user, from: request.from, action: 'logout', subject: '', result: failure?.code ?? 'done' });
   }
-  // The browser loses its cookie in any case, because its user may walk away.
+  // The cookie is cleared even if the logout has failed, because the user may walk away.
   const answer = failure === undefined ? jsonAnswer(undefined) : errorToAnswer(failure);
   return { ...answer, headers: { 'set-cookie': header } };
 }

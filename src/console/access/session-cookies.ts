@@ -20,22 +20,24 @@ import { sessionMs, type SessionTable } from '../../node/logins/session-table.js
 
 const { findSession, endSession } = wiresOf(sessionsContract);
 
-/** After this time a logout tells the other nodes without an answer from the node of the session. */
+/** How long a logout waits for the node that stores the session, before it is broadcast without verification. */
 const homeWaitMs = 500;
-/** Logouts that reach all nodes although nobody has confirmed their session. A stranger can send them while a node is silent. */
+/**
+ * Rate limit for broadcasting logouts of unverified sessions. An unauthenticated client can send such logouts while a
+ * node does not respond.
+ */
 const [unprovenPerSecond, unprovenBurst] = [1, 10];
 
 /** The result of a logout. */
 export interface Logout {
-  /** The header `set-cookie`. */
+  /** The `set-cookie` header that clears the cookie. */
   readonly header: string;
   /** The name of the user, if there was a session. */
   readonly user: string | undefined;
-  /** Set if the node of the session has not confirmed the end. */
+  /** Set if the node that stores the session has not confirmed the logout. */
   readonly failure?: ClusterError | undefined;
 }
 
-/** What cookies are made from. */
 export interface CookieParts {
   readonly node: ConsoleNode;
   readonly clock: Clock;
@@ -46,19 +48,26 @@ export interface CookieParts {
   readonly oidc: OidcLogin | undefined;
 }
 
-/** The user of a cookie. */
+/** The login that a session cookie stands for. */
 export interface CookieLogin {
   readonly user: ConsoleUser | Caller;
-  /** Says whether this node has heard of a logout or of a new password since. */
+  /** Checks whether this node has since learned of a logout or a password change. */
   readonly hasEnded: () => boolean;
 }
 
-/** A cookie names the node that keeps its session. So each node behind one address can check it, and a logout counts on all. */
+/**
+ * Opens, verifies and ends cookie sessions. A cookie holds a token and the name of the node that stores the session
+ * (`home`). Any node behind a load balancer can therefore verify it, and a logout applies to all nodes.
+ */
 export class SessionCookies {
   readonly #parts: CookieParts;
-  /** The last sessions that this console has found, by token. They are no inventions of a stranger. */
+  /**
+   * The sessions that this console has verified recently, by token. They are known to be real, so their logout is
+   * broadcast without a lookup.
+   */
   readonly #seen = new BoundedMap<string, { readonly home: string; readonly user: string }>(10_000);
   readonly #unproven = new RateLimit(unprovenPerSecond, unprovenBurst);
+  /** Logouts that are retried until the node that stores the session confirms them. */
   readonly #pending: PendingEnds;
 
   constructor(parts: CookieParts) {
@@ -73,7 +82,7 @@ export class SessionCookies {
     this.#pending.stop();
   }
 
-  /** Returns the header `set-cookie`. */
+  /** Opens a session on this node, and returns its `set-cookie` header. */
   open(request: ConsoleRequest, toSession: (token: string) => SessionUser): string {
     const { node, secrets, sessions } = this.#parts;
     const token = Array.from(secrets.randomBytes(32), (byte) => byte.toString(16).padStart(2, '0')).join('');
@@ -87,7 +96,7 @@ export class SessionCookies {
     if (cookie === undefined) return undefined;
     const { token, home } = cookie;
     const loggedOut = sessions.signalOf(token);
-    // The node of the session may have missed its logout.
+    // The local record of a logout comes first, because the node that stores the session may have missed it.
     const found = loggedOut.cancelled ? undefined : await this.#findSession(cookie);
     if (found?.user.account !== undefined && found.proof !== undefined) await logins.waitForUser(found.user.name);
     if (found === undefined || loggedOut.cancelled) return undefined;
@@ -103,7 +112,10 @@ export class SessionCookies {
     return this.#parts.sessions.onEnd(readCookie(request)?.token ?? '', handle);
   }
 
-  /** Ends a session at all nodes that answer, and at its own node when that is back. */
+  /**
+   * Ends a session on all nodes that respond. If the node that stores it is unreachable, the logout is retried until
+   * that node is back.
+   */
   async end(request: ConsoleRequest): Promise<Logout> {
     const header = toCookie(request, '', 0);
     const cookie = readCookie(request);
@@ -114,7 +126,10 @@ export class SessionCookies {
     return { header, user: seen.user, failure: await this.#endEverywhere(cookie) };
   }
 
-  /** It asks the node of the session first, so that a stranger cannot make all nodes work. */
+  /**
+   * Ends a session that this console has not verified. It is looked up first, so that an unauthenticated client cannot
+   * cause unlimited broadcasts with forged cookies.
+   */
   async #endUnseen(cookie: Cookie): Promise<Omit<Logout, 'header'>> {
     const { clock } = this.#parts;
     const finding = this.#findSession(cookie);
@@ -133,7 +148,10 @@ export class SessionCookies {
     return { user: found.status === 'fulfilled' ? found.value?.user.name : undefined, failure };
   }
 
-  /** Any node may have live data of the session. One that misses this finds out with its next check. */
+  /**
+   * Broadcasts the logout, because any node may be streaming live data to the session. A node that misses the broadcast
+   * notices at its next check of the login.
+   */
   async #endEverywhere({ token, home }: Cookie): Promise<ClusterError | undefined> {
     const { answers } = await askEach(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
     if (answers.some(({ node }) => node === home)) return undefined;
@@ -152,10 +170,11 @@ export class SessionCookies {
 
 interface Cookie {
   readonly token: string;
+  /** Name of the node that stores the session. */
   readonly home: string;
 }
 
-/** Its parts are stored, and must not keep a long header alive. */
+/** Parses the session cookie. The parts are copied, because a stored substring would retain the whole header. */
 function readCookie(request: ConsoleRequest): Cookie | undefined {
   const start = `${cookieName(request)}=`;
   const cookie = readHeader(request, 'cookie')
@@ -165,12 +184,15 @@ function readCookie(request: ConsoleRequest): Cookie | undefined {
   return token === undefined ? undefined : { token: copyText(token), home: copyText(home) };
 }
 
-/** Browsers share cookies among the ports of a host. */
+/** The name includes the port, because browsers share cookies among the ports of a host. */
 function cookieName(request: ConsoleRequest): string {
   return `scalebus${/:(\d+)$/.exec(readHeader(request, 'host') ?? '')?.[1] ?? ''}`;
 }
 
-/** Without `Path`, the cookie counts for the folder `api`, wherever the console is mounted. */
+/**
+ * Builds the `set-cookie` header. It has no `Path`, so the cookie applies to the `api` path wherever the console is
+ * mounted.
+ */
 function toCookie(request: ConsoleRequest, value: string, seconds: number): string {
   const isSecure = request.isSecure || readHeader(request, 'origin')?.startsWith('https:') === true;
   return `${cookieName(request)}=${value}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`;

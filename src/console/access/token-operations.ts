@@ -7,7 +7,7 @@ import { type StoredToken, tokenRights } from '../../node/logins/stored-token.js
 
 const dayMs = 86_400_000;
 
-/** The addresses by which users handle their API tokens. */
+/** The operations with which users manage their API tokens. */
 export const tokenOperations = [
   defineOperation({
     summary: 'create an API token, which appears only in this response',
@@ -56,9 +56,12 @@ export const tokenOperations = [
   }),
 ];
 
-/** The rights of a token that its maker certainly lacks, such as `call shop`. They are no error, because the maker may get them later. */
+/**
+ * Lists the permissions of a token that its creator certainly does not have, such as `call shop`. They are not an
+ * error, because the creator may get them later.
+ */
 function listMissingRights({ principal, tenant }: Caller, rights: StoredToken['rights']): string[] {
-  // A pattern may be granted in part, and the names of a tenant are translated first.
+  // Only literal names can be checked: a pattern may be granted in part, and a tenant's names are translated first.
   const isLiteral = (name: string): boolean => tenant === undefined && /^[\w.-]+$/.test(name);
   return tokenActions.flatMap((action) =>
     (rights?.[action] ?? [])

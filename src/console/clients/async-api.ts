@@ -3,7 +3,10 @@ import type { Caller } from '../../node/logins/caller.js';
 import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 
-/** Describes the defined events of all nodes as an AsyncAPI 3.0 document. The cluster sends what the caller may subscribe to. */
+/**
+ * Describes the events defined on all nodes as an AsyncAPI 3.0 document. Actions are from the cluster's point of view:
+ * `send` is a topic to which the caller may subscribe.
+ */
 export function describeEvents(
   { answers, missing }: NodeAnswers<NodeSchemas>,
   caller: Caller,

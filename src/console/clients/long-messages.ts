@@ -3,16 +3,16 @@ import type { Clock } from '../../base/clock.js';
 import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import { LongValues } from './long-values.js';
 
-/** A longer message of a WebSocket client waits for its turn. */
+/** Largest WebSocket message that is parsed immediately. Longer ones are queued in `LongMessages`. */
 export const shortMessageBytesMax = 65_536;
-/** The bytes of one user that may wait. They lie outside the heap. */
+/** Maximum queued bytes per user. They are held outside the heap. */
 const waitingBytesMax = 268_435_456;
-/** What a waiting message costs besides its bytes. */
+/** Overhead that is counted for each queued message, in addition to its length. */
 const entryBytes = 4096;
 
-/** Reads the long messages of all WebSocket clients, one at a time and in their order. */
+/** Parses the long messages of all WebSocket clients in time slices, one at a time and in order. */
 export class LongMessages {
-  /** For the other direction. */
+  /** Serializes long outgoing values. */
   readonly values: LongValues;
   readonly #queue: SliceQueue;
   readonly #backlog = new Backlog('too many long messages of this user wait to be read; send them more slowly');
@@ -22,7 +22,7 @@ export class LongMessages {
     this.#queue = new SliceQueue(clock);
   }
 
-  /** Throws `overloaded` if the user has too much waiting. The work MUST NOT throw. */
+  /** Queues `work`, which MUST NOT throw. Throws `overloaded` if the user has too many bytes queued. */
   add(user: string, bytes: number, work: Sliced<void>): void {
     this.#queue.add(releaseAfter(work, this.#backlog.add(user, bytes + entryBytes, waitingBytesMax)));
   }

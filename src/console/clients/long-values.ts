@@ -13,16 +13,23 @@ import { joinInSlices } from '../../io/codec/text-bytes.js';
 import { WrittenValue } from '../written-value.js';
 import { ShortEvent } from './short-event.js';
 
-/** Each can take an eighth of the heap. */
+/** Number of long values that are serialized regardless of their size. Each can take an eighth of the heap. */
 const valuesMax = 2;
-/** The heap that further values share. Their sender cannot be stopped here. */
+/**
+ * Heap budget shared by all values beyond `valuesMax`. There is no backpressure to the publisher here, so values that
+ * exceed it are dropped.
+ */
 const furtherBytesMax = 8_388_608;
 const longTextLength = 262_144;
 
-/** Too many long values wait, so the client misses this one. */
+/** Result of `LongValues.write` if too many long values are queued. The client then misses the event. */
 export const noCapacity: unique symbol = Symbol('no capacity');
 
-/** Prepares the `value` of a long message of a client for other nodes and browsers, like that of an edge. The message MUST be data, and parsed from this text. */
+/**
+ * Encodes the `value` of a long client message in time slices and caches the bytes, so that forwarding it to other
+ * nodes and browsers does not block the event loop. Values from an edge are treated in the same way. `message` MUST be
+ * plain data that was parsed from `text`.
+ */
 export function* prepareLongValue(message: unknown, text: string): Sliced<void> {
   const value = readField(message, 'value');
   if (text.length <= longTextLength || typeof value !== 'object') return;
@@ -32,7 +39,7 @@ export function* prepareLongValue(message: unknown, text: string): Sliced<void> 
   if (packed !== undefined) yield* rememberBytes(value, packed.bytes, false);
 }
 
-/** The JSON of an event before and after its value. */
+/** Returns the JSON of an event message before and after its value. */
 export function toEventEnds(id: number, { topic, headers, source, captures }: BusEvent): JsonEnds {
   const before = `{"type":"event","id":${id},"value":{"topic":${toJson(topic)},"value":`;
   return [before, `,${toJson({ headers, source, captures }).slice(1)}}`];
@@ -43,25 +50,30 @@ function* joinMessage(json: Uint8Array, [before, after]: JsonEnds, hasCapacity: 
   return yield* joinInSlices([textToBytes(before), json, textToBytes(after)]);
 }
 
+/** One value that is being serialized. It exists until all its subscriptions have got their message. */
 interface Writing {
   readonly event: BusEvent;
   readonly json: Promise<Uint8Array>;
-  /** What it takes of `furtherBytesMax`. */
+  /** Bytes counted against `furtherBytesMax`, or 0 for a value within `valuesMax`. */
   readonly bytes: number;
-  /** The subscriptions that have asked for it. */
+  /** The subscriptions that have requested this value. */
   readonly readers: Set<object>;
+  /** Number of messages that still need `json`. */
   waitingCount: number;
   hasBegun: boolean;
 }
 
-/** Writes the long values of events as JSON in slices, once for all WebSocket clients. */
+/**
+ * Serializes long event values to JSON in time slices, once for all WebSocket clients. It also holds the caches that
+ * share the JSON of other events.
+ */
 export class LongValues {
   readonly written: WrittenValue = new WrittenValue();
   readonly short: ShortEvent = new ShortEvent();
   readonly #queue: SliceQueue;
   readonly #writings: Writing[] = [];
   #furtherBytes = 0;
-  /** The values for which there was no capacity, so that each is weighed only once. */
+  /** Values that were rejected for their size, so that each is measured only once. */
   readonly #refused = new WeakSet<object>();
 
   constructor(clock: Clock) {
@@ -69,8 +81,11 @@ export class LongValues {
   }
 
   /**
-   * Resolves with the whole message, for one client in each turn. Each message is a copy, so it rejects if `hasCapacity` says no in that turn.
-   * Returns `undefined` if the caller must write the value now: it is short, or a program in this process has made it and may change it.
+   * Returns a promise of the complete message. Messages are assembled for one client per turn. Each is a copy of the
+   * JSON, so the promise rejects if `hasCapacity` returns false in that turn.
+   *
+   * Returns `undefined` if the caller must serialize the value synchronously: either it is short, or code in this
+   * process has created it and may mutate it.
    */
   write(
     event: BusEvent,
@@ -85,7 +100,10 @@ export class LongValues {
     return this.#read(writing, reader, toEventEnds(id, event), hasCapacity);
   }
 
-  /** A value that is published again may have changed, so only its first event can use a text that has been begun. */
+  /**
+   * Finds a serialization to share. An object that is published again may have changed, so a serialization that has
+   * begun is only shared within its original event.
+   */
   #findWriting({ topic, value }: BusEvent, reader: object): Writing | undefined {
     const writing = this.#writings.findLast(({ event }) => event.value === value);
     if (writing?.hasBegun !== true || typeof value === 'string') return writing;

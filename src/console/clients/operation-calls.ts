@@ -9,14 +9,16 @@ import type { ConsoleNode } from '../console-node.js';
 import { toTenantNode } from '../tenant-node.js';
 import type { AllowedCall, ServiceCall } from './service-calls.js';
 
-/** What the call of a built-in method uses. */
 export interface OperationCallParts {
   readonly node: ConsoleNode;
   readonly clock: Clock;
   readonly operations: readonly Operation[];
 }
 
-/** Allows a call of one of the `browserMethods` of a built-in service; `undefined` for all other methods. Throws `unauthorized`. */
+/**
+ * Authorizes a call to one of the `browserMethods` of a built-in service. Returns `undefined` for any other method.
+ * Throws `unauthorized`.
+ */
 export function findOperationCall(
   { node: own, clock, operations }: OperationCallParts,
   caller: Caller,
@@ -50,7 +52,7 @@ export function findOperationCall(
       },
       ask: (other, value, usual) => ask(node.rpc, other, value, { ...usual, ...given }),
       call: (value) => ask(node.rpc, wire, value, given),
-      // Another node counts the items for this user too.
+      // The header lets the other node also count the items against this user.
       items: (value) => follow(node.rpc, wire, value, { ...given, headers: { 'scalebus-user': caller.name } }),
     });
   };
@@ -66,7 +68,7 @@ export function findOperationCall(
   };
 }
 
-/** Says whether the relay of an operation has answered with items. */
+/** Checks for an async iterable, which the relay of a streaming operation returns. */
 export function isIterable(value: unknown): value is AsyncIterable<unknown> {
   return typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
 }

@@ -6,7 +6,10 @@ import type { NodeSchemas } from '../../node/guests/node-schemas.js';
 
 const periodMs = 1000;
 
-/** Asks all nodes for their schemas, at most once a second. Requests wait for the next round together, so none gets an old answer. */
+/**
+ * Fetches the schemas of all nodes, at most once a second. Concurrent callers share the next round instead of the last
+ * one, so none gets a stale result.
+ */
 export class SchemaRounds {
   readonly #node: ConsoleNode;
   readonly #clock: Clock;

@@ -5,7 +5,7 @@ import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import type { Caller } from '../../node/logins/caller.js';
 import type { ConsoleNode } from '../console-node.js';
 
-/** A call of a client without Node. */
+/** A service call from a client that is not a node, such as a browser. */
 export interface ServiceCall {
   readonly service: string;
   readonly method: string;
@@ -13,16 +13,19 @@ export interface ServiceCall {
   readonly options: InvokeOptions;
 }
 
-/** A call that its caller may make. */
+/** A call that has been authorized, but not started. */
 export interface AllowedCall {
   readonly isStream: boolean;
-  /** Throws `unauthorized` if the user has lost the right since the call began. */
+  /** Throws `unauthorized` if the user has lost the permission since the call began. */
   check(caller: Caller): void;
   once(): Promise<unknown>;
   items(cancel: CancelToken): AsyncIterable<unknown>;
 }
 
-/** Checks the rights, and tells the handler the user. Throws `unauthorized` or `invalid-value`. */
+/**
+ * Checks the caller's permission, and passes its name to the handler in the header `scalebus-user`. Throws
+ * `unauthorized` or `invalid-value`.
+ */
 export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCall): AllowedCall {
   const { service, method } = call;
   caller.require('call', service);
@@ -45,7 +48,10 @@ export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCal
   };
 }
 
-/** HTTP clients send `Idempotency-Key` for reasons of their own, so the header counts only for a service that has asked for it. */
+/**
+ * Checks whether the service has opted in to the `Idempotency-Key` header. Other services ignore the header, because
+ * HTTP clients may send it for their own reasons.
+ */
 export function takesKeyHeader({ rpc }: ConsoleNode, service: string): boolean {
   return rpc.instances(service).some(({ keepsAnswers }) => keepsAnswers === true);
 }

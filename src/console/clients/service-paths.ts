@@ -99,7 +99,7 @@ function describeFailures(kind: MethodKind, errors: readonly ErrorSchema[]): obj
   const entries = Object.entries(failures).map(([status, text]) => {
     const own = errors.filter((error) => String(error.status) === status);
     if (own.length === 0) return [status, { description: text, content: jsonOf(anyError) }];
-    // A stream has begun with the status 200 when its handler fails.
+    // The status 200 has already been sent when the handler of a stream fails.
     const where = kind === 'stream' ? ', in the event `failed`' : '';
     const description = `${text}. Declared errors${where}: ${own.map(({ code }) => code).join(', ')}`;
     return [status, { description, content: jsonOf({ anyOf: [...own.map(describeError), anyError] }) }];

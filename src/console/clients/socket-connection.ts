@@ -23,7 +23,7 @@ import type { Holding, Usage } from '../../cluster/access/usage.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
-/** What a connection uses of its WebSocket. */
+/** The part of a WebSocket that a connection uses. */
 export interface ClientSocket {
   readonly bufferedAmount: number;
   send(text: SocketText, options: { readonly binary: false }, written: () => void): void;
@@ -34,7 +34,7 @@ export interface ClientSocket {
   terminate(): void;
 }
 
-/** What all connections share. */
+/** Dependencies that all connections share. */
 export interface ConnectionParts extends Pick<
   SessionParts,
   'node' | 'operations' | 'audit' | 'dropped' | 'streamItems'
@@ -44,54 +44,90 @@ export interface ConnectionParts extends Pick<
   readonly usage: Usage;
   readonly unread: UnreadBytes;
   readonly longMessages: LongMessages;
-  /** Counts the bytes of messages before a login, of which hundreds can arrive in one turn. */
+  /**
+   * Limits the bytes of first (login) messages that are processed per turn of the event loop. Hundreds can arrive in
+   * one turn.
+   */
   readonly firstMessages: TurnBudget;
-  /** Counts the patterns that alternatives make. Hundreds of short subscriptions can arrive in one turn, each with its cancellation. */
+  /**
+   * Limits the patterns that are expanded from alternatives per turn of the event loop. Hundreds of short subscriptions
+   * can arrive in one turn, each with its cancellation.
+   */
   readonly expansions: TurnBudget;
   readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource' | 'checkTenant' | 'follow'>;
 }
 
-/** Time for the first message, and between two pings and two checks of the login. */
+/** Deadline for the first message, and the interval of pings and login checks. */
 const tickMs = 10_000;
 const asText = { binary: false } as const;
 const silentTicksMax = 3;
 const helloLengthMax = 32_768;
 const helloFirst = 'send {"type":"hello","id":0} first, and wait for its result';
-/** A login costs as much as reading this many bytes. */
+/** Fixed cost of a login in the `firstMessages` budget, as an equivalent number of bytes. */
 const firstMessageCost = 2000;
-/** Above it, events are dropped and streams wait. */
+/** Unsent bytes above which events are dropped and streams are paused. */
 const fullBytes = 1024 * 1024;
-/** The same while much waits for all clients of the node. */
+/** Replaces `fullBytes` while the unsent data of all clients of the node is high (`UnreadBytes.isCrowded`). */
 const crowdedFullBytes = 65_536;
-/** The heap that a socket takes for each message that waits, however short that is. */
+/** Heap bytes that a socket uses for each queued message, however short. */
 const queuedCost = 512;
-/** Answers are never dropped. A client that does not read them is disconnected. */
+/**
+ * Unsent bytes above which the client is disconnected. Responses are never dropped, so this bounds a client that does
+ * not read them.
+ */
 const waitingBytesMax = 16 * 1024 * 1024;
 
-/** The login and the life of one WebSocket client. */
+/**
+ * The connection of one WebSocket client: its login, heartbeat and flow control. `SocketListener` feeds it the socket's
+ * events, and after the login a `SocketSession` handles the messages.
+ *
+ * `#phase` is `new` until the `hello` message, then `greeted`, and finally `ended`. `#session` exists once the
+ * credentials are accepted, and any earlier second message is a protocol error. The login is checked again on every
+ * tick and whenever it may have ended.
+ *
+ * Messages are handled in order. If one is deferred, because it is long or costly or its tenant has used its share,
+ * later ones queue behind it and the socket is paused. Messages that were received before the socket closed are still
+ * handled.
+ *
+ * Output is bounded. Above `fullBytes`, events are dropped and streams pause until half of that has drained. Above
+ * `waitingBytesMax`, the socket is terminated.
+ */
 export class SocketConnection {
   readonly #parts: ConnectionParts;
   readonly #socket: ClientSocket;
   readonly #onAdmitted: () => void;
+  /** Counts this connection's unsent bytes against the limit of the node, which may terminate the socket. */
   readonly #reader: SlowReader;
   readonly #outbox: SocketOutbox;
+  /** The upgrade request. The credentials of the `hello` message are added to it for all login checks. */
   #request: ConsoleRequest;
   #phase: 'new' | 'greeted' | 'ended' = 'new';
+  /** Result of the latest login check. Undefined before the login. */
   #caller: Caller | undefined;
+  /** Counts the resources of this connection against its user's quotas. Undefined before the login. */
   #holding: Holding | undefined;
   #session: SocketSession | undefined;
   #cancelTick: CancelTimer;
   #unlisten: Unlisten | undefined;
-  /** Messages that wait in the socket behind others. */
+  /** Number of messages that are queued in the socket behind others. */
   #queuedCount = 0;
+  /** Ticks since the last message or pong from the client. */
   #silentTicks = 0;
+  /** True from when the session finds the connection full until the output has drained to half of the limit. */
   #wasFull = false;
-  /** A long or costly message, and those that came behind it. The socket is not read meanwhile. */
+  /**
+   * Number of messages in `longMessages`: a long or costly one, and those that followed it. The socket is paused while
+   * there are any.
+   */
   #waitingCount = 0;
-  /** Messages that wait for the turn of their tenant, behind those of `#waitingCount`. The socket is not read meanwhile. */
+  /**
+   * Messages that wait for their tenant's turn, and come after those of `#waitingCount`. The socket is paused while
+   * there are any.
+   */
   readonly #held: Uint8Array[] = [];
+  /** True once the socket has closed. Messages that were already received may still be queued. */
   #isClosed = false;
-  /** Nothing reaches the client any more. */
+  /** True once the socket is closed or terminated, so that nothing can be sent. */
   #isCut = false;
   #hasSpoken = false;
 
@@ -132,7 +168,10 @@ export class SocketConnection {
     this.#socket.pause();
   }
 
-  /** Returns false if the next message must wait for `#onTurn`. */
+  /**
+   * Counts one message against the tenant's share. Returns false if the share is used up, and `#onTurn` is then called
+   * later.
+   */
   #takeTurn(): boolean {
     const tenant = this.#caller?.tenant;
     if (tenant === undefined || this.#phase === 'ended') return true;
@@ -189,7 +228,7 @@ export class SocketConnection {
     this.#silentTicks = 0;
   }
 
-  /** Call it after the socket has written something by itself, such as a pong. */
+  /** Updates the count of unsent bytes. Call it after the socket has written something by itself, such as a pong. */
   countUnread(): void {
     this.#reader.count(this.#countWaitingBytes() + this.#queuedCount * queuedCost);
   }
@@ -199,7 +238,7 @@ export class SocketConnection {
     this.#holding?.add('connections', 0, change * queuedCost);
   }
 
-  /** What the client has sent before is still carried out. */
+  /** Handles the close of the socket. Messages that were already received are still handled before the session ends. */
   onClosed(): void {
     this.#isClosed = true;
     this.#isCut = true;
@@ -234,7 +273,7 @@ export class SocketConnection {
     this.#holding?.close();
   }
 
-  /** Tells the client why, and closes. */
+  /** Sends the reason to the client, and closes the connection. */
   end(cause: unknown): void {
     if (this.#phase === 'ended') return;
     const error = errorToBody(cause);
@@ -259,7 +298,10 @@ export class SocketConnection {
     }
   }
 
-  /** A client gives up after `unauthorized`, so a node that has just started must not say it. */
+  /**
+   * Returns the error for a failed login check. Clients do not retry after `unauthorized`, so a node that is still
+   * loading its accounts reports `unavailable`.
+   */
   #describeRefusal(): readonly ['unauthorized' | 'unavailable', string] {
     if (this.#session !== undefined) return ['unauthorized', 'the login has ended'];
     return this.#parts.node.startup.parts().some(({ name, state }) => name === 'resources' && state === 'starting')
@@ -294,7 +336,10 @@ export class SocketConnection {
     this.#send({ type: 'result', id, value: { version: 1, node: this.#parts.node.name, user: first.name } });
   }
 
-  /** A client that is behind would not get the reason, and what waits for it must be freed now. */
+  /**
+   * Closes the connection to free memory. A client that is behind is terminated: it would not receive the reason, and
+   * its queued output must be freed immediately.
+   */
   #closeForHeap(why: string): void {
     if (this.#socket.bufferedAmount > 0) this.#terminate();
     this.end(new ClusterError('overloaded', why));
@@ -315,7 +360,7 @@ export class SocketConnection {
     this.countUnread();
   }
 
-  /** The session has just found that the connection is not full. */
+  /** Skips the size check of `#send`, because the session has just found that the connection is not full. */
   #sendEvent(id: number, afterId: string): void {
     if (!this.#isCut && this.#outbox.sendEvent(id, afterId)) this.countUnread();
   }
@@ -359,7 +404,7 @@ export class SocketConnection {
       if (this.#phase === 'new' || this.#silentTicks > silentTicksMax) {
         this.end(new ClusterError('deadline-exceeded', 'the client was silent for too long'));
       } else if (this.#session !== undefined) {
-        // A browser answers this ping also in a sleeping tab, but only shows a message to its page.
+        // A browser responds to a ping frame even in a sleeping tab, but its page only sees messages, so both are sent.
         this.#socket.ping();
         this.#send({ type: 'ping' });
         void this.#checkLogin((caller) => this.#follow(caller));
@@ -368,7 +413,10 @@ export class SocketConnection {
   }
 }
 
-/** A browser cannot set headers for a WebSocket, and a URL would appear in logs. So the first message has the credentials. */
+/**
+ * Adds the credentials of the `hello` message to the request, as an `Authorization` header. Browsers cannot set headers
+ * on a WebSocket, and credentials in a URL would appear in logs.
+ */
 function withCredentials(request: ConsoleRequest, hello: SocketFrame): ConsoleRequest {
   const [user, password = '', token] = ['user', 'password', 'token'].map((name) => hello.findText(name));
   if ((user ?? token) === undefined) return request;

@@ -8,7 +8,7 @@ import { textToBytes } from '../../base/text.js';
 import type { Sliced } from '../../base/time/slices.js';
 import { prepareLongValue } from './long-values.js';
 
-/** The fields of a message that may be any value. */
+/** The fields of a message that can hold arbitrary values. */
 type DataName = 'value' | 'input';
 type Faults = Readonly<Partial<Record<DataName, DataFault | undefined>>>;
 
@@ -16,7 +16,7 @@ const why = 'send a JSON object with a string "type" and an integer "id"';
 
 const eventOptions = ['ttlMs', 'exceptGroups', 'group', 'idempotencyKey'];
 const callOptions = ['select', 'key', 'instanceId', 'tags', 'credit'];
-/** Options that programs on a node have, and WebSocket clients do not. */
+/** Options that code on a node can use but WebSocket clients cannot, by message type. */
 const unsupportedByType: ReadonlyMap<string, readonly string[]> = new Map([
   ['subscribe', ['group', 'local', 'broker', 'priority', 'concurrencyMax', 'queueMax', 'overflow', 'only']],
   ['publish', [...eventOptions, 'level']],
@@ -26,7 +26,10 @@ const unsupportedByType: ReadonlyMap<string, readonly string[]> = new Map([
   ['stream', callOptions],
 ]);
 
-/** A message of a WebSocket client: a JSON object with `type` and `id`. Its methods throw `invalid-options` for a wrong field. */
+/**
+ * A message from a WebSocket client: a JSON object with `type` and `id`. The accessors throw `invalid-options` for an
+ * invalid field.
+ */
 export class SocketFrame {
   readonly type: string;
   readonly id: number;
@@ -34,7 +37,10 @@ export class SocketFrame {
   readonly #text: string;
   readonly #faults: Faults;
 
-  /** Throws `protocol` or `too-large`: without an id there is nobody to answer. */
+  /**
+   * Parses a message in time slices. Throws `protocol` or `too-large`, which ends the connection, because an error
+   * response would need the id.
+   */
   static *read(text: string): Sliced<SocketFrame> {
     if (isJsonTooDense(text)) throw new ClusterError('too-large', `a message is refused: ${tooDenseText}`);
     let fields: unknown;
@@ -63,7 +69,9 @@ export class SocketFrame {
     this.id = Number(id);
   }
 
-  /** Refuses an option that would have no effect. Clients may add other fields for their own use. */
+  /**
+   * Throws `invalid-options` for an option that would have no effect. Clients may add other fields for their own use.
+   */
   checkNames(): void {
     for (const name of unsupportedByType.get(this.type) ?? []) {
       if ((this.value(name) ?? null) === null) continue;
@@ -72,12 +80,12 @@ export class SocketFrame {
     }
   }
 
-  /** Its size on the wire. It takes time to find. */
+  /** Returns the size of the message on the wire. This is slow, because it encodes the message again. */
   countBytes(): number {
     return textToBytes(this.#text).length;
   }
 
-  /** See `findJsonHeapBytes`. */
+  /** Estimates the heap bytes of the message's JSON and its parsed value. */
   findHeapBytes(): number {
     return findJsonHeapBytes(this.#text);
   }
@@ -86,7 +94,10 @@ export class SocketFrame {
     return readField(this.#fields, name);
   }
 
-  /** A value that no other node could get must not reach the handlers of this one. Throws `invalid-value`. */
+  /**
+   * Returns `value` or `input`. Throws `invalid-value` if it could not be sent to another node, so that local handlers
+   * do not get it either.
+   */
   data(name: DataName): unknown {
     const value = this.value(name);
     const fault = this.#faults[name];
@@ -111,7 +122,7 @@ export class SocketFrame {
     return Number(value);
   }
 
-  /** One text, or a list of them. */
+  /** Reads a field that is a string or an array of strings. */
   texts(name: string): readonly string[] {
     const values = [this.value(name)].flat();
     if (values.every((value) => typeof value === 'string')) return values;

@@ -18,19 +18,18 @@ import { limitFrames } from '../../io/transport/websocket-limits.js';
 import type { ConsolePort } from '../access/console-port.js';
 import { consoleMetrics } from '../console-metrics.js';
 
-/** What the listener is made from. */
 export interface SocketParts extends Omit<
   ConnectionParts,
   'dropped' | 'longMessages' | 'firstMessages' | 'streamItems' | 'expansions'
 > {
   readonly metrics: Metrics;
   readonly port: Pick<ConsolePort, 'findClient'>;
-  /** Other sites whose pages may connect. */
+  /** Other origins whose pages may connect. */
   readonly origins: readonly string[];
   readonly socketsMax: number;
 }
 
-/** Connections that have not logged in yet. */
+/** Maximum number of unauthenticated connections. */
 const strangersMax = 500;
 
 /** Accepts the WebSocket clients of `/api/socket`. */
@@ -40,12 +39,12 @@ export class SocketListener {
   readonly #strangers: StrangerLimit;
   readonly #gauge: Gauge;
   readonly #reading: ReadTimeSlice;
-  /** One message for each turn of the event loop, so that a fast client does not hold up the others. */
+  /** Emits one message of a client per turn of the event loop, so that a fast client does not delay the others. */
   readonly #server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
     maxPayload: 1024 * 1024,
-    // Fragments that follow a message are parsed a turn later, outside the time slice that `limitFrames` keeps.
+    // Fragments that follow a message are parsed a turn later, outside the time slice that `limitFrames` enforces.
     maxFragments: 1024,
     allowSynchronousEvents: false,
   });
@@ -100,14 +99,14 @@ export class SocketListener {
 
   #findRefusal(request: ConsoleRequest): PlainAnswer | undefined {
     const { guard, origins, logger } = this.#parts;
-    // A framework does not remove the folder of the console from an upgrade.
+    // A framework does not strip the console's mount path from an upgrade request.
     if (!request.path.endsWith('/api/socket')) return refusal(404, 'WebSocket clients connect to /api/socket');
     const origin = readHeader(request, 'origin');
     const headers = origins.includes(origin ?? '')
       ? { ...request.headers, origin: undefined, 'sec-fetch-site': undefined }
       : request.headers;
     const refused = guard.checkSource({ ...request, headers });
-    // A browser does not tell its page why it was refused.
+    // The reason is logged, because a browser does not reveal it to the page.
     if (refused !== undefined) {
       logger.warn(
         'a WebSocket client was refused; pages of other sites need the option origins, and other machines a login',
@@ -132,9 +131,15 @@ export class SocketListener {
   }
 }
 
-/** A request that is an upgrade only for WebSocket. Java's HTTP client offers HTTP/2 in the same way, and expects an ordinary answer. */
+/**
+ * A request that only counts as an upgrade for WebSocket (or `CONNECT`). Java's HTTP client offers HTTP/2 with an
+ * `Upgrade` header, and expects an ordinary response.
+ */
 export class WebSocketOnlyMessage extends IncomingMessage {
-  /** Not private, because the constructor of Node's class sets it. */
+  /**
+   * The value that Node.js has assigned to `upgrade`. It cannot be a private field, because the base constructor sets
+   * it.
+   */
   declare asksForUpgrade: boolean;
 
   get upgrade(): boolean {

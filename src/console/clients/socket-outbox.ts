@@ -2,61 +2,91 @@ import { textToBytes } from '../../base/text.js';
 import type { WriteTimeSlice } from '../../io/transport/write-time-slice.js';
 import { toEventText } from './short-event.js';
 
-/** The JSON of a message. A long one is UTF-8 already. */
+/** The JSON of a message. A long message is already encoded as UTF-8. */
 export type SocketText = string | Uint8Array;
 
-/** The socket behind an outbox. */
+/** The socket to which an outbox writes. */
 export interface OutboxSocket {
-  /** `SocketOutbox.onWritten` MUST follow for each. */
+  /** Writes one message. `SocketOutbox.onWritten` MUST be called once for each write. */
   write(text: SocketText): void;
-  /** The system has not taken all that was written. */
+  /** Checks whether the socket has buffered data that the operating system has not accepted yet. */
   isBehind(): boolean;
-  /** More characters than this do not wait for a later turn, because the client would then count as slow. */
+  /**
+   * Queue length, in characters, above which messages are written immediately instead of in a later turn. Otherwise the
+   * client would count as slow.
+   */
   waitingMax(): number;
 }
 
+/** An entry of the queue. */
 interface Place {
   text: SocketText;
-  /** `lines`: short messages as UTF-8, each with a line feed behind it. JSON has none inside. */
+  /**
+   * `due`: the message is not available yet, and `text` is its fallback. `ready`: the entry can be written. `lines`:
+   * `text` packs several short messages as UTF-8, each followed by a line feed, which their JSON never contains.
+   */
   state: 'due' | 'ready' | 'lines';
   readonly copies?: Copies;
 }
 
-/** One event for several subscriptions. Its messages are made only when they are written. */
+/** One event for several subscriptions. Its messages are only built when they are written. */
 interface Copies {
   readonly afterId: string;
   readonly ids: number[];
-  /** About the characters of one message. */
+  /** Approximate length of one message, in characters. */
   readonly length: number;
 }
 
 const shortLength = 1024;
 const linesPerPlace = 32;
-/** Short messages that a socket gets while it is behind. Each takes some objects of the heap there, and a callback. */
+/**
+ * Bounds of the number of short messages that are written to a socket while it is behind. Each costs some heap objects
+ * and a callback there.
+ */
 const [windowMin, windowMax] = [16, 4096];
 const lineFeed = 10;
 
-/** Keeps the messages of one WebSocket in their order while they wait: for the text of an earlier one, for their turn, or for the client. */
+/**
+ * The ordered send queue of one WebSocket, used by `SocketConnection`. A message waits here while an earlier one is
+ * still being serialized, until the write time slice has room, or while the client is slow.
+ *
+ * The queue is `#places` followed by `#lines`, and is always written in that order. An entry in the state `due` blocks
+ * all later ones. To save heap, short messages are packed into byte arrays, and an event that goes to many
+ * subscriptions is queued as a list of ids. `#waitingLength` is the total length of the queue, and is 0 exactly if the
+ * queue is empty.
+ */
 export class SocketOutbox {
   readonly #timeSlice: WriteTimeSlice;
   readonly #socket: OutboxSocket;
   readonly #places = new Set<Place>();
-  /** Short messages behind all places. */
+  /** Short messages that are not packed yet. They come after all of `#places`. */
   #lines: string[] = [];
-  /** The last place, while it takes further ids. */
+  /**
+   * The fan-out at the tail of the queue, to which further ids can be added. Undefined if the tail is anything else.
+   */
   #copies: Copies | undefined;
-  /** The last event of `sendEvent`, and how often it came in a row. */
+  /** The event of the last `sendEvent` call. */
   #afterId = '';
+  /** How often `#afterId` has been repeated in a row. */
   #repeats = 0;
   #waitingLength = 0;
-  /** Short messages that were written since the socket last had nothing. */
+  /** Number of short messages written since the socket's buffer was last empty. */
   #unwritten = 0;
-  /** Grows while the client takes all of it. A socket with TLS is behind until the end of each turn. */
+  /**
+   * Limit of `#unwritten`. It doubles whenever the client drains a full window. It must be able to grow, because a TLS
+   * socket is behind until the end of each turn.
+   */
   #window = windowMin;
+  /** Number of writes whose `onWritten` is outstanding. */
   #openWrites = 0;
+  /** The callback of `finish`, until the queue is empty. */
   #afterLast: (() => void) | undefined;
+  /** True while `#takeTurn` is registered with the time slice. */
   #hasTurnPlanned = false;
-  /** What a running turn still writes. Later messages wait for the next one, so that other clients are served. */
+  /**
+   * Number of entries that the current turn may still write. Later messages wait for the next turn, so that other
+   * clients are served.
+   */
   #stepsLeft = 0;
 
   constructor(timeSlice: WriteTimeSlice, socket: OutboxSocket) {
@@ -64,7 +94,7 @@ export class SocketOutbox {
     this.#socket = socket;
   }
 
-  /** The characters or bytes that wait here. */
+  /** Total length of the queued messages, in characters or bytes. */
   get waitingLength(): number {
     return this.#waitingLength;
   }
@@ -77,8 +107,8 @@ export class SocketOutbox {
   }
 
   /**
-   * Sends the result of `toEventText`. If one event has very many subscriptions here, only their ids wait, so the turn of the event does little for
-   * each. Returns false if it has only added an id.
+   * Sends `toEventText(id, afterId)`. If one event goes to very many subscriptions of this socket, only their ids are
+   * queued, which keeps the work per subscription small. Returns false if it only added an id to an existing entry.
    */
   sendEvent(id: number, afterId: string): boolean {
     this.#repeats = afterId === this.#afterId ? this.#repeats + 1 : 0;
@@ -97,7 +127,10 @@ export class SocketOutbox {
     return !hasCapacity;
   }
 
-  /** Keeps a place for a message. `standIn` is sent there if the promise rejects, or if `finish` comes first. */
+  /**
+   * Reserves a position in the queue for a message that is not available yet. `standIn` is sent instead if the promise
+   * rejects, or if `finish` is called first.
+   */
   sendLater(text: Promise<SocketText>, standIn: string): void {
     const place: Place = { text: standIn, state: 'due' };
     const fill = (given: SocketText): void => {
@@ -115,7 +148,7 @@ export class SocketOutbox {
     this.#proceed();
   }
 
-  /** Sends what can be sent, now or in a later turn. */
+  /** Schedules the writing of the queue, and immediately writes any excess over `waitingMax`. */
   readonly #proceed = (): void => {
     if (!this.#hasTurnPlanned && this.#canWrite()) {
       this.#hasTurnPlanned = true;
@@ -124,7 +157,10 @@ export class SocketOutbox {
     while (this.#waitingLength > this.#socket.waitingMax() && this.#canWrite()) this.#writeNext();
   };
 
-  /** Waits for no further text, and calls `afterLast` when the socket has got all messages. */
+  /**
+   * Replaces pending messages with their fallbacks, and calls `afterLast` once all messages have been passed to the
+   * socket.
+   */
   finish(afterLast: () => void): void {
     if (this.#waitingLength === 0) return afterLast();
     this.#afterLast = afterLast;
@@ -132,7 +168,7 @@ export class SocketOutbox {
     this.#proceed();
   }
 
-  /** Drops all that waits. */
+  /** Drops all queued messages. */
   clear(): void {
     this.#places.clear();
     this.#copies = undefined;
@@ -164,7 +200,7 @@ export class SocketOutbox {
     if (this.#lines.length >= linesPerPlace) this.#packLines();
   }
 
-  /** As bytes they wait outside the heap. */
+  /** Packs `#lines` into one entry of bytes, which are stored outside the heap. */
   #packLines(): void {
     if (this.#lines.length === 0) return;
     const text = textToBytes(`${this.#lines.join('\n')}\n`);

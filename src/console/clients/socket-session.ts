@@ -20,59 +20,81 @@ import { type Holding, throwRefusal } from '../../cluster/access/usage.js';
 import { toTenantBus } from '../../cluster/access/tenant-bus.js';
 import { findTrace } from '../../host/operations/trace-headers.js';
 
-/** What a session is made from. */
 export interface SessionParts extends OperationCallParts {
   readonly audit: Pick<AuditLog, 'record'>;
   readonly dropped: Counter;
   readonly from: string;
-  /** What the connection costs its user. */
+  /** Counts the resources of the connection against its user's quotas. */
   readonly holding: Holding;
-  /** The user, as the last check of the login has found it. */
+  /** Returns the user, as of the latest login check. */
   readonly caller: () => Caller;
-  /** Takes a message, or its JSON as a text or as UTF-8. */
+  /** Sends a message, given as an object or as its JSON (a string or UTF-8 bytes). */
   readonly send: (message: object | string) => void;
   /** See `SocketOutbox.sendEvent`. */
   readonly sendEvent: (id: number, afterId: string) => void;
   /** See `SocketOutbox.sendLater`. */
   readonly sendLater: (text: Promise<Uint8Array>, standIn: object) => void;
   readonly longValues: LongValues;
-  /** Counts the JSON of the items of all streams. Many may have items ready, and a socket takes a million characters before it is full. */
+  /**
+   * Limits the JSON that the items of all streams produce per turn of the event loop. Many streams may have items
+   * ready, and a socket accepts a million characters before it is full.
+   */
   readonly streamItems: TurnBudget;
-  /** Too much waits for the client. */
+  /** Checks whether too much output is queued for the client. */
   readonly isFull: () => boolean;
-  /** Says whether a copy of a long event still fits. `isFull` is asked too early for that: all subscriptions accept the event before its first copy is made. */
+  /**
+   * Checks whether another copy of a long event fits. `isFull` comes too early for that, because all subscriptions
+   * accept the event before its first copy is made.
+   */
   readonly hasCapacity: () => boolean;
 }
 
-/** A short item takes as long as so many characters. */
+/** Minimum cost of an item in the `streamItems` budget, in characters. */
 const itemCostMin = 64;
 
 /** A subscription, request, call or stream that has not ended. */
 interface Operation {
   readonly end: CancelSource;
-  /** Items that a stream may still send. */
+  /** Number of items that a stream may still send. */
   credit: number;
+  /** Resumes a stream that is waiting for credit or for capacity. */
   wake?: () => void;
 }
 
 const operationsMax = 1000;
-/** A subscription with more alternatives for each pattern may wait for a later turn. */
+/**
+ * A subscription that expands to more alternatives per pattern than this, on average, may be deferred to a later turn.
+ */
 const promptAlternativesMax = 8;
 const firstCredit = 64;
 
-/** What one WebSocket client does after its login. It knows no socket. */
+/**
+ * Executes the messages of one authenticated WebSocket client: subscribe, publish, request, call and stream.
+ * `SocketConnection` owns the socket and passes each parsed message to `take`.
+ *
+ * Every message except `cancel` and `more` starts an operation under the client's id, which cannot be reused until the
+ * operation ends. An operation gets one `result` or `error`, unless it is cancelled first. A subscription stays open
+ * after its result. Permissions are checked again for each event and stream item, because they can change.
+ *
+ * While the connection is full, streams pause and events are dropped. Dropped events are reported in a `gap` message
+ * before the next event. Streams also need credit, which the client grants with `more`.
+ */
 export class SocketSession {
   readonly #parts: SessionParts;
   readonly #operations = new Map<number, Operation>();
-  /** Events that a subscription has missed and that the client was not told of. `undefined`: their number is not known. */
+  /**
+   * Number of missed events that have not been reported to the client yet, by subscription id. `undefined` means an
+   * unknown number.
+   */
   readonly #gaps = new Map<number, number | undefined>();
+  /** Number of expanded patterns in all open subscriptions. */
   #patterns = 0;
 
   constructor(parts: SessionParts) {
     this.#parts = parts;
   }
 
-  /** Throws `protocol` if the id is in use. */
+  /** Handles one message of the client. Throws `protocol` if its id is in use. */
   take(frame: SocketFrame): void {
     const open = this.#operations.get(frame.id);
     if (frame.type === 'cancel') open?.end.cancel('the client has cancelled');
@@ -83,7 +105,7 @@ export class SocketSession {
     else throw new ClusterError('protocol', `the id ${frame.id} is in use`);
   }
 
-  /** The client has read what waited for it. */
+  /** Reports gaps and resumes streams. Called when the output of a full connection has drained. */
   onCapacity(): void {
     this.#sendGaps();
     for (const { wake } of this.#operations.values()) wake?.();
@@ -184,7 +206,7 @@ export class SocketSession {
     const { end } = operation;
     const call = this.#allow(frame, operation);
     for await (const value of call.items(end)) {
-      // First, because the socket may fill meanwhile.
+      // Serialize before checking the capacity, because the socket may fill up in the meantime.
       const written = writeJsonToSend(clock, { type: 'item', id: frame.id, value });
       const json = typeof written === 'string' ? written : await written;
       const cost = Math.max(json.length, itemCostMin);
@@ -219,7 +241,7 @@ export class SocketSession {
       onDropped: (dropped) => this.#miss(id, dropped),
     });
     end.listen(() => subscription.stop());
-    // One slow node must not cost the events of the others.
+    // A timeout is only reported as a gap, so that one slow node does not block the events of the others.
     await subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).catch(() => this.#miss(id, undefined));
   }
 
@@ -232,7 +254,7 @@ export class SocketSession {
       try {
         this.#sendEvent(id, event, reader);
       } catch (error) {
-        // An event of this process may have no JSON. The bus reports why.
+        // An event from this process may not be serializable as JSON. The bus reports the rethrown error.
         this.#miss(id, 1);
         throw error;
       }
@@ -278,7 +300,7 @@ export class SocketSession {
   }
 }
 
-/** The patterns of a subscription with many alternatives; 0 for any other message. */
+/** Returns the number of expanded patterns for a subscription with many alternatives, and 0 for any other message. */
 export function countExpansions(frame: SocketFrame): number {
   if (frame.type !== 'subscribe') return 0;
   try {
@@ -286,12 +308,15 @@ export function countExpansions(frame: SocketFrame): number {
     const count = patterns.length > patternsMax ? 0 : countPatterns(patterns);
     return count > patterns.length * promptAlternativesMax ? count : 0;
   } catch {
-    // The session answers with this error.
+    // The session reports this error when it handles the message.
     return 0;
   }
 }
 
-/** Handlers may trust their other headers, because no client of the console can set them. */
+/**
+ * Reads the trace headers of a call, and rejects all others. Handlers can therefore trust that no console client has
+ * set any other header.
+ */
 function readTrace(frame: SocketFrame): ReturnType<typeof findTrace> {
   const headers = frame.headers();
   const other = Object.keys(headers).find((name) => name !== 'traceparent' && name !== 'tracestate');

@@ -7,11 +7,11 @@ import type { NodeFigures } from '../../node/summary/node-figures.js';
 import type { Round } from './fleet-figures.js';
 import { askOlder } from './legacy-figures.js';
 
-/** A node without any of these services has no share in a figure, and is not asked. */
+/** The services that contribute to the figures. A node that runs none of them is not queried. */
 const services = ['devices', 'mqtt', 'rules', 'bridges', 'streams'].map((name) => `scalebus.${name}`);
 const timeoutMs = 5000;
 
-/** Asks the nodes for their figures. It never rejects. */
+/** Fetches the figures of all contributing nodes. Never rejects. */
 export async function askFigures(rpc: RpcApi, { clock, logger }: { clock: Clock; logger: Logger }): Promise<Round> {
   const [atMs, nowMs] = [clock.wallMs(), clock.now()];
   const names = new Set(services.flatMap((name) => rpc.instances(name).map(({ node }) => node)));

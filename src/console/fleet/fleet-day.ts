@@ -17,10 +17,14 @@ export interface DayColumns {
   readonly columns: { readonly [Name in Figure]?: readonly (number | null)[] };
 }
 
-/** The figures of the last 24 hours. Each minute of the day has one place, in memory and in the data folder. */
+/**
+ * The figures of the last 24 hours. This is a ring buffer with one slot per minute of the day, held in memory and
+ * stored in the data directory.
+ */
 export class FleetDay {
   readonly #store: StateStore | undefined;
   readonly #logger: Logger;
+  /** The entries, by minute of the day. An entry may be older than 24 hours. */
   readonly #minutes = new Map<number, FleetFigures>();
   readonly #unstored = new Set<FleetFigures>();
 
@@ -37,7 +41,7 @@ export class FleetDay {
     }
   }
 
-  /** Adds a minute, unless the same one is known with as many figures. */
+  /** Adds a minute, unless that minute is already present with at least as many figures. */
   add(figures: FleetFigures): void {
     const known = this.#minutes.get(placeOf(figures));
     if (known?.atMs === figures.atMs && Object.keys(known).length >= Object.keys(figures).length) return;
@@ -46,14 +50,14 @@ export class FleetDay {
     if (this.#store !== undefined) this.#unstored.add(figures);
   }
 
-  /** The minutes of the 24 hours before `wallMs`, the oldest first. */
+  /** Returns the minutes of the 24 hours before `wallMs`, oldest first. */
   list(wallMs: number): readonly FleetFigures[] {
     return [...this.#minutes.values()]
       .filter((figures) => isOfDay(figures, wallMs))
       .toSorted((left, right) => left.atMs - right.atMs);
   }
 
-  /** Writes the new minutes. After a failure they wait for the next call. */
+  /** Stores the new minutes. After a failure, the next call retries them. */
   store(): void {
     if (this.#unstored.size === 0) return;
     const changes = Array.from(this.#unstored, (figures) => ({
@@ -65,18 +69,21 @@ export class FleetDay {
       this.#store?.write(changes);
       this.#unstored.clear();
     } catch (error) {
-      // The store tells the operator about its disk.
+      // The store itself reports disk failures to the operator.
       this.#logger.debug('the figures of the fleet were not stored', { error });
     }
   }
 }
 
-/** Says whether a minute belongs to the last 24 hours. A clock that was wrong leaves minutes in the future. */
+/** Checks whether a minute is within the last 24 hours. A clock that was wrong can leave minutes in the future. */
 export function isOfDay({ atMs }: FleetFigures, wallMs: number): boolean {
   return atMs > wallMs - (minutesMax - 0.5) * minuteMs && atMs < wallMs + minuteMs / 2;
 }
 
-/** Turns minutes, the oldest first, into lists that end now. The entry of the present minute may still be on its way. */
+/**
+ * Converts minutes, oldest first, into columns. These end with the previous minute unless a newer entry exists, because
+ * the current minute may not be recorded yet.
+ */
 export function toColumns(minutes: readonly FleetFigures[], names: readonly Figure[], wallMs: number): DayColumns {
   const endMs = Math.max(minutes.at(-1)?.atMs ?? 0, (Math.floor(wallMs / minuteMs) - 1) * minuteMs);
   const byTime = new Map(minutes.map((one) => [one.atMs, one]));

@@ -9,7 +9,7 @@ export interface FleetFigures {
   readonly devices?: number;
   /** Open connections of devices and MQTT clients. */
   readonly connections?: number;
-  /** Reports and events of devices in a second, as the average since the figures before. */
+  /** Device reports and events per second, averaged since the previous sample. */
   readonly reports?: number;
   /** Active alarms. */
   readonly alarms?: number;
@@ -24,10 +24,10 @@ export interface FleetFigures {
 /** The name of a figure. */
 export type Figure = Exclude<keyof FleetFigures, 'atMs'>;
 
-/** The answers to one question. `undefined` stands for a node that has not answered. */
+/** The responses of one query to all nodes. `undefined` stands for a node that did not respond. */
 export interface Round {
   readonly atMs: number;
-  /** The monotonic clock of the node that has asked. */
+  /** Time of the query on the monotonic clock of the querying node. */
   readonly nowMs: number;
   readonly nodes: ReadonlyMap<string, NodeFigures | undefined>;
 }
@@ -45,7 +45,10 @@ const areas: readonly (readonly [Figure, AdminArea])[] = [
 /** All figures. */
 export const figureNames: readonly Figure[] = areas.map(([figure]) => figure);
 
-/** Adds up a round. A sum that lacks the share of a node would look like a loss of devices, so it is left out. */
+/**
+ * Sums the figures of a round. A sum is omitted if any node's share is missing, because it would look like a loss of
+ * devices.
+ */
 export function roundToFigures(round: Round, before: Round | undefined): FleetFigures {
   const shareOf = (figure: Figure, node: string, own: NodeFigures): number | undefined =>
     figure === 'reports' ? before && findRate(own, before.nodes.get(node), round.nowMs - before.nowMs) : own[figure];
@@ -58,20 +61,22 @@ export function roundToFigures(round: Round, before: Round | undefined): FleetFi
 }
 
 function findRate(own: NodeFigures, before: NodeFigures | undefined, passedMs: number): number | undefined {
-  // The node has started since the round before, so all its reports belong to this time.
+  // The node has started since the previous round, so all its reports fall into this interval.
   if (own.upMs < passedMs) return (1000 * own.reports) / passedMs;
   if (before === undefined || own.upMs <= before.upMs || own.reports < before.reports) return undefined;
   return (1000 * (own.reports - before.reports)) / (own.upMs - before.upMs);
 }
 
-/** The figures that a caller may see. A caller with only some devices gets no sum over all devices. */
+/**
+ * Returns the figures that a caller may see. A caller that is restricted to some devices gets no sum over all devices.
+ */
 export function figuresOf(caller: RightHolder): readonly Figure[] {
   const isWhole = (area: AdminArea): boolean =>
     caller.deviceScope === undefined || area === 'bridges' || area === 'streams';
   return areas.filter(([, area]) => caller.allows('view', area) && isWhole(area)).map(([figure]) => figure);
 }
 
-/** Leaves out all other figures. */
+/** Returns only `atMs` and the figures in `names`. */
 export function pickFigures(figures: FleetFigures, names: readonly Figure[]): FleetFigures {
   const known = names.filter((name) => name in figures).map((name) => [name, figures[name]] as const);
   return { atMs: figures.atMs, ...Object.fromEntries(known) };

@@ -15,30 +15,36 @@ const fleetContract = defineService('scalebus.fleet', {
 });
 const { minutes } = wiresOf(fleetContract);
 
-/** Consoles that record. If all did, the calls would grow with the square of the nodes. */
+/**
+ * Number of consoles that record. If all did, the number of calls would grow with the square of the number of nodes.
+ */
 const recordersMax = 3;
 const storePeriodMs = 10 * minuteMs;
-/** All viewers share the present figures for this time. */
+/** How long the current figures are cached for all viewers. */
 const freshMs = 2000;
 const copyTimeoutMs = 2000;
 
-/** The figures of the fleet, now and for the last 24 hours; see docs/decisions/0086-record-of-the-fleet.md. */
+/**
+ * Provides the figures of the fleet, now and for the last 24 hours. The first `recordersMax` consoles sample all nodes
+ * once a minute, and every console copies minutes from the others on demand. See
+ * docs/decisions/0086-record-of-the-fleet.md.
+ */
 export class FleetRecord {
   readonly #node: Pick<HostNode, 'name' | 'parts'>;
   readonly #rpc: RpcApi;
   readonly #day: FleetDay;
   readonly #cancel: CancelTimer;
-  /** The round of the last minute, while this node records. */
+  /** The round of the previous minute, as the baseline for rates. Undefined while this node does not record. */
   #recorded: Round | undefined;
-  /** The last round for a viewer. */
+  /** The latest round that was fetched for a viewer. */
   #viewed: Round | undefined;
   #present: { readonly untilMs: number; readonly figures: Promise<FleetFigures> } | undefined;
-  /** Other consoles have given their minutes until this time. */
+  /** Wall time up to which the minutes of the other consoles have been copied. */
   #copiedMs = 0;
   #copying: Promise<void> | undefined;
   #isStopped = false;
 
-  /** Records until the node stops. */
+  /** Starts recording, until the node stops. */
   constructor(node: Pick<HostNode, 'name' | 'parts' | 'rpc'>) {
     const { clock, logger, storage } = node.parts;
     this.#node = node;
@@ -51,7 +57,7 @@ export class FleetRecord {
     node.parts.onStop('record of the fleet', async () => this.#stop());
   }
 
-  /** The present figures. The first answer may lack the rate. */
+  /** Returns the current figures. The first result may omit `reports`, because a rate needs two rounds. */
   readPresent(): Promise<FleetFigures> {
     const nowMs = this.#node.parts.clock.now();
     if (this.#present === undefined || nowMs >= this.#present.untilMs) {
@@ -60,7 +66,7 @@ export class FleetRecord {
     return this.#present.figures;
   }
 
-  /** One entry for each minute that is known, the oldest first. */
+  /** Returns one entry for each known minute, oldest first. */
   async readDay(): Promise<readonly FleetFigures[]> {
     await this.#copy();
     return this.#day.list(this.#node.parts.clock.wallMs());
@@ -84,7 +90,7 @@ export class FleetRecord {
     if (this.#isStopped) return;
     this.#recorded = round;
     const atMs = Math.round(round.atMs / minuteMs) * minuteMs;
-    // When the last node with devices has gone, there are no devices. A cluster that never had one records nothing.
+    // Record zeros after the last node with devices has gone, but nothing in a cluster that never had one.
     if (round.nodes.size > 0 || this.#day.list(atMs).some(hasWork)) {
       this.#day.add({ ...roundToFigures(round, before), atMs });
     }
@@ -95,7 +101,7 @@ export class FleetRecord {
     return nodesOf(this.#rpc, minutes.service).slice(0, recordersMax);
   }
 
-  /** Takes the minutes that other consoles have. All who wait at one time share the calls. */
+  /** Copies the minutes that other consoles have. Concurrent callers share one round of calls. */
   #copy(): Promise<void> {
     this.#copying ??= this.#copyFromOthers().finally(() => (this.#copying = undefined));
     return this.#copying;
@@ -104,7 +110,8 @@ export class FleetRecord {
   async #copyFromOthers(): Promise<void> {
     const { clock, logger } = this.#node.parts;
     const [afterMs, startMs] = [this.#copiedMs, clock.wallMs()];
-    // The console that this one has pushed out of the first places may be the only one with the past.
+    // Query `recordersMax` others even if this node records: the console that it displaced may be the only one with the
+    // history.
     const others = nodesOf(this.#rpc, minutes.service)
       .filter((name) => name !== this.#node.name)
       .slice(0, recordersMax);
@@ -115,7 +122,8 @@ export class FleetRecord {
       if (result.status === 'rejected') logger.debug('a console has not given its record', { error: result.reason });
       else for (const figures of result.value) if (isOfDay(figures, clock.wallMs())) this.#day.add(figures);
     }
-    // The newest minute may be on its way, and a console that has just started has not copied yet.
+    // Advance cautiously: the newest minute may not be recorded yet, and a console that has just started has not copied
+    // the history yet.
     const isComplete = results.length > 0 && results.every((one) => one.status === 'fulfilled' && one.value.length > 0);
     if (isComplete) this.#copiedMs = startMs - 3 * minuteMs;
   }

@@ -1,4 +1,4 @@
-/** For nodes up to release 0.2.0, which lack the method `figures`. */
+/** The consumer metric of nodes up to release 0.2.0, which do not have the method `figures`. */
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { ask } from '../../host/operations/ask-nodes.js';
 import { nodeWires } from '../../node/operations.js';
@@ -6,7 +6,10 @@ import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures
 
 const olderConsumers = 'scalebus_consumer_waiting';
 
-/** A node of an earlier release has the same numbers in its summary, but it adds up all states of a bridge, and counts its queue as a consumer. */
+/**
+ * Derives the figures of an older node from its statistics. Such a node sums all states of a bridge, and counts a
+ * bridge's queue as a consumer, so those two figures are unknown if its bridge metric is not zero.
+ */
 export async function askOlder(rpc: RpcApi, node: string, timeoutMs: number): Promise<NodeFigures | undefined> {
   const query = { rowsMax: 1, metrics: Object.values({ ...figureMetrics, consumers: olderConsumers }) };
   const { totals } = await ask(rpc, nodeWires.stats, query, { node, timeoutMs });
