@@ -2,18 +2,22 @@ import type { Random } from '../base/random.js';
 import { SimCluster } from './sim-cluster.js';
 import { addCount, type SimOutcome, toOutcome } from './sim-scenario.js';
 
-/** A fault that `ChaosRun.strike` causes. Each is counted under its name. */
+/** A kind of fault that `ChaosRun.strike` injects. It is also the name of the fault's counter. */
 export type Strike = 'kills' | 'powerFailures' | 'partitions' | 'losses' | 'clockJumps' | 'stalls';
 
-/** One seed of a scenario with whole nodes: its cluster, the faults that it suffers, and what went wrong. */
+/**
+ * One run of a scenario with whole nodes, for one seed. It owns the cluster, injects faults, and collects the
+ * violations that the scenario finds.
+ */
 export class ChaosRun {
   readonly cluster: SimCluster;
   readonly random: Random;
+  /** The violations found so far, not the injected faults. The run passes if this stays empty. */
   readonly faults: string[] = [];
   readonly #names: readonly string[];
   readonly #counts: Record<string, number>;
 
-  /** `counted` begin at zero, so that the outcome shows what never happened. */
+  /** The counters in `counted` start at zero, so that the outcome also shows what never happened. */
   constructor(seed: number, names: readonly string[], counted: readonly string[] = []) {
     this.cluster = new SimCluster(seed, names);
     this.random = this.cluster.simulator.random.fork('scenario');
@@ -30,7 +34,9 @@ export class ChaosRun {
     addCount(this.#counts, name);
   }
 
-  /** Lets time pass until the promise settles. If it rejects or is late, that is a fault, and the run goes on. */
+  /**
+   * Advances time until the promise settles. A rejection or a timeout is recorded in `faults`, and the run continues.
+   */
   async attempt<T>(what: string, promise: Promise<T>, maxMs?: number): Promise<T | undefined> {
     try {
       return await this.cluster.settle(promise, maxMs);
@@ -40,7 +46,10 @@ export class ChaosRun {
     }
   }
 
-  /** Hits one machine; `losses` hit the whole network and end its partitions. A node that is down is not killed again. */
+  /**
+   * Injects a fault into one machine. `losses` instead affects the whole network, and heals its partitions. A node that
+   * is down is not killed again.
+   */
   strike(kind: Strike, name: string): void {
     const { cluster, random } = this;
     const { faults } = cluster.network;
@@ -57,7 +66,7 @@ export class ChaosRun {
     }
   }
 
-  /** See `jumpClock`. */
+  /** Counts a clock jump, and calls the function `jumpClock` for this cluster. */
   jumpClock(name: string): () => void {
     this.count('clockJumps');
     return jumpClock(this.cluster, name, this.random);
@@ -71,7 +80,7 @@ export class ChaosRun {
     for (const name of this.missing) await start(name);
   }
 
-  /** Looks in each period until nothing is wrong. Returns what is still wrong after `maxMs`. */
+  /** Calls `look` every `periodMs` until it finds no violations. Returns those that remain after `maxMs`. */
   async untilRight(
     periodMs: number,
     maxMs: number,
@@ -95,12 +104,18 @@ export class ChaosRun {
   }
 }
 
-/** Sets the clock of a machine a year ahead or back. A node that starts there has it too. Returns the function that sets it right. */
+/**
+ * Sets the wall clock of a machine about a year ahead or back, also for nodes that start there later. Returns a
+ * function that restores the clock.
+ */
 export function jumpClock(cluster: SimCluster, name: string, random: Random): () => void {
   const { loop } = cluster.network.machine(name);
   loop.setWallClock((random.below(3) === 0 ? -1 : 1) * 365 * 24 * jumpMs);
   return () => loop.setWallClock(0);
 }
 
-/** A whole hour is a multiple of every period, so it would move no tick and no beat. */
+/**
+ * Unit of clock jumps, slightly more than an hour. A whole hour is a multiple of every period, so it would not shift
+ * the phase of any tick or beat.
+ */
 const jumpMs = 3_600_137;

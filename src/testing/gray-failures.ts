@@ -2,13 +2,17 @@ import { after, type CancelTimer } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { SimCluster } from './sim-cluster.js';
 
-/** Faults of a machine that goes on working, but badly. They last until their repair, also over restarts. */
+/**
+ * Faults in which a machine keeps running, but is degraded. They last until they are repaired, even across restarts.
+ */
 export const grayFailures = ['slowDisk', 'flapping'] as const;
 
-/** One of `grayFailures`. */
 export type GrayFailure = (typeof grayFailures)[number];
 
-/** Makes a disk slow, or switches the network of a machine off and on every few seconds. Returns the repair. */
+/**
+ * Makes a disk slow, or switches the network of a machine off and on every few seconds. Returns a function that ends
+ * the fault.
+ */
 export function beginGrayFailure(cluster: SimCluster, name: string, kind: GrayFailure, random: Random): () => void {
   if (kind === 'slowDisk') {
     const { faults } = cluster.disk(name);

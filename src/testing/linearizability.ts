@@ -1,16 +1,16 @@
-/** One call of a history. Leave out calls that surely had no effect. */
+/** One call of a history. Omit calls that certainly had no effect. */
 export interface HistoryCall<Call> {
   readonly start: number;
   /** `Infinity` if the result is unknown: the call takes effect at any later time, or never. */
   readonly end: number;
-  /** The input with the result. */
+  /** The input of the call, together with its result. */
   readonly call: Call;
 }
 
-/** What a single copy would do. States are compared as texts. */
+/** The sequential specification: how a single, unreplicated object behaves. States are compared as strings. */
 export interface SequentialModel<Call> {
   readonly initial: string;
-  /** The next state, or `undefined` if the call cannot have its result in this state. */
+  /** Returns the next state, or `undefined` if the call cannot have its result in this state. */
   step(state: string, call: Call): string | undefined;
 }
 
@@ -27,7 +27,7 @@ export function checkLinearizable<Call>(
     .toSorted((left, right) => left.start - right.start)
     .map(({ start, end, call }, id) => ({ start, end, call, id }));
   const seen = new Set<string>();
-  // The calls before `next` have their place in the order, except those that are `open`.
+  // All calls before the index `next` are already linearized, except those in `open`.
   const stack = [{ state: model.initial, next: 0, open: calls.slice(0, 0) }];
   for (let top = stack.pop(); top !== undefined; top = stack.pop()) {
     const { open } = top;
@@ -53,7 +53,10 @@ export function checkLinearizable<Call>(
   return 'illegal';
 }
 
-/** A call to one key. The empty text stands for a missing key. `refused`: a compare-and-set found another value than `expected`. */
+/**
+ * A call to one key. The empty string stands for a missing key. `refused` is a compare-and-set that found a value other
+ * than `expected`.
+ */
 export type RegisterCall =
   | { readonly type: 'read'; readonly value: string }
   | { readonly type: 'write'; readonly value: string; readonly expected?: string }

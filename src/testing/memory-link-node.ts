@@ -16,10 +16,10 @@ import type {
 import type { MemoryLinkOwner, MemoryLink } from './memory-link.js';
 import { MemoryMembership } from './memory-membership.js';
 
-/** What a node needs from `MemoryLinks`. */
+/** The part of `MemoryLinks` that a node uses. */
 export interface MemoryLinkHub {
   findByAddress(address: string): MemoryLinkNode | undefined;
-  /** Creates a link that listeners do not learn of. */
+  /** Creates a link without notifying the listeners. */
   joinUntold(left: MemoryLinkNode, right: MemoryLinkNode): MemoryLink;
 }
 
@@ -114,7 +114,7 @@ export class MemoryLinkNode implements Links, MemoryLinkOwner {
     return this.#acceptors.get(kind);
   }
 
-  /** Takes a new link and informs the listeners. */
+  /** Adds a new link, and notifies the listeners that it is up. */
   raise(link: MemoryLink): void {
     this.#links.set(link.peer.name, link);
     this.#listeners.tell({ kind: 'up', link });
@@ -126,7 +126,7 @@ export class MemoryLinkNode implements Links, MemoryLinkOwner {
     this.#listeners.tell({ kind: 'down', link, reason });
   }
 
-  /** Open streams at this node. */
+  /** Returns the number of open streams at this node. */
   streamCount(): number {
     let count = 0;
     for (const link of this.#links.values()) count += link.streamCount;

@@ -17,7 +17,7 @@ import type {
 } from '../cluster/link/api.js';
 import { streamErrorCodes } from '../cluster/link/api.js';
 
-/** What both ends of a link share, and how their bytes travel. */
+/** The clock, limits and network conditions that both ends of a link share. */
 export interface WireRules {
   readonly clock: Clock;
   /** Largest number of open streams at one end. */
@@ -26,7 +26,7 @@ export interface WireRules {
   readonly highWaterBytes: number;
   /** Delay from one node to another, read for each flush. */
   delayMs(from: string, to: string): number;
-  /** True while nothing passes. Data that is sent waits. */
+  /** True while the link is cut. Data that is sent is held until the cut ends. */
   isCut(from: string, to: string): boolean;
   /** True while the sender's buffer counts as full. */
   isCongested(from: string, to: string): boolean;
@@ -34,11 +34,11 @@ export interface WireRules {
   ended(link: MemoryLink, reason: LinkEnd): void;
 }
 
-/** What an end of a link needs from its node. */
+/** The node that owns one end of a link. */
 export interface MemoryLinkOwner {
   readonly name: string;
   findAcceptor(kind: StreamKind): StreamAcceptor | undefined;
-  /** Removes a link that ended, and informs the listeners if they know it. */
+  /** Removes a link that has ended, and notifies the listeners if they were notified of its start. */
   lower(link: Link, reason: LinkEnd): void;
 }
 
@@ -57,8 +57,14 @@ type Frame =
   | { readonly kind: 'cancel'; readonly id: number };
 
 /**
- * One end of a link in memory. It enforces the contract of `Link`: sending without credit throws, lent bytes are
- * overwritten after the call, and data that was not flushed when the link ended counts as not written.
+ * One end of an in-memory link. `MemoryLinks` creates the ends in pairs, so that modules above links can be tested
+ * without sockets or encoded frames.
+ *
+ * An end is up until `end` is called, and never comes up again. Frames are collected in `#unflushed`, flushed after the
+ * current turn, and delivered in order after the link's delay. During a cut they wait in `#held`.
+ *
+ * The class enforces the contract of `Link`: sending without credit throws, borrowed bytes are overwritten after the
+ * callback, and a request that was not flushed when the link ended counts as not written.
  */
 export class MemoryLink implements Link {
   readonly id: number;
@@ -72,12 +78,17 @@ export class MemoryLink implements Link {
   #nextStreamId: number;
   #up = true;
   #unflushed: Frame[] = [];
+  /** True while a flush is scheduled. */
   #flushing = false;
+  /** Frames that were flushed during a cut, and wait for `release`. */
   #held: Frame[] = [];
+  /** Delivery time of the latest batch of frames. It never decreases. */
   #lastArrival: MonotonicMs;
+  /** Size of the frames that were sent and are not delivered yet. */
   #bufferedBytes = 0;
+  /** True from the start of a congestion until the streams have been offered credit again. */
   #wasCongested = false;
-  /** Items that the peer sent without credit. Tests require 0. */
+  /** Number of items that the peer sent without credit. Tests require 0. */
   violations = 0;
 
   constructor(id: number, peer: LinkPeer, node: MemoryLinkOwner, rules: WireRules) {
@@ -89,7 +100,7 @@ export class MemoryLink implements Link {
     this.#lastArrival = rules.clock.now();
   }
 
-  /** Connects two ends. The first one dialed: its streams have odd ids. */
+  /** Connects two ends. The streams of the dialer have odd ids. */
   static join(dialer: MemoryLink, acceptor: MemoryLink): void {
     dialer.#other = acceptor;
     acceptor.#other = dialer;
@@ -132,7 +143,7 @@ export class MemoryLink implements Link {
     this.#other?.end(reason === 'stopped' ? 'closed' : reason);
   }
 
-  /** Ends only this end. The other one is ended by a call of its own. */
+  /** Ends only this end of the link. The other end needs a separate call. */
   end(reason: LinkEnd): void {
     if (!this.#up) return;
     this.#up = false;
@@ -150,14 +161,14 @@ export class MemoryLink implements Link {
     });
   }
 
-  /** Delivers what waited for the end of a cut. */
+  /** Delivers the frames that were held during a cut. */
   release(): void {
     const held = this.#held;
     this.#held = [];
     if (held.length > 0) this.#dispatch(held);
   }
 
-  /** Informs streams that wait for credit, if the buffer has space again. */
+  /** Notifies streams that wait for credit, if the buffer has space again. */
   checkCongestion(): void {
     if (this.congested) {
       this.#wasCongested = true;
@@ -197,7 +208,7 @@ export class MemoryLink implements Link {
   #dispatch(frames: readonly Frame[]): void {
     const clock = this.#rules.clock;
     const due = after(clock.now(), this.#rules.delayMs(this.owner.name, this.peer.name));
-    // Data of a link arrives in order, whatever the delays are.
+    // Frames arrive in order, even if the delay has decreased.
     this.#lastArrival = due > this.#lastArrival ? due : this.#lastArrival;
     clock.setTimer(this.#lastArrival, () => {
       for (const frame of frames) this.#bufferedBytes -= frameBytes(frame);
@@ -252,7 +263,9 @@ export class MemoryLink implements Link {
     });
   }
 
-  /** Lends a copy and overwrites it afterwards. Code that kept the lent bytes will fail. */
+  /**
+   * Passes a copy of the payload to `use` and then overwrites it, so that code that retains the borrowed bytes fails.
+   */
   #lend(metadata: Uint8Array, data: Uint8Array, use: (view: PayloadView) => void): void {
     const bytes = new Uint8Array(metadata.length + data.length + 2);
     bytes.set(metadata, 1);
@@ -280,6 +293,7 @@ export class MemoryStream implements Stream {
   sink: StreamSink | undefined;
   #sending: boolean;
   #receiving: boolean;
+  /** True after this side has cancelled. The sink then gets no further callbacks. */
   #muted = false;
 
   constructor(link: MemoryLink, id: number, interaction: Interaction, side: 'requester' | 'responder') {

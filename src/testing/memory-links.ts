@@ -9,9 +9,11 @@ import { MemoryLinkNode } from './memory-link-node.js';
 import { MemoryLink, type WireRules } from './memory-link.js';
 import { memoryMember, type MemoryMembership } from './memory-membership.js';
 
-/** Options of `MemoryLinks`. */
 export interface MemoryLinksOptions {
-  /** Delay between nodes without a delay of their own. @defaultValue 1 */
+  /**
+   * Default one-way delay between two nodes.
+   * @defaultValue 1
+   */
   readonly delayMs?: number;
   /** Time after which a lost link comes back. 0 for never. @defaultValue 50 */
   readonly reconnectMs?: number;
@@ -25,7 +27,10 @@ export interface MemoryLinksOptions {
   readonly highWaterBytes?: number;
   /** Time between two exchanges of table digests among all nodes. 0 for never. @defaultValue 1000 */
   readonly gossipPeriodMs?: number;
-  /** Capabilities of a node beyond its wire version. @defaultValue those of this release */
+  /**
+   * Returns the capabilities of a node, in addition to its wire version.
+   * @defaultValue those of this release
+   */
   readonly capabilitiesOf?: (name: string) => readonly string[];
 }
 
@@ -37,9 +42,9 @@ export interface MemoryNode {
 }
 
 /**
- * Links and memberships of many nodes in one process, without frames and sockets, on one clock. It enforces the
- * contract of `Links` and can delay, congest, cut and drop each link. For tests and simulations of the modules above
- * links.
+ * The links and memberships of many nodes in one process, on one clock, without sockets or encoded frames. It is for
+ * tests and simulations of the modules above links. It enforces the contract of `Links`, and can delay, congest, cut
+ * and drop each link.
  */
 export class MemoryLinks {
   readonly #clock: Clock;
@@ -52,7 +57,7 @@ export class MemoryLinks {
   #nextLinkId = 1;
   #nextEpoch = 1;
   #stopped = false;
-  /** Items sent without credit, over all links so far. */
+  /** Number of items sent without credit, summed over all links that have ended. */
   violations = 0;
 
   constructor(clock: Clock, options: MemoryLinksOptions = {}) {
@@ -97,7 +102,7 @@ export class MemoryLinks {
     }
   }
 
-  /** Ends a node without notice and starts another life of it. */
+  /** Removes a node as failed, and adds it again with a new epoch. */
   restart(name: string): MemoryNode {
     const role = must(this.#nodes.get(name), `a node ${name}`).role;
     this.remove(name);
@@ -152,7 +157,7 @@ export class MemoryLinks {
     for (const node of this.#nodes.values()) for (const link of node.links()) link.close('stopped');
   }
 
-  /** Open streams at all nodes. 0 at the end of a test that leaks none. */
+  /** Returns the number of open streams at all nodes. It is 0 at the end of a test that leaks none. */
   streamCount(): number {
     let count = 0;
     for (const node of this.#nodes.values()) count += node.streamCount();
@@ -164,7 +169,7 @@ export class MemoryLinks {
     return [...this.#nodes.values()].find((node) => node.address === address);
   }
 
-  /** Creates a link that listeners do not learn of, for `exchange`. */
+  /** Creates a link without notifying the listeners, for `exchange`. */
   joinUntold(left: MemoryLinkNode, right: MemoryLinkNode): MemoryLink {
     const leftEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(right, left), left, this.#rules);
     const rightEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(left, right), right, this.#rules);

@@ -9,7 +9,7 @@ export class MemoryMembership implements Membership {
   readonly #listeners = new Listeners<MemberEvent>();
   readonly #members = new Map<string, Member>();
   readonly #sources = new Map<string, DigestSource>();
-  /** Everything that links reported, in order. */
+  /** The evidence that links have reported, in order, except that of the kind `heard`. */
   readonly evidence: LinkEvidence[] = [];
   #self: Member;
 
@@ -64,7 +64,7 @@ export class MemoryMembership implements Membership {
     return Promise.resolve();
   }
 
-  /** Adds or changes a member and informs the listeners. `left` and `failed` remove it. */
+  /** Adds or changes a member, and notifies the listeners. `left` and `failed` remove it. */
   tell(kind: MemberEvent['kind'], member: Member): void {
     if (kind === 'left' || kind === 'failed') {
       if (this.#members.get(member.name)?.epoch !== member.epoch) return;
@@ -76,7 +76,7 @@ export class MemoryMembership implements Membership {
     this.#listeners.tell({ kind, member: { ...member, status } });
   }
 
-  /** Informs the listeners without changing the members, like a late update about an earlier life. */
+  /** Notifies the listeners without changing the members, like a late update about an earlier epoch. */
   tellOnly(event: MemberEvent): void {
     this.#listeners.tell(event);
   }
@@ -89,7 +89,7 @@ export class MemoryMembership implements Membership {
   }
 }
 
-/** A member that is alive. */
+/** Creates a `Member` whose status is `alive`. */
 export function memoryMember(node: NodeId, address: string): Member {
   return {
     name: node.name,

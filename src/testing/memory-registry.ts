@@ -23,12 +23,12 @@ export class MemoryRegistry implements RegistryProvider {
   readonly #onCut = new Listeners<string>();
   #sessions = 0;
 
-  /** In a simulation, give a clock that no fault stops. */
+  /** In a simulation, pass a clock that is not affected by injected faults. */
   constructor(clock: Clock = new NodeClock()) {
     this.#clock = clock;
   }
 
-  /** The calls of this node fail with `unavailable` until `reconnect`. */
+  /** Partitions a node from the registry. Its calls fail with `unavailable` until `reconnect`. */
   cutOff(nodeName: string): void {
     this.#cutOff.add(nodeName);
     this.#onCut.tell(nodeName);
@@ -38,7 +38,7 @@ export class MemoryRegistry implements RegistryProvider {
     this.#cutOff.delete(nodeName);
   }
 
-  /** A `Registry` without a node. */
+  /** Creates a `Registry` client that does not need a node. */
   client(nodeName: string, sessionMs = 10_000, clock: Clock = this.#clock): Registry & { close(): Promise<void> } {
     const options = testClientOptions(nodeName, clock, sessionMs);
     return new RegistryClient(this.connect(options), options);
@@ -46,7 +46,7 @@ export class MemoryRegistry implements RegistryProvider {
 
   connect(context: RegistryContext): RegistryBackend {
     const store = this.#store;
-    // The turn is on the clock of the node, so a simulated node that is paused or killed does nothing.
+    // Wait on the node's own clock, so that the calls of a paused or killed simulated node do not run.
     const call = async <T>(run: () => T): Promise<T> => {
       await nextTurn(context.clock);
       if (this.#cutOff.has(context.nodeName)) throw cutOffError();

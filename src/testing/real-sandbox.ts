@@ -10,20 +10,21 @@ import { captureContext } from '../io/nodejs/async-context.js';
 import type { ProgramTime, SimProcess } from './explore/program-time.js';
 import { afterRealTurn } from './real-turn.js';
 
-/** The run whose code a sandbox contains. */
+/** The simulation run whose code executes in a sandbox. */
 export interface Sandboxed {
   readonly time: ProgramTime;
   readonly isOver: boolean;
   /** Runs the next event. */
   step(): void;
-  /** The line of the program that runs now, if the run wants to know it. */
+  /** Returns the source location of the program code that is running, if the run records locations. */
   findPlace(): string | undefined;
+  /** Reports that a process has used real I/O, which cannot be simulated. */
   onRealIo(owner: SimProcess, what: string): void;
-  /** An exception or a rejection that would end a real process. */
+  /** Reports an exception or a rejection that would end a real process. */
   onUncaught(owner: SimProcess, error: unknown): void;
 }
 
-/** The fields by which Node.js 20 to 24 runs a timer. `clearTimeout` sets `_onTimeout` to null. */
+/** The internal fields of a timer in Node.js 20 to 24. `clearTimeout` sets `_onTimeout` to null. */
 interface RealTimeout extends NodeJS.Timeout {
   _idleTimeout: number;
   _onTimeout: Callback;
@@ -41,14 +42,23 @@ type Callback = (...args: unknown[]) => unknown;
 type Owned = { [ownerKey]?: SimProcess };
 
 const ownerKey = Symbol('simulated process');
-/** About 50 ms of work. Between two batches, the test runner can end a test that takes too long. */
+/**
+ * Events per batch, which is about 50 ms of work. Between two batches, the test runner can end a test that takes too
+ * long.
+ */
 const batchEvents = 4096;
-/** A batch goes on for up to this many events while the program waits for an immediate. After its real turn, that one cannot be cleared any more. */
+/**
+ * A batch continues for up to this many more events while an immediate of the program is pending. Once its real turn
+ * has passed, clearing that immediate no longer has any effect.
+ */
 const extraEvents = 256;
-/** Above 0, so that time passes for a loop that waits by `setImmediate`. */
+/** Simulated delay of an immediate. It is above 0, so that time advances for a loop that polls with `setImmediate`. */
 const immediateMs = 0.1;
 const neverMs = 0x7fff_ffff;
-/** The asynchronous resources of Node.js whose answers come in real time. Connections are refused before they have one. */
+/**
+ * Descriptions of the async resource types of Node.js that complete in real time. Connections are missing, because they
+ * are refused before they get a resource.
+ */
 const realIo: Readonly<Record<string, string>> = {
   FSREQCALLBACK: 'a file',
   FSREQPROMISE: 'a file',
@@ -61,17 +71,29 @@ const realIo: Readonly<Record<string, string>> = {
   WORKER: 'a worker thread',
 };
 
-/** The sandbox whose batch runs now. A replacement that some module has kept does the real thing at all other times. */
+/**
+ * The sandbox whose batch is running. While this is undefined, a replacement that some module has retained calls the
+ * real function.
+ */
 let active: Sandbox | undefined;
 
 /**
- * Runs the events of a simulation in batches. During a batch, the timers, the clock and the random numbers of all code follow the simulation.
- * No real event can come within a batch, and between two batches nothing is replaced.
+ * Runs unmodified application code in simulated time, for `exploreFaults`.
+ *
+ * The events of the simulation run in batches. During a batch, `Date`, `performance.now`, `Math.random` and
+ * `randomUUID` are replaced, and an async hook turns new timers and immediates into simulated events and reports real
+ * I/O. The hook also tags each promise with the simulated process that created it, so that work is attributed to the
+ * right process after an `await`.
+ *
+ * No real event can occur within a batch, which keeps runs deterministic. Between two batches nothing is replaced, so
+ * the test runner works normally.
  */
 export class Sandbox {
   readonly #run: Sandboxed;
+  /** The real timers that were taken over and may still be pending. `finish` clears them. */
   readonly #timeouts = new Set<RealTimeout>();
   readonly #hook = createHook({ init: (...[, type, , resource]) => this.#onResource(type, resource) });
+  /** Number of immediates that were created in this batch and have not fired yet. */
   #immediates = 0;
 
   constructor(run: Sandboxed) {
@@ -90,7 +112,10 @@ export class Sandbox {
     }
   }
 
-  /** The process of the running code: the one that awaits, or else the one whose event runs. */
+  /**
+   * The simulated process of the running code: that of the current async resource, or else the one whose event is
+   * running.
+   */
   get owner(): SimProcess {
     return (executionAsyncResource() as Owned)[ownerKey] ?? this.#run.time.running;
   }
@@ -99,14 +124,14 @@ export class Sandbox {
     return this.#run;
   }
 
-  /** Calls `work` now, as code of a process. */
+  /** Calls `work` synchronously, as code of the process `owner`. */
   runAs<Value>(owner: SimProcess, work: () => Value): Value {
     return Object.assign(new AsyncResource('scalebus'), { [ownerKey]: owner }).runInAsyncScope(work);
   }
 
   /**
-   * Each event has an immediate of its own. Between two immediates that follow each other, Node.js runs all promises and ticks, reports unhandled
-   * rejections, and does nothing else.
+   * Runs one batch, with a real immediate for each event. Between two consecutive immediates, Node.js runs all promise
+   * callbacks and ticks, reports unhandled rejections, and does nothing else.
    */
   #batch(): Promise<void> {
     return new Promise((resolve) => {
@@ -144,7 +169,10 @@ export class Sandbox {
     else if (type in realIo) this.#run.onRealIo(this.owner, realIo[type] ?? type);
   }
 
-  /** A function such as `scryptSync` has the same resource, but gives it no callback. */
+  /**
+   * Reports a crypto job as real I/O once it gets a callback. Synchronous functions such as `scryptSync` create the
+   * same resource, but set no callback.
+   */
   #watchCrypto(job: object): void {
     const set = (value: unknown): void => {
       Object.defineProperty(job, 'ondone', { value });
@@ -153,7 +181,10 @@ export class Sandbox {
     Object.defineProperty(job, 'ondone', { configurable: true, set });
   }
 
-  /** A function such as `gzipSync` has the same resource, but calls its `writeSync`. */
+  /**
+   * Reports a zlib handle as real I/O when its `write` is called. Synchronous functions such as `gzipSync` create the
+   * same resource, but call `writeSync`.
+   */
   #watchZlib(handle: object): void {
     replace(handle, 'write', ({ run, owner }, _args, real) => {
       run.onRealIo(owner, 'work of node:zlib on another thread');
@@ -161,7 +192,10 @@ export class Sandbox {
     });
   }
 
-  /** The program keeps a real timer, with all its methods. That one never fires, and a simulated one calls in its place. */
+  /**
+   * Takes over a timer. The program keeps the real object with all its methods, but that never fires, and a simulated
+   * timer calls the callback instead.
+   */
   #takeTimeout(timeout: RealTimeout): void {
     const { _idleTimeout: delayMs, _onTimeout: callback, _repeat: repeatMs, _timerArgs: args = [] } = timeout;
     const [owner, context, place] = [this.owner, captureContext(), this.#run.findPlace()];
@@ -170,7 +204,7 @@ export class Sandbox {
       if (repeatMs === null) {
         clearTimeout(timeout);
         this.#timeouts.delete(timeout);
-        // For `refresh`.
+        // Restore the callback that `clearTimeout` has removed, so that `refresh` still works.
         Object.assign(timeout, { _onTimeout: callback });
       } else refresh();
       context.runInAsyncScope(callback, timeout, ...args);
@@ -204,7 +238,7 @@ export class Sandbox {
   }
 }
 
-/** Says whether a test runner has replaced `setTimeout`. The timers of the program would then never fire. */
+/** Checks whether a test runner has replaced `setTimeout`. The timers of the program would then never fire. */
 export function hasFakeTimers(): boolean {
   let isReal = false;
   const hook = createHook({ init: (_id, type) => void (isReal ||= type === 'Timeout') }).enable();
@@ -213,10 +247,10 @@ export function hasFakeTimers(): boolean {
   return !(isReal as boolean);
 }
 
-/** Jest gives each test file a copy of `process`, which gets no events. */
+/** The real `process` object. Jest gives each test file a copy, which receives no events. */
 const realProcess = runInThisContext('process') as NodeJS.Process;
 
-/** Returns the function that undoes it. */
+/** Replaces the global sources of time, randomness and connections. Returns a function that restores them. */
 function replaceGlobals(sandbox: Sandbox): () => void {
   const undo = [
     replace(Date, 'now', ({ run }) => run.time.wallMs()),
@@ -225,7 +259,8 @@ function replaceGlobals(sandbox: Sandbox): () => void {
     replace(crypto, 'randomUUID', drawUuid),
     replace(crypto.webcrypto, 'randomUUID', drawUuid),
     replace(Socket.prototype, 'connect', (box, [first]) => refuseConnection(box, [first].flat()[0])),
-    // A pool may have connected before the test. Standard output is a socket too, but has no port.
+    // Writes are refused too, because a pool may have connected before the test. Standard output is also a socket, but
+    // has no port.
     replace(Socket.prototype, 'write', (box, _args, real, socket) => {
       const { remoteAddress: host, remotePort: port } = socket as Socket;
       return port === undefined ? real() : refuseConnection(box, { host, port });

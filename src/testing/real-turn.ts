@@ -3,12 +3,11 @@
 const settled = Promise.resolve();
 
 /**
- * Calls `next` after all promise callbacks that are ready, or become ready through others. A `nextTick` that is
- * requested in a microtask waits until the microtask queue is empty. It costs a third of `setImmediate`, and no real
- * event can come in between, so runs stay the same.
+ * Calls `next` once the microtask queue is empty, by requesting a `nextTick` from within a microtask. This costs a
+ * third of `setImmediate`, and no real event can come in between, so runs stay deterministic.
  */
 export function afterPromises(next: () => void): void {
-  // `queueMicrotask` does the same, but makes an `AsyncResource` for each call.
+  // `queueMicrotask` would also work, but creates an `AsyncResource` for each call.
   void settled.then(() => process.nextTick(next));
 }
 

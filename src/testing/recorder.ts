@@ -3,7 +3,7 @@ export type RecordedCall = readonly [name: string, ...args: unknown[]];
 
 /** Effects that record what a state machine requests. */
 export interface Recorder<E> {
-  /** Pass it as `out`. */
+  /** The recording implementation of the effects. Pass it to the state machine as `out`. */
   readonly effects: E;
   /** All calls since the last `take`, in order. */
   readonly calls: readonly RecordedCall[];
@@ -49,6 +49,6 @@ export function recordEffects<E extends object>(
 }
 
 function keep(argument: unknown): unknown {
-  // A copy as a plain Uint8Array, so that `deepEqual` compares only the content.
+  // Copy into a plain `Uint8Array`, so that `deepEqual` compares only the content.
   return argument instanceof Uint8Array ? new Uint8Array(argument) : argument;
 }

@@ -3,12 +3,12 @@ import { silentLogger } from '../base/logger.js';
 import type { RegistryClientOptions } from '../state/registry/client/registry-client.js';
 import type { ProcessFacts } from '../base/process-facts.js';
 
-/** Facts of a process that does not exist. */
+/** Returns placeholder process info for a simulated host. */
 export function simulatedFacts(hostName: string): ProcessFacts {
   return { hostName, addresses: [], mac: '', pid: 1, platform: 'simulated', nodeVersion: '', startedAtMs: 0 };
 }
 
-/** Options for a client without a node. */
+/** Returns the options of a registry client that has no node. */
 export function testClientOptions(nodeName: string, clock: Clock, sessionMs: number): RegistryClientOptions {
   return {
     nodeName,
