@@ -4,9 +4,9 @@ import { addCount, chooseSeeds, type SimOutcome, type SimScenario, trySeed } fro
 import { simScenarios } from './sim-scenarios.js';
 
 /**
- * Command `npm run sim -- [scenario...] --from N --seeds N`: runs seeds one after the other and prints a command that
- * repeats each failure. The exit code is 1 if a seed failed. Without a scenario it runs all of them. `--twice` runs
- * each seed twice and compares the fingerprints.
+ * The command `npm run sim -- [scenario...] --from N --seeds N`. It runs the seeds in sequence, and prints a command
+ * that reproduces each failure. The exit code is 1 if a seed failed. Without a scenario, it runs all of them. `--twice`
+ * runs each seed twice and compares the fingerprints.
  */
 const usage = `npm run sim -- [scenario...] [--from N] [--seeds N] [--part K/N] [--twice] [--json]
 

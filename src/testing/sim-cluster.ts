@@ -30,10 +30,10 @@ import { rsocketLogins } from '../node/logins/rsocket-feature.js';
 
 /** Port of each simulated node. Each machine has its own address. */
 const simPort = 7700;
-/** Longer than anything that a sound cluster does. */
+/** Default timeout of `settle` and `until`, longer than any operation of a healthy cluster. */
 const patienceMs = 60_000;
 
-/** The options of nodes with replication, all of which are voters. */
+/** Returns the options for nodes with three replicas, all of which are registry voters. */
 export function withCopies(names: readonly string[]): NodeOptions {
   return { copies: 3, data: '/data', registry: { voters: names.map((name) => `${name}:${simPort}`) } };
 }
@@ -42,17 +42,26 @@ export function withCopies(names: readonly string[]): NodeOptions {
 export class SimCluster {
   readonly simulator: Simulator;
   readonly network: SimNetwork;
-  /** Slots of the device directory. Few make a simulation fast. Set it before the first node starts. */
+  /**
+   * Number of slots of the device directory. Fewer slots make a simulation faster. Set it before the first node starts.
+   */
   deviceSlots = 8;
-  /** @internal The same for each type of keyed objects that has no `slots`. */
+  /** @internal Number of slots for each type of keyed object that does not set `slots`. */
   objectSlots: number | undefined;
-  /** @internal Nodes doubt a jump of their own clock, as real ones do. Without it, a test can move time on, and only other machines raise a doubt. */
+  /**
+   * @internal If true, nodes distrust a jump of their own clock, as real nodes do. If false, a test can move the time
+   * forward, and a node only distrusts a clock that disagrees with other machines.
+   */
   doubtsJumps = false;
-  /** The heap that nodes count with; they have none without it. Set it before the first node starts. */
+  /**
+   * Reports the heap usage of the nodes. If undefined, they do not monitor the heap. Set it before the first node
+   * starts.
+   */
   readHeap: NodeEnvironment['readHeap'];
-  /** The same for all memory of their processes. It counts only together with `readHeap`. */
+  /** Reports the total memory usage of the nodes' processes. It only has an effect together with `readHeap`. */
   readMemory: NodeEnvironment['readMemory'];
   readonly #nodes = new Map<string, ClusterNode>();
+  /** Number of starts of each node. Each start gets its own stream of random numbers. */
   readonly #lives = new Map<string, number>();
   readonly #names: readonly string[];
   readonly #seeds: readonly string[];
@@ -66,7 +75,7 @@ export class SimCluster {
     this.#seeds = names.slice(0, 3).map((host) => addressToText({ host, port: simPort }));
   }
 
-  /** The running node of this name, or the last one. */
+  /** Returns the running node of this name. Throws `not-found` if there is none. */
   node(name: string): ClusterNode {
     const node = this.#nodes.get(name);
     if (node === undefined) throw new ClusterError('not-found', `there is no simulated node ${name}`);
@@ -120,13 +129,16 @@ export class SimCluster {
     this.#nodes.delete(name);
   }
 
-  /** Ends the process of a node at once. See `SimNetwork.kill`. Its data directory stays, in whatever state it is. */
+  /**
+   * Kills the process of a node immediately; see `SimNetwork.kill`. Its data directory remains in whatever state it is
+   * in.
+   */
   kill(name: string, how: 'reset' | 'silent'): void {
     this.network.kill(name, how);
     this.#nodes.delete(name);
   }
 
-  /** Cuts the power of the machines of these nodes; of all of them if none is named. See `SimNetwork.failPower`. */
+  /** Cuts the power of the named machines, or of all machines if none is named. See `SimNetwork.failPower`. */
   failPower(...names: readonly string[]): void {
     this.network.failPower(...names);
     for (const name of names.length === 0 ? this.running : names) this.#nodes.delete(name);
@@ -175,7 +187,7 @@ export class SimCluster {
       datagrams: machine.datagrams,
       connections: machine.connections,
       deviceConnections: machine.connections,
-      // Simulated nodes print nothing by themselves.
+      // Simulated nodes are silent unless the test passes a logger.
       logger: new NodeLogger(completeLogger(adaptLogger(given.logger || silentLogger), rethrow), name, machine.clock),
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
@@ -201,7 +213,7 @@ export class SimCluster {
   }
 }
 
-/** Real keyed hashes, with random bytes from the seed. */
+/** Returns `Secrets` with real HMACs, but with random bytes from the seeded generator. */
 export function seededSecrets(random: Random): Secrets {
   const real = new NodeSecrets();
   return {
@@ -211,7 +223,7 @@ export function seededSecrets(random: Random): Secrets {
   };
 }
 
-/** An assertion in the logger of a test must fail the test. */
+/** Error handler for loggers, so that a failed assertion in a test's logger fails the test. */
 function rethrow(error: unknown): never {
   throw error;
 }

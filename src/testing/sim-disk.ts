@@ -4,20 +4,20 @@ import { ClusterError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { SimFile, type SurvivalMode } from './sim-file.js';
 
-/** What can go wrong with a simulated disk; each in percent of the calls. */
+/** The faults of a simulated disk. Percentages are shares of the calls. */
 export interface DiskFaults {
   writeFailPercent: number;
   syncFailPercent: number;
-  /** Syncs that report success and do nothing. */
+  /** Share of syncs that report success but persist nothing. */
   syncLiePercent: number;
   /** The longest time that a call takes. */
   delayMaxMs: number;
   totalBytes: number;
-  /** The process has reached its limit of open files. Those that are open go on working. */
+  /** Simulates that the process has reached its limit of open files. Files that are already open keep working. */
   lacksOpenFiles?: boolean;
 }
 
-/** A disk without faults. */
+/** Returns the settings of a disk without faults. */
 export function soundDisk(): DiskFaults {
   return {
     writeFailPercent: 0,
@@ -29,7 +29,7 @@ export function soundDisk(): DiskFaults {
   };
 }
 
-/** Counts of what happened, so that a run that tested nothing can be told. */
+/** Counts of operations and injected faults, which reveal a run that tested nothing. */
 export interface DiskCounts {
   writes: number;
   syncs: number;
@@ -39,15 +39,20 @@ export interface DiskCounts {
   full: number;
 }
 
-/** The bytes of each file by its path; folders have none. */
+/** The content of each file, by path. Directories map to `undefined`. */
 export type DiskBackup = ReadonlyMap<string, Uint8Array | undefined>;
 
-/** A call to the disk that is under way: does the work, or only a share of it because the process ended. */
+/**
+ * A disk call in flight. `share` is the fraction of its work to perform, and is only below 1 if the process is killed.
+ */
 type DiskCall = (share: number) => void;
 
 /**
- * A disk that outlives its processes. `SimFiles` is its data folder for one process; `kill` ends the processes in the middle of whatever they
- * do; `failPower` does the same and takes what was not synced, in any part and order.
+ * A simulated disk that outlives the processes that use it. A process accesses it through `SimFiles`.
+ *
+ * Every call takes a random time. `kill` interrupts the calls in flight: each takes effect completely, partly or not at
+ * all, and its promise never settles. Written data survives a kill even if it was not synced, as it would in the page
+ * cache. `failPower` also loses an arbitrary part of the unsynced sectors and directory entries.
  */
 export class SimDisk {
   readonly faults: DiskFaults = soundDisk();
@@ -56,10 +61,11 @@ export class SimDisk {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #random: Random;
   #calls = new Set<DiskCall>();
-  /** Grows with each kill: calls of an older one are void. */
+  /** Generation of the processes, incremented by each kill. Calls of an older generation never complete. */
   #life = 0;
+  /** The generation that holds the lock, or -1. A kill therefore releases the lock. */
   #lockLife = -1;
-  /** The calls that wait while the disk hangs. */
+  /** Callbacks that resume the stalled calls. Only defined while the disk hangs. */
   #held: (() => void)[] | undefined;
 
   constructor(clock: Pick<Clock, 'now' | 'setTimer'>, random: Random) {
@@ -75,7 +81,7 @@ export class SimDisk {
     return Math.max(0, this.faults.totalBytes - this.names.usedBytes);
   }
 
-  /** All processes end; their calls that are under way happen completely, in part or not at all. */
+  /** Kills all processes. Each call in flight takes effect completely, partly or not at all. */
   kill(): void {
     this.#life += 1;
     const calls = this.#calls;
@@ -83,7 +89,7 @@ export class SimDisk {
     for (const call of calls) call(this.#random.below(4) / 3);
   }
 
-  /** The machine stops, and the processes with it. */
+  /** Kills all processes, and loses an arbitrary part of what was not synced. */
   failPower(): void {
     this.kill();
     this.names.failPower(this.#random);
@@ -94,13 +100,13 @@ export class SimDisk {
     }
   }
 
-  /** An empty disk replaces this one. */
+  /** Kills all processes, and replaces the disk with an empty one. */
   erase(): void {
     this.kill();
     this.names.clear();
   }
 
-  /** No call ends until the returned function is called, also none that is under way. Then they go on. */
+  /** Stalls all calls, including those in flight, until the returned function is called. */
   hang(): () => void {
     const held = (this.#held ??= []);
     return () => {
@@ -109,19 +115,22 @@ export class SimDisk {
     };
   }
 
-  /** Somebody deletes the files and folders whose paths match. Processes go on, and keep the files that they have open. */
+  /**
+   * Deletes the files and directories whose paths match, as an operator might. Processes keep running, and can still
+   * use the files that they have open.
+   */
   remove(pattern: RegExp): void {
     const paths = [...this.names.contents().keys()].filter((path) => pattern.test(path));
     for (const path of paths) this.names.delete(path);
     for (const folder of new Set(paths.map(folderOf))) this.names.sync(folder);
   }
 
-  /** What programs see of the disk now, as a snapshot of the machine has it. */
+  /** Returns a snapshot of the disk as processes see it now, including unsynced data. */
   backUp(): DiskBackup {
     return this.names.contents();
   }
 
-  /** A disk with a backup on it, of this or of another one, replaces this one. */
+  /** Kills all processes, and replaces the content of the disk with a backup of this or another disk. */
   restore(backup: DiskBackup): void {
     this.erase();
     for (const [path, bytes] of backup) {
@@ -133,7 +142,10 @@ export class SimDisk {
     for (const folder of new Set(Array.from(backup.keys(), folderOf))) this.names.sync(folder);
   }
 
-  /** Locks the folder for a process of this life, until the returned function is called or the process is killed. */
+  /**
+   * Locks the data directory for a process of the generation `life`, until the returned function is called or the
+   * process is killed.
+   */
   lock(life: number): () => void {
     if (life !== this.#life) return () => undefined;
     if (this.#lockLife === this.#life) throw new ClusterError('in-use', 'another simulated process has the folder');
@@ -143,12 +155,12 @@ export class SimDisk {
     };
   }
 
-  /** True in this many of a hundred cases. */
+  /** Returns true with a probability of `percent` percent. */
   happens(percent: number): boolean {
     return percent > 0 && this.#random.below(1000) < percent * 10;
   }
 
-  /** Does something after the time that a disk takes. Never settles when the process is killed first. */
+  /** Runs `work` after a random disk latency. The promise never settles if the process is killed first. */
   perform<T>(work: (share: number) => T): Promise<T> {
     const life = this.#life;
     const call: DiskCall = (share) => runUnheard(() => work(share));
@@ -171,7 +183,7 @@ export class SimDisk {
   }
 }
 
-/** Does what is left of a call whose process is gone: nobody hears of its errors. */
+/** Runs the rest of a call whose process was killed. Disk errors are ignored, because nobody can receive them. */
 function runUnheard(work: () => void): void {
   try {
     work();
@@ -182,10 +194,11 @@ function runUnheard(work: () => void): void {
 
 const survivalModes: readonly SurvivalMode[] = ['nothing', 'everything', 'beginning', 'some', 'some'];
 
-/** Names of files and folders: as programs see them, and as a power failure leaves them. */
+/** The directory entries of a disk, both as processes see them and as they would survive a power failure. */
 class DiskNames {
-  /** Files by their path; folders are `undefined`. */
+  /** The entries that processes see, by path. Directories map to `undefined`. */
   #seen = new Map<string, SimFile | undefined>();
+  /** The entries that have been synced, by path. */
   readonly #safe = new Map<string, SimFile | undefined>();
 
   get usedBytes(): number {
@@ -224,7 +237,7 @@ class DiskNames {
     return must(this.#seen.get(path), `a file ${path}`);
   }
 
-  /** Names directly in a folder. */
+  /** Lists the names directly in a directory. */
   in(folder: string): readonly string[] {
     return [...this.#seen.keys()]
       .filter((path) => folderOf(path) === folder)
@@ -244,14 +257,17 @@ class DiskNames {
     this.#safe.clear();
   }
 
-  /** Names in this folder survive a power failure from now on. */
+  /** Makes the entries of this directory durable. */
   sync(folder: string): void {
     for (const path of new Set([...this.#seen.keys(), ...this.#safe.keys()])) {
       if (folderOf(path) === folder) this.#makeSafe(path);
     }
   }
 
-  /** Each change of a name that was not synced survives or not. */
+  /**
+   * Each unsynced change of an entry survives with a probability of one half. Entries whose directory is lost are lost
+   * too.
+   */
   failPower(random: Random): void {
     for (const path of new Set([...this.#seen.keys(), ...this.#safe.keys()])) {
       const isSame = this.#seen.has(path) === this.#safe.has(path) && this.#seen.get(path) === this.#safe.get(path);

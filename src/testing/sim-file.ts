@@ -1,19 +1,25 @@
 import type { Random } from '../base/random.js';
 
-/** How much of what was not synced a power failure leaves. */
+/** Which unsynced sectors survive a power failure: none, all, a prefix, or a random subset. */
 export type SurvivalMode = 'nothing' | 'everything' | 'beginning' | 'some';
 
 /**
- * The content of one file: as programs see it, and as the disk has it. A write goes to the first; a sync brings it to the second; a power failure
- * leaves the second, and of the rest any sectors in any order.
+ * The content of one simulated file, in two versions: the one that processes see (the page cache) and the durable one.
+ * A write changes the first, and a sync copies it to the second. A power failure leaves the durable version, plus an
+ * arbitrary subset of the unsynced sectors.
  */
 export class SimFile {
   readonly #seen = new Content();
-  /** What the disk has of the sectors that were changed, by number. It has all others as programs see them. */
+  /**
+   * The durable content of the sectors that have been modified, by sector number. For all other sectors it equals
+   * `#seen`.
+   */
   readonly #safe = new Map<number, Uint8Array>();
+  /** The durable length of the file. */
   #safeLength = 0;
-  /** Sectors that the next sync brings to the disk, by number. */
+  /** Numbers of the sectors that the next sync persists. */
   #dirty = new Set<number>();
+  /** Numbers of the blocks whose reads fail. */
   readonly #unreadable = new Set<number>();
 
   get size(): number {
@@ -34,24 +40,24 @@ export class SimFile {
     this.#seen.set(bytes, at);
   }
 
-  /** What a sync that begins now has to bring to the disk. */
+  /** Begins a sync: returns the dirty sectors, and marks them as clean. */
   takeDirty(): ReadonlySet<number> {
     const dirty = this.#dirty;
     this.#dirty = new Set();
     return dirty;
   }
 
-  /** The sync was successful. */
+  /** Completes a sync by making its sectors durable. */
   makeSafe(sectors: ReadonlySet<number>): void {
     for (const sector of sectors) this.#copySector(sector);
   }
 
-  /** The sync was interrupted: everything is as if it had not begun. */
+  /** Undoes `takeDirty` for a sync that was interrupted. */
   putBack(sectors: ReadonlySet<number>): void {
     for (const sector of sectors) this.#dirty.add(sector);
   }
 
-  /** The power fails. */
+  /** Simulates a power failure. `mode` selects the dirty sectors that survive. */
   loseUnsynced(mode: SurvivalMode, random: Random): void {
     const dirty = [...this.#dirty].toSorted((a, b) => a - b);
     const keptMax = {
@@ -69,7 +75,7 @@ export class SimFile {
     this.#seen.length = this.#safeLength;
   }
 
-  /** Changes one bit, on the disk too. */
+  /** Flips one bit, in both the visible and the durable content. */
   flipBit(bit: number): void {
     const at = bit >> 3;
     if (at >= this.size) return;
@@ -83,7 +89,7 @@ export class SimFile {
     this.#seen.set(seen.map(flip), at);
   }
 
-  /** Makes a block unreadable for good. */
+  /** Makes a block permanently unreadable. */
   breakBlock(at: number): void {
     this.#unreadable.add(Math.floor(at / blockBytes));
   }
@@ -100,7 +106,7 @@ export class SimFile {
     return true;
   }
 
-  /** Called before a sector changes. Returns what the disk has of it. */
+  /** Saves and returns the durable content of a sector. Must be called before the sector changes. */
   #keepSafe(sector: number): Uint8Array {
     let bytes = this.#safe.get(sector);
     if (bytes !== undefined) return bytes;
@@ -117,7 +123,7 @@ export class SimFile {
   }
 }
 
-/** Bytes that grow. They are kept in pages, so that growing copies nothing. Behind `length` are zeros. */
+/** A growable byte array. It is stored in pages, so that growing copies nothing. All bytes beyond `length` are zero. */
 class Content {
   length = 0;
   readonly #pages: (Uint8Array | undefined)[] = [];
@@ -150,11 +156,11 @@ class Content {
 
 const pageBytes = 16_384;
 
-/** What a disk writes at once or not at all. */
+/** The unit that a disk writes atomically. */
 const sectorBytes = 512;
 
 /** Shared by all files, and never changed. */
 const emptySector = new Uint8Array(sectorBytes);
 
-/** What a disk reads at once or not at all. */
+/** The unit in which reads fail. */
 const blockBytes = 4096;

@@ -3,7 +3,7 @@ import type { DiskSpace, FileEntry, Files, OpenFile } from '../io/storage/files.
 import type { SimDisk } from './sim-disk.js';
 import { SimFile } from './sim-file.js';
 
-/** The data folder of a simulated disk, as one process sees it. */
+/** The data directory on a simulated disk, as one process sees it. */
 export class SimFiles implements Files {
   readonly #disk: SimDisk;
 
@@ -126,7 +126,7 @@ class SimOpenFile implements OpenFile {
       } else if (this.#disk.happens(faults.syncLiePercent)) {
         counts.syncLies += 1;
       } else if (this.#disk.happens(faults.syncFailPercent)) {
-        // The system takes the pages for written all the same: nothing brings them to the disk any more.
+        // As on Linux, a failed sync still marks the pages as clean, so no later sync persists them.
         counts.syncFaults += 1;
         throw new ClusterError('disk-failed', 'a simulated sync failed');
       } else {

@@ -4,12 +4,12 @@ import type { SimHost } from './simulator-host.js';
 import type { Simulator } from './simulator.js';
 
 /**
- * Faults of the traffic from one machine to another. Connections share delay and loss: lost data is sent again, which
- * takes time.
+ * Faults of the traffic from one machine to another. Delay and loss also apply to connections, where lost data is
+ * retransmitted and therefore arrives late.
  */
 export interface EdgeFaults {
   readonly lossPercent: number;
-  /** Delays are random between the two values. If they differ, datagrams overtake each other. */
+  /** Each delay is drawn between `delayMinMs` and `delayMaxMs`. If they differ, datagrams can overtake each other. */
   readonly delayMinMs: number;
   readonly delayMaxMs: number;
   /** This share of datagrams is delayed by another `reorderMs`. */
@@ -18,7 +18,7 @@ export interface EdgeFaults {
   readonly duplicatePercent: number;
   /** Longer datagrams are lost. */
   readonly mtuBytes: number;
-  /** Connections deliver pieces of 1 to this many bytes. 0 delivers each write as a whole. */
+  /** Connections deliver chunks of 1 to this many bytes. 0 delivers each write as a whole. */
   readonly chunkBytesMax: number;
 }
 
@@ -43,10 +43,10 @@ export interface FaultCounts {
   tooLong: number;
   duplicated: number;
   reordered: number;
-  /** Pieces of connections, and those that were delayed by a cut or a repetition. */
+  /** Chunks of connection data. `piecesHeld` counts those that a cut or a retransmission has delayed. */
   pieces: number;
   piecesHeld: number;
-  /** Bytes of those pieces. */
+  /** Total bytes of connection data. */
   streamBytes: number;
   dialsRefused: number;
   dialsSilenced: number;
@@ -54,8 +54,12 @@ export interface FaultCounts {
 }
 
 /**
- * The faults of a simulated network, chosen by the seed. Each kind has its own random numbers, so that changing one
- * kind does not change the others. Machines are given by name.
+ * The faults of a simulated network, chosen by the seed. `MemoryNetwork` calls it for each datagram, each new
+ * connection and each chunk of connection data, and tests change the faults at any time.
+ *
+ * A datagram can be lost, delayed, reordered or duplicated. Connection data is never lost: packet loss delays it, and a
+ * cut in either direction holds it back. Each kind of fault has its own random numbers, so that changing one kind does
+ * not affect the others. Machines are identified by name.
  */
 export class SimFaults implements NetworkConditions {
   readonly counts: FaultCounts = {
@@ -80,9 +84,12 @@ export class SimFaults implements NetworkConditions {
   readonly #cuts = new Map<string, Set<string>>();
   readonly #isolated = new Set<string>();
   readonly #withoutStreams = new Set<string>();
+  /** The machines whose network is switched off. */
   readonly #dark = new Set<string>();
   readonly #fates = new Map<string, DialFate>();
+  /** The index of each machine's group in the current partition. */
   #groups: ReadonlyMap<string, number> = new Map();
+  /** The faults of all pairs of machines that are not in `#edges`. */
   #everywhere: EdgeFaults = quietEdge;
 
   constructor(simulator: Simulator) {
@@ -98,7 +105,7 @@ export class SimFaults implements NetworkConditions {
     };
   }
 
-  /** Sends arrivals at a machine through its event loop. */
+  /** Registers a machine, so that traffic to it is delivered through its event loop. */
   addHost(host: SimHost): void {
     this.#hosts.set(host.name, host);
   }
@@ -108,7 +115,7 @@ export class SimFaults implements NetworkConditions {
     this.#everywhere = { ...this.#everywhere, ...faults };
   }
 
-  /** Sets the faults from one machine to another. What is not given stays as it is everywhere. */
+  /** Sets the faults from one machine to another. Omitted fields keep their current values. */
   setEdge(from: string, to: string, faults: Partial<EdgeFaults>): void {
     const edges = this.#edges.get(from) ?? new Map<string, EdgeFaults>();
     edges.set(to, { ...(edges.get(to) ?? this.#everywhere), ...faults });
@@ -255,7 +262,7 @@ export class SimFaults implements NetworkConditions {
   }
 }
 
-/** First and longest wait before a connection repeats lost data (RFC 6298, Linux). */
+/** Initial retransmission timeout of a connection. It doubles up to `resendMaxMs` (RFC 6298, Linux). */
 const resendMinMs = 200;
 const resendMaxMs = 12_800;
 

@@ -7,7 +7,7 @@ import { SimHost, type SimHostOptions } from './simulator-host.js';
 import type { Simulator } from './simulator.js';
 import { SimDisk } from './sim-disk.js';
 
-/** What a node on a simulated machine uses. */
+/** The clock, network and disk that a node on a simulated machine uses. */
 export interface SimMachine {
   readonly name: string;
   /** The clock of the current process. Read it again after `revive`. */
@@ -16,7 +16,7 @@ export interface SimMachine {
   readonly connections: Connections;
   /** The event loop, to block and pause it. */
   readonly loop: SimHost;
-  /** The disk. It keeps its files when the process ends; `SimFiles` gives them to the next one. */
+  /** The disk. Its files outlive the process, and the next process opens them through `SimFiles`. */
   readonly disk: SimDisk;
 }
 
@@ -60,8 +60,9 @@ export class SimNetwork {
   }
 
   /**
-   * Ends the process on a machine at once, like `kill -9`. `reset`: the operating system still runs, resets the
-   * connections and refuses new ones. `silent`: the whole machine is gone, and no other machine is informed.
+   * Kills the process on a machine immediately, like `kill -9`. With `reset`, the operating system keeps running,
+   * resets the connections and refuses new ones. With `silent`, the whole machine disappears without notice to the
+   * others.
    */
   kill(name: string, how: 'reset' | 'silent'): void {
     this.machine(name).loop.kill();
@@ -71,8 +72,8 @@ export class SimNetwork {
   }
 
   /**
-   * Cuts the power of these machines at the same moment; of all of them if none is named. Their processes end, and what was not synced to
-   * their disks may be lost. `revive` starts a machine again.
+   * Cuts the power of the named machines simultaneously, or of all machines if none is named. Their processes end, and
+   * unsynced data may be lost. `revive` starts a machine again.
    */
   failPower(...names: readonly string[]): void {
     const failing = names.length === 0 ? [...this.#machines.keys()] : names;
@@ -87,7 +88,10 @@ export class SimNetwork {
   }
 }
 
-/** Lets a process learn through its event loop that the disk has done something, so that a blocked process learns it late. */
+/**
+ * A clock that delivers disk completions through the machine's event loop, so that a blocked process receives them
+ * late.
+ */
 function diskClock(simulator: Simulator, loop: SimHost): Pick<Clock, 'now' | 'setTimer'> {
   return {
     now: () => simulator.now(),

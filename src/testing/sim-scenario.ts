@@ -3,11 +3,11 @@ import type { Simulator } from './simulator.js';
 /** The result of one seed. */
 export interface SimOutcome {
   readonly ok: boolean;
-  /** What went wrong, one sentence each. Empty if `ok`. */
+  /** The violations that were found, one sentence each. Empty if `ok`. */
   readonly faults: readonly string[];
-  /** A hash over all events. Two runs of the same seed have the same; otherwise something is not deterministic. */
+  /** A hash over all events. It is equal for two runs of the same seed, unless something is not deterministic. */
   readonly fingerprint: number;
-  /** How often each thing happened. Zeros show what the run did not test. */
+  /** Counters of the run, by name. Zeros show what the run did not test. */
   readonly counts: Readonly<Record<string, number>>;
 }
 
@@ -15,24 +15,27 @@ export interface SimOutcome {
 export interface SimScenario {
   readonly name: string;
   readonly summary: string;
-  /** One of its seeds costs as much as this many usual ones. A run of all scenarios gives it that many times fewer. @defaultValue 1 */
+  /**
+   * Cost of one seed relative to a typical scenario. A run of all scenarios divides its number of seeds by this.
+   * @defaultValue 1
+   */
   readonly weight?: number;
   /** Runs one seed. The same seed MUST give the same result. */
   run(seed: number): Promise<SimOutcome>;
 }
 
-/** The result of a run that has ended. */
+/** Builds the outcome of a finished run. */
 export function toOutcome(
   { fingerprint, brokenInvariant }: Simulator,
   faults: readonly string[],
   counts: SimOutcome['counts'],
 ): SimOutcome {
-  // The run has stopped there, so the checkers would only report what it left unfinished.
+  // The run stopped at the broken invariant, so the checkers would only report unfinished work.
   if (brokenInvariant !== undefined) return { ok: false, faults: [errorToFault(brokenInvariant)], fingerprint, counts };
   return { ok: faults.length === 0, faults, fingerprint, counts };
 }
 
-/** Runs one seed. An error becomes its fault, so that a search names the seed and goes on. */
+/** Runs one seed. An exception becomes a failed outcome, so that a search reports the seed and continues. */
 export async function trySeed(scenario: Pick<SimScenario, 'run'>, seed: number): Promise<SimOutcome> {
   try {
     return await scenario.run(seed);
@@ -45,14 +48,17 @@ function errorToFault(error: unknown): string {
   return (error instanceof Error ? error.stack : undefined) ?? String(error);
 }
 
-/** Adds to a count, which may be new. */
+/** Increments a counter, and creates it if necessary. */
 export function addCount(counts: Record<string, number>, name: string, by = 1): void {
   counts[name] = (counts[name] ?? 0) + by;
 }
 
 const blockSeeds = 25;
 
-/** The seeds of a scenario with this weight: the first ones of each block of 25. So a search tries the same seeds whole and in blocks. */
+/**
+ * Selects the seeds for a scenario of this weight: the first `1 / weight` of each block of 25. A search therefore tries
+ * the same seeds whether it runs as a whole or block by block.
+ */
 export function chooseSeeds(from: number, count: number, weight: number): number[] {
   const seeds: number[] = [];
   for (let start = 0; start < count; start += blockSeeds) {

@@ -21,7 +21,7 @@ import { copiesScenario } from './scenarios/streams/copies-scenario.js';
 import { streamScenario } from './scenarios/streams/stream-scenario.js';
 import { logScenario } from './scenarios/storage/log-scenario.js';
 
-/** The scenarios that `npm run sim` runs. All seeds of them must pass. */
+/** The scenarios that `npm run sim` runs. Each must pass with every seed. */
 export const simScenarios: readonly SimScenario[] = [
   nodeScenario,
   membershipScenario,

@@ -18,21 +18,24 @@ export interface SimHostOptions {
    */
   readonly clockSkewPpm?: number;
   /**
-   * What its monotonic clock shows at the start. A different value on each machine finds code that compares clocks of
-   * two machines.
+   * Initial value of the machine's monotonic clock. Different values on each machine expose code that compares the
+   * clocks of two machines.
    * @defaultValue 0
    */
   readonly clockOriginMs?: number;
   /** How far its wall clock is ahead of the others. Negative: behind. See `setWallClock`. @defaultValue 0 */
   readonly wallClockOffsetMs?: number;
   /**
-   * Datagrams that the operating system keeps while the process does not read. Further ones are dropped.
+   * Number of datagrams that the operating system buffers while the process does not read. Further ones are dropped.
    * @defaultValue 256 (Linux, 208 KiB)
    */
   readonly datagramQueueMax?: number;
-  /** @internal Arrivals that one turn takes. The default suits datagrams; Node.js reads all connections in each turn. */
+  /**
+   * @internal Maximum number of arrivals per turn. The default suits datagrams; Node.js reads all connections in each
+   * turn.
+   */
   readonly arrivalsPerTurn?: number;
-  /** @internal Gets the clock of each new process, and returns the one that the process uses. */
+  /** @internal Receives the clock of each new process, and returns the clock that the process uses. */
   readonly onProcess?: (clock: Clock) => Clock;
   /** @internal Called before each event of a process. */
   readonly onEvent?: () => void;
@@ -45,10 +48,16 @@ export interface SimHostOptions {
 export type StallPhase = 'timer' | 'io' | 'immediate';
 
 /**
- * The event loop of one simulated machine. It follows Node's phases: expired timers, then arrivals (at most 32 per
- * turn, like libuv), then the callbacks of `afterTurn`. While the process is blocked, or an event costs processor
- * time, further events queue and then run in that order. Each event of the machine is one event of the simulator, so
- * promise callbacks run between them, as in Node.
+ * The event loop of one simulated machine. `SimNetwork` creates one per machine, and all timers, packets and disk
+ * completions of its process pass through it.
+ *
+ * It follows Node's phases: expired timers, then arrivals (at most 32 per turn, like libuv), then the callbacks of
+ * `afterTurn`. While the process is blocked, or an event costs processor time, further events are queued and then run
+ * in that order. Each event of the machine is one event of the simulator, so promise callbacks run between them, as in
+ * Node.
+ *
+ * `kill` discards all queued events, and no timer of the killed process fires afterwards. `revive` starts a new process
+ * with a new `clock`.
  */
 export class SimHost {
   readonly name: string;
@@ -63,14 +72,21 @@ export class SimHost {
   readonly #arrivals = new Fifo();
   readonly #turnEnds = new Fifo();
   #clock: Clock;
+  /** Arrivals that `blockIo` is holding back, in order. */
   #blocked: HostEvent[] = [];
+  /** Number of datagrams in `#arrivals` and `#blocked`. Never above `#datagramQueueMax`. */
   #datagramsWaiting = 0;
   #phase: 'timers' | 'arrivals' | 'turn-ends' = 'timers';
+  /** Number of events that the current phase may still run. The timers phase has no limit. */
   #phaseLeft = 0;
+  /** Simulated time until which the process is blocked. */
   #busyUntil = 0;
   #ioBlockedUntil = 0;
+  /** True while a call of `#step` is scheduled in the simulator. */
   #stepPlanned = false;
+  /** True while an event of this machine is executing. */
   #running = false;
+  /** Generation of the process, incremented by `kill`. Callbacks of an older generation are ignored. */
   #life = 0;
   #up = true;
   #overflowCount = 0;
@@ -152,7 +168,7 @@ export class SimHost {
     this.#wallClockOffsetMs = offsetMs;
   }
 
-  /** Ends the process at once. Nothing that it started happens any more. */
+  /** Kills the process immediately. None of its timers or queued events will run. */
   kill(): void {
     this.#up = false;
     this.#life += 1;
@@ -171,7 +187,10 @@ export class SimHost {
     this.#clock = this.#newClock();
   }
 
-  /** Takes something from the network. Without a process, the operating system handles it at once. */
+  /**
+   * Delivers an event from the network. If no process is running, it is handled immediately, as the operating system
+   * would.
+   */
   arrive(kind: ArrivalKind, run: () => void): void {
     const event: HostEvent = { run, isDatagram: kind === 'datagram' };
     const isBlocked = this.#up && (this.ioDelayMs > 0 || this.#blocked.length > 0);
@@ -179,7 +198,7 @@ export class SimHost {
     else if (this.#hasCapacity(event)) this.#blocked.push(event);
   }
 
-  /** Reports to the process that a call to the operating system has ended, such as one to the disk. */
+  /** Delivers the completion of a system call, such as disk I/O, to the process. */
   complete(run: () => void): void {
     this.#take({ run, isDatagram: false });
   }
@@ -281,7 +300,7 @@ export class SimHost {
     else if (this.#hasWork()) this.#planStep();
   }
 
-  /** The next event in the order of the phases. `undefined` if nothing waits. */
+  /** Takes the next event in the order of the phases. Returns `undefined` if all queues are empty. */
   #next(): (() => void) | undefined {
     while (this.#hasWork()) {
       const run = this.#nextOfPhase();
@@ -290,7 +309,7 @@ export class SimHost {
     return undefined;
   }
 
-  /** The next event of the current phase. `undefined` if the loop moved on to the next phase. */
+  /** Takes the next event of the current phase. If there is none, moves to the next phase and returns `undefined`. */
   #nextOfPhase(): (() => void) | undefined {
     if (this.#phase === 'timers') {
       if (this.#timers.size > 0) return this.#timers.shift()?.run;
@@ -343,10 +362,10 @@ export class SimHost {
   }
 }
 
-/** Datagrams that libuv delivers before it does anything else. */
+/** Number of datagrams that libuv delivers before it does anything else. */
 const arrivalsPerTurn = 32;
 
-/** An event that waits on a machine. */
+/** A queued event of a machine. */
 interface HostEvent {
   /** `undefined` after it was cancelled. */
   run: (() => void) | undefined;
@@ -368,8 +387,8 @@ class TimeView {
   }
 
   /**
-   * The first moment at which the machine's clock shows at least `at`. If rounding made a timer fire too early, it
-   * would be set again without end.
+   * Returns the first simulated time at which the machine's clock shows at least `at`. A timer that fired too early
+   * because of rounding would be set again forever.
    */
   simulatedAt(at: number): MonotonicMs {
     let simulatedMs = (at - this.#originMs) / this.#rate;
@@ -378,7 +397,7 @@ class TimeView {
   }
 }
 
-/** A queue that does not move its elements at each step. */
+/** A queue with amortized constant-time `shift`. */
 class Fifo {
   #events: HostEvent[] = [];
   #head = 0;

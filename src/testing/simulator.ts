@@ -13,10 +13,12 @@ export interface SimulatorOptions {
 }
 
 /**
- * One clock and event queue for all simulated nodes. Events run in the order of their time, and at the same time in
- * the order in which they were planned. A binary heap holds later events; a ring holds those of the current moment,
- * which makes `afterTurn` cheap. Events in the heap were planned earlier, so the heap is emptied for a moment before
- * the ring runs.
+ * A deterministic discrete-event simulator: one clock and one event queue for all simulated nodes. Time only advances
+ * during `run`, `runAsync`, `runUntil` or `settle`, which must not overlap, and it jumps from one event to the next.
+ *
+ * Events run in the order of their time, and events with the same time in the order in which they were scheduled. A
+ * binary heap holds future events. A ring buffer holds those scheduled for the current instant, which makes `afterTurn`
+ * cheap. Heap events that are due at the current instant were scheduled earlier, so they run before the ring.
  */
 export class Simulator implements Clock {
   readonly seed: number;
@@ -31,9 +33,11 @@ export class Simulator implements Clock {
   readonly #invariants: InvariantWatch = { broken: undefined };
   #now = 0;
   #ran = 0;
+  /** Number of events that have run at the current instant, to detect livelocks. */
   #instantRan = 0;
   #fingerprint = 0;
   #running = false;
+  /** Real work that the next asynchronous run waits for. See `pauseUntil`. */
   #pause: Promise<unknown> | undefined;
 
   constructor(options: SimulatorOptions) {
@@ -43,18 +47,18 @@ export class Simulator implements Clock {
     watchInvariants(this.#invariants);
   }
 
-  /** Events that have run. */
+  /** Number of events that have run. */
   get eventCount(): number {
     return this.#ran;
   }
 
-  /** Events that wait, including some cancelled ones. */
+  /** Number of scheduled events, including some cancelled ones. */
   get pendingCount(): number {
     return this.#heap.size + this.#instant.size;
   }
 
   /**
-   * A hash over the times of all events. Two runs of the same seed have the same; otherwise something is not
+   * A hash over the times of all events. It is equal for two runs of the same seed, unless something is not
    * deterministic.
    */
   get fingerprint(): number {
@@ -84,7 +88,7 @@ export class Simulator implements Clock {
         this.#heap.cancelOne();
       };
     }
-    // NaN and times in the past also end here: a timer that is due runs now.
+    // Times in the past and NaN also get here, and run at the current instant.
     event.at = this.#now;
     this.#instant.push(event);
     return () => {
@@ -109,7 +113,7 @@ export class Simulator implements Clock {
     return this.#ran - before;
   }
 
-  /** @internal Runs the next event, for a caller with a loop of its own. There must be one. */
+  /** @internal Runs the next event, for a caller with its own loop. An event must be pending. */
   step(): void {
     this.#runNext(Number.POSITIVE_INFINITY);
   }
@@ -141,12 +145,15 @@ export class Simulator implements Clock {
     return promise;
   }
 
-  /** Makes the next run with promises wait for work that takes real time, such as loading code. It rejects if that work does. */
+  /**
+   * Makes the next asynchronous run wait for work that takes real time, such as loading code. That run rejects if the
+   * work does.
+   */
   pauseUntil(work: Promise<unknown>): void {
     this.#pause = Promise.all([this.#pause, work]);
   }
 
-  /** Adds a number to the fingerprint, such as who was chosen. */
+  /** Mixes a number into the fingerprint, such as the result of a choice. */
   mark(value: number): void {
     this.#fingerprint = Math.imul(this.#fingerprint ^ value, 0x01000193) + 1;
   }
@@ -173,8 +180,8 @@ export class Simulator implements Clock {
             stop();
             resolve(true);
           } else if (this.#runNext(end)) {
-            // The same number of events in each run, so it changes nothing. It lets the real event loop handle
-            // signals.
+            // A real turn lets the process handle signals. It comes after a fixed number of events, so runs stay
+            // deterministic.
             (this.#ran % realTurnEvery === 0 ? afterRealTurn : afterPromises)(step);
           } else {
             this.#now = end;
@@ -222,7 +229,7 @@ export class Simulator implements Clock {
     assert(this.#instantRan <= instantEventsMax, `time to move on from ${this.#now} ms`);
     this.#now = event.at;
     this.#ran += 1;
-    // Microseconds are precise enough to tell runs apart, and stay integers.
+    // Microseconds are precise enough to distinguish runs, and are integers.
     this.mark((event.at * 1000) | 0);
     run();
   }
@@ -231,7 +238,10 @@ export class Simulator implements Clock {
 /** Events between two turns of the real event loop. */
 const realTurnEvery = 1024;
 
-/** More events at one moment than any real run has. Two nodes that answer each other without delay never end. */
+/**
+ * Limit of events at one instant, higher than any valid run needs. It detects livelocks, such as two nodes that respond
+ * to each other without delay.
+ */
 const instantEventsMax = 5_000_000;
 
 interface SimEvent {
@@ -240,7 +250,10 @@ interface SimEvent {
   run: (() => void) | undefined;
 }
 
-/** Cancelled events stay until they come first, or until half of all events are cancelled. */
+/**
+ * The future events, ordered by time. Cancelled events are removed lazily: when they reach the top, or when they make
+ * up half of the heap.
+ */
 class EventHeap {
   readonly #events = new TimerQueue<SimEvent>();
   #cancelled = 0;

@@ -13,7 +13,10 @@ import type {
   RecordTest,
 } from '../state/placement/api.js';
 
-/** The placement of a cluster of one node, in memory: for tests of modules that keep records. It owns every slot of each role at the end of the turn. */
+/**
+ * An in-memory placement for a single node, for tests of modules that store records. It owns all slots of a role from
+ * the end of the turn in which the role is joined.
+ */
 export class SinglePlacement implements Placement {
   readonly #node: string;
   readonly #clock: Clock;
@@ -50,7 +53,7 @@ export class SinglePlacement implements Placement {
       const end = (): void => {
         for (const stop of stops) stop?.();
       };
-      // After the turn, because slots of a role that was just joined arrive then.
+      // Wait for the end of the turn, when the slots of a role that was just joined are loaded.
       this.#clock.afterTurn(() => void run().finally(end).then(resolve, reject));
     });
   }

@@ -6,21 +6,27 @@ import type { ClusterNode } from '../../node/cluster-node.js';
 import type { BridgeInfo } from '../../features/bridges/api.js';
 import type { TestRunner, Waiter } from './suite.js';
 
-/** A node that knows the end, and an empty place at a real server. */
+/** A node that has the connector, and an empty destination on a real server. */
 export interface BridgeEndFixture {
   readonly node: ClusterNode;
   readonly waiter: Pick<Waiter, 'rest'>;
-  /** A bridge that forwards `/out/**`. Its `server` has a port. With `put`, it has a subscription that publishes on `/in`. */
+  /**
+   * The fields of a bridge that forwards `/out/**`. Its `server` includes a port. If the fixture has `put`, the bridge
+   * also has a subscription that publishes on `/in`.
+   */
   readonly fields: { readonly server: string } & Readonly<Record<string, unknown>>;
-  /** What the server has got, in its order. The values are `{ n: number, text: string }`. */
+  /** Returns what the server has received, in order. The values are `{ n: number, text: string }`. */
   stored(): Promise<readonly { readonly id: string; readonly value: unknown }[]>;
-  /** A value that the server can never take. */
+  /** A value that the server always rejects. */
   readonly refused: unknown;
   /** Fields with a login that the server does not accept. */
   readonly wrongLogin: Readonly<Record<string, unknown>>;
   /** Makes the server hang with open connections, or continue. */
   hang(isHanging: boolean): void;
-  /** With the ability `fails`: makes the server answer each request that has this text with an error that names no cause, or ends that. */
+  /**
+   * Required for the ability `fails`. Makes the server fail each request that contains `text`, with an error that names
+   * no cause. `undefined` ends that.
+   */
   fail?(text: string | undefined): void;
   /** Writes values for the subscription. */
   put?(values: readonly unknown[]): Promise<void>;
@@ -31,7 +37,7 @@ const bridge = 'checked';
 const keyCount = 7;
 const restsMax = 3000;
 
-/** Tests that every `BridgeEnd` over TCP must pass, inside a running bridge. */
+/** Tests that every connector (`BridgeEnd`) over TCP must pass, inside a running bridge. */
 export function checkBridgeEnd(
   runner: TestRunner,
   name: string,
@@ -87,7 +93,7 @@ async function findsBadMessage(fixture: BridgeEndFixture): Promise<void> {
   fixture.fail?.('puzzle');
   await bridges.start(bridge, fixture.fields);
   await Promise.all([bridges.send(bridge, '/out/0', { n: -1, text: 'puzzle' }), send(fixture, 0, 21)]);
-  // Only what passes after its failure speaks against a message.
+  // A failing message is only dropped if others succeed after its failure, so wait for the failure before sending more.
   await until(fixture, (info) => hasError(info) || info.counters.dropped.refused === 1);
   await send(fixture, 21, 42);
   await expectStored(fixture, 42);

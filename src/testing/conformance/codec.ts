@@ -118,7 +118,7 @@ export function checkLaneCodec(runner: TestRunner, name: string, make: () => Lan
   });
 }
 
-/** Values of each kind that a codec of the range must carry. */
+/** Returns sample values of each kind that a codec of this range must support. */
 function samples(range: CodecRange): readonly unknown[] {
   if (range === 'bytes') return [Uint8Array.of(), Uint8Array.of(1, 2, 3), new Uint8Array(5000).fill(9)];
   const json: readonly unknown[] = [
