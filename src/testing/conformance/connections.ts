@@ -15,22 +15,25 @@ import { sameBytes } from '../../base/bytes.js';
 export interface ConnectionsFixture extends Waiter {
   /** The side that dials. */
   readonly connections: Connections;
-  /** The side that listens. MAY be the same. */
+  /** The side that listens. It MAY be the same as `connections`. */
   readonly other: Connections;
   /** Address where `other` may listen: port 0, or a new socket path. */
   readonly otherLocal: Address;
   /** Address where nothing listens. */
   readonly nobody: Address;
-  /** False if the other side cannot tell a destroyed connection from an ended one, as with Unix sockets. */
+  /** False if the peer cannot distinguish a destroyed connection from an ended one, as with Unix sockets. */
   readonly tellsResets: boolean;
-  /** More bytes than the operating systems of both sides hold for a reader that does not read. */
+  /**
+   * A number of bytes that exceeds the operating system buffers of both sides, so that writing them to a paused reader
+   * causes backpressure.
+   */
   readonly floodBytes: number;
   stop(): Promise<void>;
 }
 
 /**
- * Tests that every implementation of `Connections` must pass. `make` gets a short linger time for the one test that waits
- * for it. The others need a long one, because on a busy machine a short one cuts off their bytes.
+ * Tests that every implementation of `Connections` must pass. `make` receives a short linger time for the one test that
+ * waits for it. The other tests need a long one, because on a busy machine a short one would truncate their data.
  */
 export function checkConnections(
   runner: TestRunner,
@@ -75,7 +78,7 @@ const cases: Readonly<Record<string, Case>> = {
     const { dialed, accepted } = await network.silentPair();
     const left = new RecordingEnd(dialed);
     left.connection.write(pattern(1000));
-    // An answer from the other side proves that time has passed.
+    // Receiving a byte from the other side proves that time has passed.
     accepted.write(Uint8Array.of(1));
     await network.until(() => left.length === 1);
     const right = new RecordingEnd(accepted);
@@ -253,7 +256,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-/** One end of a connection, and everything that it received. */
+/** One end of a connection, which records everything that it receives. */
 class RecordingEnd {
   readonly connection: Connection;
   readonly ends: ConnectionEnd[] = [];
@@ -295,14 +298,13 @@ class RecordingEnd {
   }
 }
 
-/** Both ends of a connection. */
 interface Pair {
   readonly left: RecordingEnd;
   readonly right: RecordingEnd;
   readonly server: ConnectionServer;
 }
 
-/** The fixture, with the connections of a test, which are closed after it. */
+/** Wraps the fixture, and tracks the connections and servers of a test so that `stop` can close them. */
 class TestNetwork {
   readonly fixture: ConnectionsFixture;
   readonly accepted: Connection[] = [];
@@ -363,8 +365,8 @@ class TestNetwork {
 }
 
 /**
- * Bytes without repeated sequences, so that swapped, missing or repeated data is noticed. Compare them with `sameBytes`: `deepEqual` of a
- * megabyte takes seconds to print a difference.
+ * Returns pseudo-random bytes, so that swapped, missing or repeated data is detected. Compare them with `sameBytes`,
+ * because `deepEqual` takes seconds to print the difference of a megabyte.
  */
 function pattern(length: number): Uint8Array {
   const bytes = new Uint8Array(length);

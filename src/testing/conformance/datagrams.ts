@@ -8,7 +8,7 @@ import { describeCases, type TestRunner, useFixture, type Waiter } from './suite
 export interface DatagramsFixture extends Waiter {
   readonly datagrams: Datagrams;
   readonly host: string;
-  /** The second network. MAY be the first. */
+  /** The second network. It MAY be the same as `datagrams`. */
   readonly other: Datagrams;
   readonly otherHost: string;
   stop(): Promise<void>;
@@ -128,7 +128,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-/** One socket, and everything that it received, as text. */
+/** Records the datagrams that a socket receives, as comma-separated bytes, and their senders. */
 class RecordingSocket {
   readonly got: string[] = [];
   readonly from: string[] = [];
@@ -141,7 +141,7 @@ class RecordingSocket {
   }
 }
 
-/** The fixture, with the sockets of a test, which are closed after it. */
+/** Wraps the fixture, and tracks the sockets of a test so that `stop` can close them. */
 class TestNetwork {
   readonly otherHost: string;
   readonly #fixture: DatagramsFixture;

@@ -10,18 +10,18 @@ import type {
 } from '../../features/devices/api/device.js';
 import { describeCases, type TestRunner } from './suite.js';
 
-/** A protocol, and messages of its devices. */
+/** A protocol, with sample messages of its devices. */
 export interface DeviceProtocolFixture {
   readonly protocol: DeviceProtocol;
   /** The client that sends the messages. */
   readonly client: DeviceClient;
-  /** Messages and their meaning. At least one of each kind that the protocol knows. */
+  /** Messages with their expected decoding. Include at least one of each kind that the protocol supports. */
   readonly readable: readonly (readonly [TransportMessage, Decoded])[];
-  /** Messages without a meaning. */
+  /** Messages that the protocol must reject. */
   readonly unreadable: readonly TransportMessage[];
   /** Filters that devices use to receive commands, with their device. `undefined` for filters with another purpose. */
   readonly filters: readonly (readonly [string, DeviceRef | undefined])[];
-  /** The device's answer to an encoded command, as the device would send it. */
+  /** Builds the reply to an encoded command, as the device would send it. */
   reply(device: DeviceRef, sent: TransportMessage, output: unknown): TransportMessage;
 }
 

@@ -18,11 +18,11 @@ import type { Waiter } from './suite.js';
 export interface LinksFixture extends Waiter {
   readonly left: Links;
   readonly right: Links;
-  /** Address where `right` takes connections. */
+  /** Address where `right` accepts connections. */
   readonly rightAddress: string;
-  /** Breaks the connection below the link. */
+  /** Breaks the connection that carries the link. */
   breakLink(): void;
-  /** Streams that one side may have open. 0 skips the test of the limit. */
+  /** Maximum number of open streams on one side. 0 skips the test of the limit. */
   readonly streamsMax: number;
   /** Titles of tests that this implementation cannot pass, each with the reason. */
   readonly cannot?: Readonly<Record<string, string>>;
@@ -32,7 +32,7 @@ export interface LinksFixture extends Waiter {
 /** The two sides, with helper functions for the tests. */
 export class LinkPair {
   readonly fixture: LinksFixture;
-  /** Streams that `incoming` received. */
+  /** Number of streams that the acceptors of `incoming` have received. */
   seenCount = 0;
 
   constructor(fixture: LinksFixture) {
@@ -63,6 +63,7 @@ export class LinkPair {
     return stream;
   }
 
+  /** Sends a request that expects one response, and returns the sink that records it. */
   ask(link: Link, data: Uint8Array): RecordingSink {
     const ear = new RecordingSink();
     this.open(link, { interaction: 'response', data }, ear);
@@ -80,7 +81,10 @@ export class LinkPair {
     });
   }
 
-  /** Collects incoming streams for the test. */
+  /**
+   * Accepts streams of this kind on the right side, with `ear` as their sink. The returned object is updated with the
+   * latest stream.
+   */
   incoming(kind: StreamRequest['kind'], ear: RecordingSink): OpenedStream {
     const opened: OpenedStream = { stream: undefined, first: '' };
     this.serve(kind, (incoming) => {
@@ -114,13 +118,13 @@ export class LinkPair {
   }
 }
 
-/** An incoming stream and its request. */
+/** An incoming stream, and the payload of its request as formatted by `textOf`. */
 export interface OpenedStream {
   stream: Stream | undefined;
   first: string;
 }
 
-/** A sink that records everything it gets. */
+/** A sink that records every callback. */
 export class RecordingSink implements StreamSink {
   readonly heard: string[] = [];
   readonly lengths: number[] = [];
@@ -129,6 +133,7 @@ export class RecordingSink implements StreamSink {
   items = 0;
   bytes = 0;
   isOver = false;
+  /** Set to false to only count the items, without storing their payloads. */
   keepsText = true;
   onItem: (() => void) | undefined;
   onPayload: ((payload: PayloadView) => void) | undefined;
@@ -180,13 +185,13 @@ export function request(fields: Partial<StreamRequest> & { readonly interaction:
   return { kind: 'rpc', metadata: emptyBytes, data: emptyBytes, credit: 1, ...fields };
 }
 
-/** A payload as `metadata|data`. Long data appears as its length. */
+/** Formats a payload as `metadata|data`. Long data is replaced by its length. */
 export function textOf(payload: PayloadView): string {
   const data = payload.dataLength > 100 ? `${payload.dataLength} bytes` : bytesToText(payload.data());
   return `${bytesToText(payload.metadata())}|${data}`;
 }
 
-/** Bytes that depend on their position, so that shifted or missing data is noticed. */
+/** Returns bytes that depend on their position, so that shifted or missing data is detected. */
 export function pattern(length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let index = 0; index < length; index += 1) bytes[index] = (index * 31 + (index >>> 8)) & 0xff;

@@ -5,7 +5,7 @@ import { RecordWriter } from '../../io/storage/machine/record-writer.js';
 import type { Durability, GapBatch, Log, LogOptions, LogReader, Logs } from '../../io/storage/log.js';
 import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
-/** An empty set of logs, made anew for each test. */
+/** An empty set of logs, created for each test. */
 export interface LogsFixture extends Waiter {
   readonly logs: Logs;
   /** Closes everything cleanly and opens it again. */
@@ -13,7 +13,7 @@ export interface LogsFixture extends Waiter {
   stop(): Promise<void>;
 }
 
-/** What every implementation of `Logs` must do while the disk is sound. */
+/** Tests that every implementation of `Logs` must pass on a healthy disk. */
 export function checkLogs(runner: TestRunner, name: string, make: () => Promise<LogsFixture>): void {
   describeCases(runner, `${name} as logs`, cases, async (check) =>
     useFixture(await make(), (fixture) => fixture.settle(check(fixture.logs, fixture))),
@@ -183,7 +183,7 @@ const cases: Readonly<Record<string, Case>> = {
     const [early, late] = [log.read(1), log.read(1)];
     await early.next(2000);
     const hold = log.hold(150);
-    // Files are cleaned whole, and the last one is still written.
+    // The counts are ranges, because only whole files are cleaned, and the last file is still being written.
     for (const [least, most] of [
       [151, 180],
       [4, 30],
@@ -318,7 +318,7 @@ async function fill(log: Log, count: number): Promise<void> {
   }
 }
 
-/** Everything from a sequence to the end, as text. */
+/** Reads all records from a sequence number to the end, formatted as strings. */
 async function readAll(log: Log, from: number): Promise<readonly string[]> {
   const reader = log.read(from);
   const records: string[] = [];

@@ -6,13 +6,13 @@ import { describeCases, type TestRunner, useFixture, type Waiter } from './suite
 /** A cluster of up to three nodes that know each other's addresses, created for each test. */
 export interface MembershipFixture extends Waiter {
   /**
-   * Creates a node named `a`, `b` or `c` without calling it. A second one with the same name, after `kill`, is
-   * another life.
+   * Creates a node named `a`, `b` or `c` without starting it. Creating the same name again after `kill` simulates a
+   * restart.
    */
   make(name: string): Promise<Membership>;
   /** Ends a node's process without notice. */
   kill(name: string): Promise<void>;
-  /** True if metadata and table digests of other members travel. */
+  /** True if the implementation propagates metadata and table digests between members. */
   readonly travels: boolean;
   stop(): Promise<void>;
 }
@@ -200,7 +200,7 @@ function aliveNames(membership: Membership): readonly string[] {
   return alive.map((member) => member.name).toSorted();
 }
 
-/** What a listener believes that read the members once and follows the events. */
+/** The member list as a listener sees it: one initial snapshot, updated only by events. */
 class Replay {
   readonly events: MemberEvent[] = [];
   readonly #members = new Map<string, string>();

@@ -15,7 +15,7 @@ export interface NetworkComponentFixture extends Waiter {
   readonly component: NetworkComponent;
   /** A second component for the same address. */
   readonly rival: NetworkComponent;
-  /** Connects a device with this client id. Resolves when it is accepted, and lets time pass for that. */
+  /** Connects a device with this client id, and advances time until it is accepted. */
   connect(clientId: string): Promise<DeviceSide>;
   stop(): Promise<void>;
 }
@@ -23,23 +23,32 @@ export interface NetworkComponentFixture extends Waiter {
 /** The device's end of a connection. */
 export interface DeviceSide {
   say(topic: string, payload: Uint8Array): void;
-  /** Asks for a filter. Resolves with whether it was granted, and lets time pass for that. */
+  /**
+   * Subscribes to a filter, and advances time until the result is known. Resolves with true if the subscription was
+   * granted.
+   */
   ask(filter: string): Promise<boolean>;
   /** Messages that the device received. */
   readonly got: readonly { readonly topic: string; readonly payload: Uint8Array }[];
   readonly closed: boolean;
-  /** Disconnects in order. */
+  /** Disconnects gracefully. */
   leave(): void;
   /** Ends the connection without notice. */
   vanish(): void;
-  /** Sends bytes that the transport does not define. */
+  /** Sends bytes that are invalid for the transport. */
   garble(): void;
 }
 
-/** What a transport may lack. Without `connections`, a device cannot leave, be closed, or break anything but one message. */
+/**
+ * Features that a transport may not have. Without `connections`, a device cannot disconnect or be disconnected, and
+ * invalid data only affects one message.
+ */
 type TransportFeature = 'client-ids' | 'subscriptions' | 'connections';
 
-/** Tests that every network component must pass, as far as its transport does not lack the feature. */
+/**
+ * Tests that every network component must pass. `lacks` lists the features that its transport does not have, whose
+ * tests are skipped or replaced.
+ */
 export function checkNetworkComponent(
   runner: TestRunner,
   name: string,
@@ -211,7 +220,7 @@ async function greet(fixture: NetworkComponentFixture, owner: Owner): Promise<De
   return device;
 }
 
-/** Accepts all clients and records what it is told. */
+/** The test's stand-in for the owner of a component. It accepts all clients, and records their messages and ends. */
 class Owner {
   readonly clients: DeviceClient[] = [];
   readonly messages: TransportMessage[] = [];

@@ -4,12 +4,15 @@ import { ClusterError } from '../../base/errors.js';
 import type { PlacedRole, Placement, PlacementRole, RoleInfo } from '../../state/placement/api.js';
 import { describeCases, type TestRunner, type Waiter } from './suite.js';
 
-/** `T`, in which the members `K` may be missing. */
+/** `T` with the members `K` made optional. */
 type WithOptional<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>;
 
 type CheckedRole = WithOptional<PlacedRole, 'isStrict' | 'missingNodes'>;
 
-/** A placement that a program supplies. It may lack the members that the suite does not use and that earlier releases did not have. */
+/**
+ * A placement that an application supplies. Members that the suite does not use, and that earlier releases did not
+ * have, are optional.
+ */
 interface CheckedPlacement extends Omit<Placement, 'join' | 'info'> {
   join(role: PlacementRole): CheckedRole;
   info(): readonly WithOptional<RoleInfo, 'kept' | 'waiting'>[];
@@ -20,12 +23,12 @@ export interface PlacementFixture extends Waiter {
   readonly placements: readonly CheckedPlacement[];
 }
 
-/** A role on all nodes. A call appends its text to the record of the key `k`. */
+/** A role that all nodes have joined. `call` appends its string to the record of the key `k`. */
 interface Joined {
   readonly fixture: PlacementFixture;
   readonly roles: readonly CheckedRole[];
   readonly owner: CheckedRole;
-  /** For each node the slots that were loaded and not released. */
+  /** For each node, the slots that are loaded and not released. */
   readonly loaded: readonly ReadonlySet<number>[];
   readonly call: (text: string, node?: number) => Promise<string>;
 }

@@ -7,7 +7,7 @@ import { repeat } from '../../state/registry/client/waiting.js';
 import type { RegistryBackend, RegistryProvider } from '../../state/registry/api/registry-backend.js';
 import { testClientOptions } from '../registry-test-client.js';
 
-/** One thing that happens to a server, such as a stop, a kill or a cut. */
+/** A fault that is injected into a server, such as a stop, a kill or a partition. */
 export interface RegistryFault {
   begin(): Promise<unknown> | void;
   /** Brings the server back. */
@@ -17,11 +17,14 @@ export interface RegistryFault {
 /** An empty registry for one test. */
 export interface RegistryFixture {
   readonly provider: RegistryProvider;
-  /** A short session time that the store grants, such as 2000. */
+  /** A short session timeout that the store accepts, such as 2000. */
   readonly sessionMs: number;
-  /** They happen under load, one after the other, each for `sessionMs`. */
+  /** The faults to inject under load, one after the other, each for `sessionMs`. */
   readonly faults: readonly RegistryFault[];
-  /** Simulated time. @defaultValue real time */
+  /**
+   * The simulator, if the test runs in simulated time.
+   * @defaultValue real time
+   */
   readonly simulator?: Clock & { settle<T>(promise: Promise<T>, maxMs: number): Promise<T> };
   close(): Promise<void> | void;
 }
@@ -32,7 +35,7 @@ const patienceMs = 60_000;
 export class RegistryTest {
   readonly fixture: RegistryFixture;
   readonly clock: Clock;
-  /** The calls for the sessions of these clients fail, as if their processes were partitioned. */
+  /** Names of the clients whose session calls fail, as if their processes were partitioned. */
   readonly silent: Set<string> = new Set();
   readonly #clients: RegistryClient[] = [];
   readonly #closed = new AbortController();
@@ -42,7 +45,7 @@ export class RegistryTest {
     this.clock = clock;
   }
 
-  /** By default the session is long, so that a busy machine does not lose it. */
+  /** Connects a client. The default session timeout is long, so that the session does not expire on a busy machine. */
   async connect(name: string, sessionMs = 30_000): Promise<RegistryClient> {
     const options = testClientOptions(name, this.clock, sessionMs);
     const client = new RegistryClient(this.#silenceable(name, await this.fixture.provider.connect(options)), options);
@@ -59,12 +62,12 @@ export class RegistryTest {
     }
   }
 
-  /** Repeats a call during an outage. */
+  /** Retries a call until an outage is over. */
   repeat<T>(call: () => Promise<T>): Promise<T> {
     return repeat(this.clock, this.#closed.signal, call);
   }
 
-  /** A list that grows with the items. */
+  /** Subscribes to `items`, and returns a live array to which they are appended. */
   collect<T>(items: Observable<T>): readonly T[] {
     const seen: T[] = [];
     items.subscribe((item) => void seen.push(item));
