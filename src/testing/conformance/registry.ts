@@ -11,7 +11,10 @@ import { describeCases, type TestRunner } from './suite.js';
 
 type Cases = Readonly<Record<string, (test: RegistryTest, a: Registry) => Promise<void>>>;
 
-/** Tests a `RegistryProvider`, with the locks, elections and directory on top of it. `create` makes an empty registry for each test. */
+/**
+ * Tests a `RegistryProvider`, together with the locks, elections and directory that are built on it. `create` returns
+ * an empty registry for each test.
+ */
 export function checkRegistry(
   runner: TestRunner,
   name: string,
@@ -32,7 +35,10 @@ export function checkRegistry(
 
 const testMsMax = 600_000;
 
-/** The timers of a client do not keep the process alive. This deadline does. */
+/**
+ * Waits for a test with a deadline. The deadline's timer keeps the process alive, which the timers of a registry client
+ * do not.
+ */
 function inRealTime(running: Promise<void>): Promise<void> {
   const clock = holdProcess(new NodeClock());
   return new Promise((resolve, reject) => {

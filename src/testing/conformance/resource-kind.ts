@@ -5,18 +5,21 @@ import { readSources, refuseFaults } from '../../state/resources/read-sources.js
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { describeCases, type TestRunner } from './suite.js';
 
-/** A kind, with the YAML of three documents that have the same name. */
+/**
+ * A resource kind, with the YAML of three documents that have the same name: two valid ones, and an invalid one
+ * (`wrong`).
+ */
 export interface ResourceKindFixture {
   readonly kind: ResourceKind;
   readonly first: string;
   readonly second: string;
   readonly wrong: string;
-  /** Finds out by its effects which document runs. */
+  /** Determines which document is running, by observing its effects. */
   running(): Promise<'first' | 'second' | undefined>;
   close(): Promise<void>;
 }
 
-/** Tests that a kind must pass if its resources end with their documents. */
+/** Tests that a resource kind must pass if removing a document stops its resource. */
 export function checkResourceKind(runner: TestRunner, name: string, make: () => Promise<ResourceKindFixture>): void {
   describeCases(runner, `${name} as a kind of resources`, cases, async (check) => {
     const fixture = await make();

@@ -7,7 +7,7 @@ import { payloadBytesMax } from '../../base/limits.js';
 import { collect, rejected, type RpcFixture } from './rpc-fixture.js';
 import { describeCases, type TestRunner, useFixture } from './suite.js';
 
-/** Tests of the limits of calls, over every implementation of `Links`. */
+/** Tests of the size limits of calls, for any implementation of `Links`. */
 export function checkRpcBounds(runner: TestRunner, name: string, make: () => Promise<RpcFixture>): void {
   describeCases(runner, `the bounds of calls over ${name}`, cases, async (check) =>
     useFixture(await make(), async (fixture) => {
@@ -84,7 +84,7 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
 
 interface Served {
   readonly client: ServiceClient<typeof bounds.methods>;
-  /** Handlers that were called. */
+  /** Names of the handlers that were called, in order. */
   readonly runs: string[];
 }
 

@@ -9,21 +9,20 @@ export interface RpcFixture extends Waiter {
   readonly two: RpcManager;
   readonly oneName: string;
   readonly twoName: string;
-  /** Ends the link between the two. It comes back by itself. */
+  /** Drops the link between the two nodes. It must reconnect by itself. */
   drop(): void;
-  /** Open streams on both sides. */
+  /** Returns the number of open streams on both sides. */
   streamCount(): number;
   stop(): Promise<void>;
 }
 
-/** Collects all items. */
 export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = [];
   for await (const item of items) all.push(item);
   return all;
 }
 
-/** The error of a call that fails. */
+/** Returns the `ClusterError` with which a promise rejects. Fails the test if it resolves. */
 export async function rejected(promise: Promise<unknown>): Promise<ClusterError> {
   try {
     await promise;

@@ -74,13 +74,14 @@ interface Where {
   readonly hasDeadline: boolean;
 }
 
-/** The handlers of `sample` on the second node, and what they recorded. */
+/** Serves `sample` on the second node, records what its handlers do, and provides a client on the first node. */
 export class Served {
   readonly notes: string[] = [];
   readonly aborted: string[] = [];
   readonly runs: string[] = [];
   readonly source: Subject<number> = new Subject();
   produced = 0;
+  /** Total credit that the source of `credited` has been granted. */
   asked = 0;
   readonly client: ServiceClient<SampleMethods>;
   readonly #waiting: (() => void)[] = [];
@@ -90,12 +91,12 @@ export class Served {
     this.client = one.client(sample);
   }
 
-  /** Ends all handlers that wait. */
+  /** Resolves all pending `hang` calls. */
   release(): void {
     for (const go of this.#waiting.splice(0)) go();
   }
 
-  /** The handlers, which another node may serve too. */
+  /** Returns the handlers, which another node may also register. */
   handlers(): ServiceHandlers<SampleMethods> {
     return {
       echo: (input) => input,
@@ -118,7 +119,7 @@ export class Served {
       where: (_input, context) => {
         const { caller, headers, depth } = context;
         const leftMs = context.remainingMs();
-        // Rounding may make the sum of fractions slightly larger than the requested time.
+        // Floating-point rounding can make the remaining time slightly longer than the timeout.
         return { caller, headers: { ...headers }, depth, hasDeadline: leftMs > 0 && leftMs < 10_001 };
       },
       observed: (input) => of(input * 2),

@@ -6,7 +6,7 @@ import { collect, expectCode, rejected, type RpcFixture } from './rpc-fixture.js
 import { sample, Served } from './rpc-served.js';
 import { describeCases, type TestRunner } from './suite.js';
 
-/** Tests that calls must pass over every implementation of `Links`. */
+/** Tests that calls work over an implementation of `Links`. */
 export function checkRpc(runner: TestRunner, name: string, make: () => Promise<RpcFixture>): void {
   describeCases(runner, `calls over ${name}`, cases, async (check) => {
     const fixture = await make();
@@ -25,7 +25,7 @@ export function checkRpc(runner: TestRunner, name: string, make: () => Promise<R
 
 type Case = (at: Place, served: Served) => Promise<void>;
 
-/** The fixture in a form that tests can destructure. */
+/** The fixture with bound methods, so that tests can destructure it. */
 interface Place extends Pick<RpcFixture, 'one' | 'two' | 'oneName' | 'twoName'> {
   readonly until: (condition: () => boolean) => Promise<void>;
   readonly settle: <T>(promise: Promise<T>) => Promise<T>;
@@ -84,7 +84,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.match(plain.message, /the handler broke/);
     const causes = [];
     for (let cause = plain.cause; cause instanceof Error; cause = cause.cause) causes.push(cause.name, cause.stack);
-    // A node sends stacks only if an option allows it.
+    // The stacks have no frames, because a node only sends those if an option allows it.
     const bare = ['TypeError', 'TypeError: the handler broke', 'RangeError', 'RangeError: too far'];
     assert.deepEqual(causes, bare);
   },

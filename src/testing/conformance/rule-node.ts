@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import type { RuleMessage, RuleNode } from '../../features/rules/api.js';
 import { describeCases, type TestRunner } from './suite.js';
 
-/** A new rule node, and what it does with messages. */
+/** A new rule node, with sample messages and their expected outputs. */
 export interface RuleNodeFixture {
   readonly node: RuleNode;
   /** Messages, each with the values that the node passes on, in order. */
   readonly handled: readonly (readonly [message: RuleMessage, values: readonly unknown[]])[];
   /** A message that the node cannot handle. `undefined` if it handles all. */
   readonly impossible: RuleMessage | undefined;
-  /** Lets the node's promises settle. */
+  /** Advances time until a promise of the node settles. */
   settle<T>(promise: Promise<T>): Promise<T>;
 }
 

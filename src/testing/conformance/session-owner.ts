@@ -66,7 +66,7 @@ async function connect(fixture: SessionOwnerFixture, clientId: string): Promise<
   return asked;
 }
 
-/** A client that asks to connect, and records what happens to it. */
+/** A client that requests a session, and records what happens to it. */
 class AskedClient {
   readonly request: SessionRequest;
   readonly #cancel = new CancelSource();

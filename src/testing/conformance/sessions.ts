@@ -81,7 +81,7 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
     assert.equal(sessions.open(device(100), hub), undefined);
     assert.equal(sessions.size, 100);
     assert.deepEqual(told, []);
-    // The sessions that it already has stay its own.
+    // At the limit, a client can still open a session that it already has.
     assert.notEqual(sessions.open(device(99), hub), undefined);
   },
 
@@ -95,7 +95,7 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
     for (const [number, client] of clients.entries()) open(sessions, device(number), client);
     assert.equal(sessions.size, 2000);
     for (const [number, client] of clients.entries()) open(sessions, device((number + 1) % 2000), client);
-    // Each device was taken over by the next client, so each client has exactly that one.
+    // Each device was taken over by another client, so each client now has exactly one session.
     for (const client of clients) for (const session of sessions.of(client)) sessions.close(session);
     assert.equal(sessions.size, 0);
     assert.equal(opened, 0);
@@ -128,7 +128,7 @@ function device(number: number): DeviceRef {
   return { product: 'boiler', id: `d${number}` };
 }
 
-/** A client that a table may keep but not call. */
+/** A stub client, which the table may store but is not expected to call. */
 function silentClient(): DeviceClient {
   return {
     clientId: 'c',

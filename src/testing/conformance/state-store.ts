@@ -3,7 +3,7 @@ import { bytesToText, textToBytes } from '../../base/text.js';
 import type { StateStore, StateTable } from '../../io/storage/state-store.js';
 import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
-/** An empty store, made anew for each test. */
+/** An empty store, created for each test. */
 export interface StateStoreFixture extends Waiter {
   readonly store: StateStore;
   /** Closes the store cleanly and opens it again. */
@@ -11,7 +11,7 @@ export interface StateStoreFixture extends Waiter {
   stop(): Promise<void>;
 }
 
-/** What every implementation of `StateStore` must do while the disk is sound. */
+/** Tests that every implementation of `StateStore` must pass on a healthy disk. */
 export function checkStateStore(runner: TestRunner, name: string, make: () => Promise<StateStoreFixture>): void {
   describeCases(runner, `${name} as a state store`, cases, async (check) =>
     useFixture(await make(), (fixture) => fixture.settle(check(fixture.store, fixture))),

@@ -1,10 +1,12 @@
-/** What a suite needs from a test runner. The functions of mocha, vitest, jest and node:test fit. */
+/** The part of a test runner that the suites use. The functions of mocha, vitest, jest and node:test are compatible. */
 export interface TestRunner {
   describe(name: string, body: () => void): void;
   it(name: string, body: () => Promise<void>): void;
 }
 
-/** Declares a suite with one test for each of the cases, which are named by their titles. `run` gives a case what it needs. */
+/**
+ * Declares a suite with one test per entry of `cases`, whose keys are the titles. `run` sets up a case and calls it.
+ */
 export function describeCases<Case>(
   runner: TestRunner,
   name: string,
@@ -16,7 +18,7 @@ export function describeCases<Case>(
   });
 }
 
-/** Uses a fixture and stops it, also if the test fails. */
+/** Runs `use`, and then stops the fixture, even if the test fails. */
 export async function useFixture<Fixture extends { stop(): Promise<void> }>(
   fixture: Fixture,
   use: (fixture: Fixture) => Promise<void>,
@@ -28,11 +30,11 @@ export async function useFixture<Fixture extends { stop(): Promise<void> }>(
   }
 }
 
-/** How a suite waits: in real time by checking again, in a simulation by letting simulated time pass. */
+/** How a suite waits: by polling in real time, or by advancing simulated time. */
 export interface Waiter {
-  /** Resolves when the condition is true. Rejects after a time that no correct implementation needs. */
+  /** Resolves when the condition is true. Rejects after a timeout that no correct implementation reaches. */
   until(condition: () => boolean): Promise<void>;
-  /** Settles like the promise, and lets time pass for it. */
+  /** Advances time until the promise settles, and settles in the same way. */
   settle<T>(promise: Promise<T>): Promise<T>;
   /** Lets a short time pass, long enough for an unwanted event to happen. */
   rest(): Promise<void>;
