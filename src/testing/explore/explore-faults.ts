@@ -25,19 +25,22 @@ export interface ExploreOptions {
   readonly faults?: readonly FaultKind[];
   /** The simulated time between the last step or fault and the check `atEnd`. Quiet time is skipped, so it can be days. @defaultValue `1m` */
   readonly settle?: Duration;
-  /** The text that a failure has printed. Only that run is made. */
+  /** The replay string that a failure has printed. Only that run is executed. */
   readonly replay?: string;
-  /** Ends the search, which then rejects with its reason. Vitest and `node:test` give each test one that is aborted at its timeout. */
+  /**
+   * Aborts the search, which then rejects with the signal's reason. Vitest and `node:test` give each test a signal that
+   * is aborted at its timeout.
+   */
   readonly signal?: AbortSignal;
 }
 
-/** What a search without a failure has tried. */
+/** The statistics of a search that found no failure. */
 export interface Explored {
   /** The number of runs. */
   readonly runs: number;
-  /** The faults in the plans of all runs. */
+  /** The number of faults in the plans of all runs. */
   readonly faults: number;
-  /** The steps of all runs that have ended without an error. */
+  /** The number of steps in all runs that ended without an error. */
   readonly stepsDone: number;
   /** A hash over the times of all events. The same program and options give the same one. */
   readonly fingerprint: number;
@@ -53,14 +56,16 @@ const exploreFields = fields({
   signal: code<AbortSignal>('an AbortSignal', (value) => typeof readField(value, 'throwIfAborted') === 'function'),
 });
 
+/** Number of `exploreFaults` calls in progress. */
 let searches = 0;
 
 /**
- * Runs a program on a simulated cluster, with many seeds and with faults, and rejects at the first run in which a check fails. The error tells the
- * story of that run, shrunk to the steps and faults that it needs, and has the option `replay` that repeats it.
+ * Runs a program on a simulated cluster with many seeds and injected faults, and rejects at the first run in which a
+ * check fails. The error has a timeline of that run, shrunk to the steps and faults that cause the failure, and the
+ * `replay` option that reproduces it.
  *
- * `createTest` is called for each run, and must create all state of the test anew. In a run, timers, `Date`, `performance.now`, `Math.random` and
- * `randomUUID` follow the simulation, and real I/O is a failure.
+ * `createTest` is called for each run, and must create all state of the test from scratch. During a run, timers,
+ * `Date`, `performance.now`, `Math.random` and `randomUUID` follow the simulation, and real I/O is a failure.
  */
 export async function exploreFaults(
   createTest: (world: SimWorld) => ProgramTest,
@@ -98,7 +103,7 @@ export async function exploreFaults(
     assertSomeStepDone(first);
     for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
       const random = new SeededRandom(seed).fork('plan');
-      // Each seed has only some kinds, because one kind of fault can hide what another would show.
+      // Each seed uses only some kinds, because one kind of fault can mask a bug that another would expose.
       const drawn = faults.length === 0 ? [] : Array.from({ length: 3 }, () => pickRandom(random, faults));
       await run({ seed, steps: drawSteps(random, steps), faults: [] }, drawn);
     }
@@ -109,7 +114,10 @@ export async function exploreFaults(
   }
 }
 
-/** Steps may fail during faults, so a program that does nothing would pass most checks. */
+/**
+ * Throws if every step of the run without faults has failed. Steps may fail during faults, so a program that never
+ * works would otherwise pass most checks.
+ */
 function assertSomeStepDone({ stepsDone, stepErrors }: RunResult): void {
   const [cause] = stepErrors;
   if (stepsDone === 0 && stepErrors.length > 0) {
@@ -117,6 +125,7 @@ function assertSomeStepDone({ stepsDone, stepErrors }: RunResult): void {
   }
 }
 
+/** Shrinks the plan of a failed run, runs it again with its story recorded, and returns the error to report. */
 async function explain(found: RunResult, failure: Failure, settings: RunSettings, isReplay: boolean): Promise<unknown> {
   if (failure.isFinal === true) return failure.error;
   const runAgain = (plan: Plan, isTold = false): Promise<RunResult> =>

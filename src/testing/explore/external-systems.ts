@@ -8,11 +8,11 @@ import { errorToLine, type StoryLine, valueToText } from './story.js';
 type Callback = (...args: unknown[]) => unknown;
 type Caller = Pick<ProgramTimer, 'owner' | 'place'>;
 
-/** What the external systems need of their run. */
+/** Callbacks from the external systems to their `ProgramRun`. */
 export interface ExternalsUser {
   findCaller(): Caller;
   runAs(owner: SimProcess, work: () => unknown): unknown;
-  /** Whether a fault of this kind has waited for this call. */
+  /** Consumes a fault of this kind that is armed for the node's next call. Returns false if there is none. */
   takesFault(node: string, kind: 'lose' | 'refuse'): boolean;
   tell(describe: () => Omit<StoryLine, 'atMs'>): void;
   onActivity(owner: SimProcess): void;
@@ -25,12 +25,13 @@ interface ExternalCall extends Caller {
   readonly run: () => unknown;
 }
 
-/** The fakes of a test, such as its database, behind a network that takes time and can fail. */
+/** Puts the fakes of a test, such as its database, behind a simulated network with latency and faults. */
 export class ExternalSystems {
   readonly #time: ProgramTime;
   readonly #user: ExternalsUser;
+  /** The errors with which calls have rejected. */
   readonly #errors = new Set<unknown>();
-  /** The callbacks of the program that a system waits for. */
+  /** The asynchronous callbacks of the program that a system is waiting for. */
   readonly #awaited = new Set<{ readonly owner: SimProcess; readonly abort: () => void }>();
 
   constructor(time: ProgramTime, user: ExternalsUser) {
@@ -38,7 +39,7 @@ export class ExternalSystems {
     this.#user = user;
   }
 
-  /** See `SimWorld.external`. */
+  /** Implements `SimWorld.external`. */
   wrap<System extends object>(system: string, fake: System): External<System> {
     const get = (_target: object, key: string | symbol): unknown => {
       const value: unknown = Reflect.get(fake, key);
@@ -65,23 +66,29 @@ export class ExternalSystems {
         });
       };
     };
-    // The methods of a frozen object could not be replaced in a proxy of the object itself.
+    // The target is an empty object, because a proxy cannot replace the methods of a frozen target.
     return new Proxy({}, { get }) as External<System>;
   }
 
-  /** Whether a call has rejected with this error. */
+  /** Checks whether a call has rejected with this error. */
   hasThrown(error: unknown): boolean {
     return this.#errors.has(error);
   }
 
-  /** A system that waits for a callback of this process gets an error, so that it can roll a transaction back. */
+  /**
+   * Called when a process ends. Rejects its pending callbacks, so that a system that waits for one can roll back its
+   * transaction.
+   */
   onEnd(process: SimProcess): void {
     for (const awaited of this.#awaited) {
       if (awaited.owner === process && this.#awaited.delete(awaited)) awaited.abort();
     }
   }
 
-  /** A callback is code of the process that gave it. One that outlives its call is a listener, whose end is no error of the system. */
+  /**
+   * Binds a callback to the process that passed it. If that process dies during the call, the system gets a connection
+   * error. A callback that outlives its call is a listener, and is silently skipped instead.
+   */
   #bind(callback: Callback, owner: SimProcess, isCallOpen: () => boolean): Callback {
     const createError = (): Error => createSocketError(`the connection of ${owner.name} was reset`, 'ECONNRESET');
     return (...args) => {
@@ -96,18 +103,21 @@ export class ExternalSystems {
     };
   }
 
-  /** A call that has left its node has its effect, whatever then happens to the node. Only the answer needs the process. */
+  /**
+   * Sends a call with latency in both directions. Once sent, the call takes effect even if its node dies. Only the
+   * response needs a live process.
+   */
   #send(call: ExternalCall): Promise<unknown> {
     const { owner, place, system } = call;
     const { clock, random } = this.#time.world;
-    // The same for all calls of a node, so that a fault still hits its moment when a plan is shrunk.
+    // The delay is constant per node and system, so that a fault still hits the same moment when a plan is shrunk.
     const delayMs = 1 + random.fork(`${owner.name} to ${system}`).below(10);
     const wait = (durationMs: number, fire: () => void): (() => void) =>
       this.#time.setTimer({ owner, place, isPending: () => true, fire }, durationMs);
     return new Promise((resolve) => {
       if (!owner.isAlive) return;
       this.#user.onActivity(owner);
-      // This timer only tells a story where the process waits.
+      // This timer only exists so that the story can show where the process is waiting.
       const endWait = wait(2 * delayMs, () => undefined);
       clock.setTimer(after(clock.now(), delayMs), () => {
         const outcome = this.#perform(call);
@@ -148,18 +158,23 @@ export class ExternalSystems {
   }
 }
 
-/** A real system shares no memory with the program. What is not data, such as an object of a class, cannot be copied. */
+/**
+ * Clones plain data, because a real system shares no memory with the program. Other values, such as class instances,
+ * are passed by reference.
+ */
 function copyIfData(value: unknown): unknown {
   const copy = cloneData(value);
   return copy === notData ? value : copy;
 }
 
-/** A class names a table in some libraries, so it must stay the same object. */
+/** Classes do not count, because some libraries identify a table by a class, which must therefore keep its identity. */
 function isCallback(value: unknown): value is Callback {
   return typeof value === 'function' && !/^class\b/.test(String(value));
 }
 
-/** Not a `ClusterError`, because a node would take its code for a statement about its own call. */
+/**
+ * Creates a plain error instead of a `ClusterError`, whose code a node would interpret as the outcome of its own call.
+ */
 function createSocketError(text: string, code: string): Error {
   return Object.assign(new Error(text), { code });
 }

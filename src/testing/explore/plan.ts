@@ -1,24 +1,24 @@
 import { pickRandom, type Random } from '../../base/random.js';
 
 /**
- * What can happen to a node.
- * - `kill`: its process ends at once, and starts again later.
+ * The faults that can be injected into a node.
+ * - `kill`: its process ends immediately, and starts again later.
  * - `restart`: the same after `stop()`, as in a deploy.
- * - `power`: its machine, or every machine, loses its power and all that was not synced to the disk.
- * - `pause`: its process stands still.
- * - `cut`: it cannot reach the other nodes, but still the external systems.
- * - `lose`: its next answer to a call, or the next answer that it would get from an external system, is lost after the work is done.
- * - `refuse`: its next call of an external system fails without an effect.
+ * - `power`: its machine, or every machine, loses power and all data that was not synced to the disk.
+ * - `pause`: its process is suspended.
+ * - `cut`: it cannot reach the other nodes, but can still reach the external systems.
+ * - `lose`: its next response to a call, or the next response to it from an external system, is lost after the work is
+ *   done.
+ * - `refuse`: its next call to an external system fails without an effect.
  */
 export type FaultKind = 'kill' | 'restart' | 'power' | 'pause' | 'cut' | 'lose' | 'refuse';
 
-/** All kinds of faults. */
 export const faultKinds: readonly FaultKind[] = ['kill', 'restart', 'power', 'pause', 'cut', 'lose', 'refuse'];
 
-/** In place of the name of a node, for a power cut. */
+/** The node name of a power failure that affects all nodes. */
 export const allNodes = '*';
 
-/** Times count from the end of the setups, in whole milliseconds. */
+/** A planned fault. Times are whole milliseconds, and `atMs` counts from the end of the setups. */
 export interface Fault {
   readonly kind: FaultKind;
   readonly node: string;
@@ -32,28 +32,31 @@ export interface Step {
   readonly atMs: number;
 }
 
-/** All that decides a run. */
+/** Everything that determines a run. */
 export interface Plan {
   readonly seed: number;
   readonly steps: readonly Step[];
   readonly faults: readonly Fault[];
 }
 
-/** Steps that race, that overlap, or that are far apart. */
+/** Draws the times of `count` steps. Depending on a random spacing, they race, overlap or are far apart. */
 export function drawSteps(random: Random, count: number): Step[] {
   const gapMsMax = pickRandom(random, [20, 400, 5000]);
   let atMs = 0;
   return Array.from({ length: count }, (_, index) => ({ number: index + 1, atMs: (atMs += random.below(gapMsMax)) }));
 }
 
-/** Half of the faults are too short for the other nodes to notice. The others last longer than a session of the registry, and than most deadlines. */
+/**
+ * Draws the duration of a fault. Half of the faults are too short for the other nodes to notice. The others outlast a
+ * registry session and most deadlines.
+ */
 export function drawFault(random: Random, kind: FaultKind, node: string, atMs: number): Fault {
   const isLong = kind === 'lose' || random.below(2) === 0;
   const forMs = kind === 'refuse' ? 0 : isLong ? 12_000 + 1000 * random.below(24) : 100 + 100 * random.below(30);
   return { kind, node: kind === 'power' && random.below(2) === 0 ? allNodes : node, atMs, forMs };
 }
 
-/** Such as `seed 4, step 3 at 412, kill a at 422 for 3000`. */
+/** Formats a plan as a replay string, such as `seed 4, step 3 at 412, kill a at 422 for 3000`. */
 export function planToText({ seed, steps, faults }: Plan): string {
   return [
     `seed ${seed}`,
@@ -62,7 +65,7 @@ export function planToText({ seed, steps, faults }: Plan): string {
   ].join(', ');
 }
 
-/** The reverse of `planToText`. Throws an error that names the wrong part. */
+/** Parses the result of `planToText`. Throws an error that names the invalid part. */
 export function textToPlan(text: string): Plan {
   const [first = '', ...parts] = text.split(',').map((part) => part.trim());
   if (!/^seed \d+$/.test(first)) {
@@ -79,13 +82,17 @@ export function textToPlan(text: string): Plan {
   return { seed: Number(first.slice('seed '.length)), steps, faults };
 }
 
-/** Removes faults and steps for as long as the plan still fails. No single one can be removed from the result. */
+/**
+ * Removes faults and steps for as long as the plan still fails. The result is minimal: no single fault or step can be
+ * removed from it.
+ */
 export async function shrinkPlan(
   first: Plan,
   names: readonly string[],
   stillFails: (plan: Plan) => Promise<boolean>,
 ): Promise<Plan> {
-  // Nodes get work in turns. Without an earlier step, a later one goes to another node, and its faults must follow.
+  // Work is distributed round-robin. Removing an earlier step moves a later one to another node, so also try the plan
+  // with its faults rotated among the nodes.
   const findFailing = async (plan: Plan, turns: number): Promise<Plan | undefined> => {
     for (let turn = 0; turn < turns; turn += 1) {
       const move = (node: string): string =>
@@ -103,7 +110,7 @@ export async function shrinkPlan(
     before = plan;
     for (const part of ['faults', 'steps'] as const) {
       for (let size = plan[part].length; size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-        // From the end, because the run up to a removed part stays the same.
+        // Start from the end, because the run is unchanged up to the removed part.
         for (let end = plan[part].length; end > 0; end -= size) {
           const start = Math.max(0, end - size);
           const smaller = { ...plan, [part]: plan[part].toSpliced(start, end - start) };

@@ -7,30 +7,30 @@ import { allNodes, type Fault } from './plan.js';
 import type { ProgramTime, SimProcess } from './program-time.js';
 import { errorToLine } from './story.js';
 
-/** What the nodes need of their run. */
+/** Callbacks from the nodes to their `ProgramRun`. */
 export interface NodesUser {
   optionsOf(name: string): NodeOptions;
   setUp(node: ClusterNode): unknown;
-  /** Whether a program has to expect this error during a fault. */
+  /** Checks whether a program has to expect this error during a fault. */
   isExpected(error: unknown): boolean;
   onEnd(process: SimProcess): void;
   tell(name: string, text: string, isFault?: boolean): void;
   fail(name: string, what: string, error: unknown): void;
 }
 
-/** As a process manager would, after a start that has failed. */
+/** Delay before a node whose start or setup has failed is restarted, as by a process manager. */
 const restartMs = 1000;
 
-/** The processes of the nodes, and the faults that hit them. */
+/** Starts the simulated processes of a program's nodes, injects faults into them, and restarts them afterwards. */
 export class ProgramNodes {
   readonly #cluster: SimCluster;
   readonly #time: ProgramTime;
   readonly #user: NodesUser;
   readonly #processes = new Map<string, SimProcess>();
   readonly #stopping = new Set<SimProcess>();
-  /** A name is here once for each cut that lasts. */
+  /** The nodes that are partitioned. A name appears once for each active cut. */
   readonly #cut: string[] = [];
-  /** The faults that wait for the next call or answer of their node. */
+  /** The `lose` and `refuse` faults that wait for the next call or response of their node. */
   readonly #armed: Fault[] = [];
   readonly #names: readonly string[];
   #busyUntilMs = 0;
@@ -43,7 +43,7 @@ export class ProgramNodes {
     this.#user = user;
   }
 
-  /** The end of the last fault that has begun. One that waits for a call begins with that call. */
+  /** End time of the last fault that has begun. An armed fault begins when a call triggers it. */
   get busyUntilMs(): number {
     return this.#busyUntilMs;
   }
@@ -67,7 +67,10 @@ export class ProgramNodes {
     return this.runOn(name, () => this.#cluster.start(name, this.#user.optionsOf(name)));
   }
 
-  /** Runs the setup of a node, after its start if that is given. A process whose setup fails through a fault ends, and starts again. */
+  /**
+   * Runs the setup of a node, after `start` if that is given. If the setup fails, the process ends and is restarted. An
+   * error that no fault explains also fails the run.
+   */
   async setUp(name: string, start?: () => Promise<unknown>): Promise<void> {
     const process = this.#processOf(name);
     try {
@@ -79,14 +82,14 @@ export class ProgramNodes {
       if (!this.#user.isExpected(error)) this.#user.fail(name, 'a setup fails', error);
       if (!process.isAlive || this.#stopping.has(process)) return;
       this.#user.tell(name, `ends, because its setup has failed: ${errorToLine(error)}`);
-      // A setup that fails for ever must not keep the run from its end.
+      // This restart does not extend the run, because a setup that always fails would otherwise keep it from ending.
       const busyUntilMs = this.#busyUntilMs;
       this.#end(name, restartMs);
       this.#busyUntilMs = busyUntilMs;
     }
   }
 
-  /** A node that is down suffers nothing more. */
+  /** Injects a fault. Nodes that are down are skipped. */
   strike(fault: Fault): void {
     const { kind, node, forMs } = fault;
     for (const name of this.#names.filter((one) => node === allNodes || one === node)) {
@@ -108,7 +111,7 @@ export class ProgramNodes {
     }
   }
 
-  /** The fault of this kind that has waited for the next call or answer of a node. */
+  /** Removes and returns the fault of this kind that is armed for the node's next call or response. */
   takeArmed(name: string, kind: 'lose' | 'refuse'): Fault | undefined {
     const index = this.#armed.findIndex((fault) => fault.node === name && fault.kind === kind);
     if (index < 0) return undefined;
@@ -116,7 +119,7 @@ export class ProgramNodes {
     return this.#armed.splice(index, 1)[0];
   }
 
-  /** Forgets the faults that still wait. */
+  /** Discards the armed faults. */
   disarm(): void {
     this.#armed.length = 0;
   }
@@ -133,7 +136,10 @@ export class ProgramNodes {
     });
   }
 
-  /** A promise that the program has kept from this run must not set a timer in a later one. */
+  /**
+   * Marks all processes as dead, so that a promise that the program retains from this run cannot set a timer in a later
+   * one.
+   */
   endAll(): void {
     for (const process of [this.#time.world, ...this.#processes.values()]) process.isAlive = false;
   }
@@ -176,7 +182,10 @@ export class ProgramNodes {
     return must(this.#processes.get(name), 'the process of a node');
   }
 
-  /** The network in memory answers a dial even after a kill. The calls that wait for that link would fail, and wake their handlers. */
+  /**
+   * Makes the dials of a killed process never settle. The in-memory network completes them anyway, so calls that wait
+   * for the link would fail and resume handlers of the dead process.
+   */
   #endDialsAtKill(name: string, connections: Connections): Connections {
     return {
       listen: (...args) => connections.listen(...args),

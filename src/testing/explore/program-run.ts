@@ -17,27 +17,26 @@ import { checkProgramTest, clientName, type ProgramTest, type SimWorld } from '.
 import { calmMs, ProgramTime, type SimProcess } from './program-time.js';
 import { errorToLine, findPlace, type StoryLine, valueToText } from './story.js';
 
-/** How a plan is run. */
 export interface RunSettings {
   readonly createTest: (world: SimWorld) => ProgramTest;
   readonly settleMs: number;
   readonly signal: AbortSignal | undefined;
-  /** The run draws faults of these kinds, and adds them to its plan. */
+  /** The kinds of faults that the run draws at random and adds to its plan. */
   readonly drawn?: readonly FaultKind[];
-  /** Records the story, which takes a stack trace for each timer and call. */
+  /** Records the story. This is costly, because it takes a stack trace for each timer and call. */
   readonly isTold?: boolean;
 }
 
 /** Why a run has failed. */
 export interface Failure {
-  /** Equal for two runs that fail in the same way. */
+  /** The kind of failure. It is equal for two runs that fail in the same way. */
   readonly what: string;
   readonly error: unknown;
-  /** No other plan would end differently. */
+  /** True if the failure does not depend on the plan, so that shrinking is skipped. */
   readonly isFinal?: boolean;
 }
 
-/** How a run has ended. Its plan has the faults that it has drawn. */
+/** The result of a run. Its plan includes the faults that were drawn during the run. */
 export interface RunResult {
   readonly plan: Plan;
   /** The nodes of the program. */
@@ -50,18 +49,34 @@ export interface RunResult {
 }
 
 const checkMs = 100;
-/** The check `atEnd` has as long as `settle`, up to this. */
+/** Upper bound for the timeout of the `atEnd` check, which is otherwise `settle`. */
 const checkEndMsMax = 600_000;
-/** A setup may never end, such as one that waits to become the leader. */
+/** How long the run waits for each setup. A setup may never end, for example if it waits to become the leader. */
 const setupMsMax = 5000;
 /** Faults are drawn until this long after the last step has begun. */
 const faultsAfterMs = 10_000;
-/** Of the faults that follow what the program does. Up to two more come at times that are drawn before. */
+/**
+ * Maximum number of faults that are aimed at moments of program activity. Up to two more are planned in advance, at
+ * random times.
+ */
 const aimedFaultsMax = 3;
-/** Nodes have their periodic work at whole milliseconds. At such a time, a fault that was drawn late would have another place in the order than at a replay. */
+/**
+ * Offset of all faults from whole milliseconds, at which nodes do their periodic work. In a tie, a fault that was drawn
+ * during the run would be ordered differently than in its replay.
+ */
 const faultOffsetMs = 0.437;
 
-/** One run of a program, with one plan. */
+/**
+ * One run of an application on a simulated cluster, with one plan. `exploreFaults` creates one for each seed, and for
+ * each attempt to shrink a plan.
+ *
+ * A run starts the nodes and their setups, executes the steps and faults of the plan, waits `settleMs` after the last
+ * of them, and then checks `atEnd`. After the setups, `always` is checked on each activity of the program and every
+ * `checkMs`. The first failure ends the run.
+ *
+ * A run can also draw faults, some in advance and some just after the program has done something. All faults are
+ * collected in `#faults`, so that the resulting plan reproduces the run without drawing.
+ */
 export class ProgramRun implements Sandboxed {
   readonly time: ProgramTime;
   readonly #plan: Plan;
@@ -69,8 +84,10 @@ export class ProgramRun implements Sandboxed {
   readonly #cluster: SimCluster;
   readonly #sandbox = new Sandbox(this);
   readonly #random: Random;
+  /** All faults scheduled so far, both from the plan and drawn. */
   readonly #faults: Fault[] = [];
   readonly #story: StoryLine[] = [];
+  /** Numbers of the steps that have begun and not ended. */
   readonly #openSteps = new Set<number>();
   readonly #stepErrors: unknown[] = [];
   readonly #externals: ExternalSystems;
@@ -78,9 +95,14 @@ export class ProgramRun implements Sandboxed {
   #nodes: ProgramNodes | undefined;
   #failure: Failure | undefined;
   #stepsDone = 0;
-  /** The time at which the setups have ended. */
+  /** The time at which the setups ended, from which the plan's times count. Undefined until then. */
   #startMs: number | undefined;
+  /**
+   * Controls the aimed faults: each activity until `untilMs` triggers one with a chance of 1 in `oneIn`, while any are
+   * `left`.
+   */
   #aim = { left: 0, oneIn: 1, untilMs: 0 };
+  /** True while a check of `always` is scheduled for the end of the turn. */
   #isCheckPlanned = false;
   #isEnded = false;
 
@@ -124,7 +146,7 @@ export class ProgramRun implements Sandboxed {
       plan: { ...this.#plan, steps, faults: this.#faults },
       names: Object.keys(this.#test.nodes),
       failure: this.#failure,
-      // What the setups have done matters only if one of them fails.
+      // Omit the lines of the setups, unless the run failed before they ended.
       story: this.#story
         .filter(({ atMs }) => atMs >= startMs)
         .map((line) => Object.assign(line, { atMs: line.atMs - startMs })),
@@ -181,7 +203,8 @@ export class ProgramRun implements Sandboxed {
       Math.max(startMs + lastMs, nodes.busyUntilMs, ...this.#faults.map(({ atMs }) => startMs + atMs)) +
       this.#settings.settleMs -
       time.nowMs;
-    // Work that a skip has passed over gets its time before the last check.
+    // The last `calmMs` are a separate sleep and are never skipped, so work that a skip has passed over can run before
+    // the final check.
     while (leftMs() >= 1) await time.sleep(leftMs() >= calmMs + 1 ? leftMs() - calmMs : leftMs());
     this.#aim.left = 0;
     nodes.disarm();
@@ -202,7 +225,8 @@ export class ProgramRun implements Sandboxed {
     await Promise.all([clientName, ...names].map((name) => nodes.start(name)));
     await time.sleep(1000);
     for (const name of names) await endsInTime(time.world.clock, setupMsMax, nodes.setUp(name));
-    // The other nodes learn of services and subscriptions. A whole second keeps the times of a replay when a change moves the end of a setup.
+    // Let the other nodes learn of services and subscriptions. Ending on a whole second keeps the times of a replay
+    // valid if a code change shifts the end of a setup.
     await time.sleep(2000 - (time.nowMs % 1000));
     return nodes;
   }
@@ -239,7 +263,10 @@ export class ProgramRun implements Sandboxed {
     this.time.at((this.#startMs ?? 0) + fault.atMs + faultOffsetMs, () => this.#nodes?.strike(fault));
   }
 
-  /** The moments just after the program has done something are those in which a fault does most harm. */
+  /**
+   * Called whenever the program does something. Schedules a check of `always`, and sometimes a fault, because faults do
+   * the most harm just after such activity.
+   */
   #onActivity(owner: Pick<SimProcess, 'name'>): void {
     const { name } = owner;
     this.time.stayAwake();
@@ -253,7 +280,7 @@ export class ProgramRun implements Sandboxed {
     if (aim.left === 0 || nowMs > aim.untilMs || isOfTest || random.below(aim.oneIn) > 0) return;
     aim.left -= 1;
     const atMs = Math.ceil(nowMs) + random.below(pickRandom(random, [1, 20]));
-    // What a step does may go to any node.
+    // The client is never faulted. The work of a step may go to any node, so pick one at random.
     const node = name === clientName ? pickRandom(random, Object.keys(this.#test.nodes)) : name;
     this.#planFault(drawFault(random, pickRandom(random, this.#settings.drawn ?? []), node, atMs));
   }
@@ -305,7 +332,10 @@ export class ProgramRun implements Sandboxed {
       .catch((error: unknown) => this.#fail('test', 'the check "atEnd" fails', error));
   }
 
-  /** Tells of the calls that the program's services handle, and loses their answers. Data on a connection is never lost alone, so the node is partitioned. */
+  /**
+   * Returns an interceptor that records the calls to the program's services, and applies `lose` faults to their
+   * responses. A connection cannot lose a single response, so the node is partitioned instead.
+   */
   #watchCalls(node: string): ServerInterceptor {
     return (input, { service, method, caller }, next) => {
       if (isSystemService(service)) return next(input);
@@ -328,7 +358,10 @@ export class ProgramRun implements Sandboxed {
     };
   }
 
-  /** Handlers and external systems may throw. But an assertion in one of them, by `node:assert`, Chai, Vitest or Jest, is a check of the test. */
+  /**
+   * Fails the run and returns true if the error is from an assertion (`node:assert`, Chai, Vitest or Jest). Handlers
+   * and external systems may throw other errors.
+   */
   #failsIfAssertion(node: string, error: unknown): boolean {
     const isAssertion =
       readField(error, 'name') === 'AssertionError' || readField(error, 'matcherResult') !== undefined;
@@ -336,7 +369,10 @@ export class ProgramRun implements Sandboxed {
     return isAssertion;
   }
 
-  /** The log of a node is the one place where the errors of all kinds of handlers arrive. */
+  /**
+   * Returns a logger that watches for handler errors. The log is the only place that the errors of all kinds of
+   * handlers reach.
+   */
   #watchLog(node: string, given: NodeOptions['logger']): Logger {
     const logger = completeLogger(adaptLogger(given || silentLogger), (error) =>
       this.#fail(node, 'the logger fails', error),

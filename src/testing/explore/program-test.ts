@@ -11,29 +11,34 @@ export interface ProgramTest {
    * and the cluster has a registry.
    */
   readonly nodes: Readonly<Record<string, (node: ClusterNode) => unknown>>;
-  /** Options for all nodes, or a function that gives them for a name, also for `client`. */
+  /** Options for all nodes, or a function that returns them for each name, including `client`. */
   readonly options?: NodeOptions | ((name: string) => NodeOptions);
   /**
-   * One step of the workload, such as one order. It gets a further node, `client`, which no fault hits, and its number from 1. Steps can overlap. A step
-   * may reject with a `ClusterError` or with the error of an external system. Any other error is a failure.
+   * One step of the workload, such as one order. It receives an additional node, `client`, into which no faults are
+   * injected, and its number, starting at 1. Steps can overlap. A step may reject with a `ClusterError` or with the
+   * error of an external system. Any other error is a failure.
    */
   readonly step?: (client: ClusterNode, number: number) => unknown;
-  /** Must hold at all times. It is checked after each step, call and timer of the program, and ten times a second, so it cannot wait. */
+  /**
+   * An invariant that must always hold. It is checked after each step, call and timer of the program, and ten times a
+   * second, so it must be synchronous.
+   */
   readonly always?: () => unknown;
-  /** Must hold when all faults have ended and the time `settle` has passed. */
+  /** A check that must hold when all faults have ended and the `settle` time has passed. */
   readonly atEnd?: (client: ClusterNode) => unknown;
 }
 
-/** What a test has beside the cluster. */
+/** The environment of a test outside the cluster. */
 export interface SimWorld {
   /**
-   * Makes an object into a system outside the cluster, such as a database. Pass the result to your program, and let the checks read the object itself.
-   * Each call of a method takes some milliseconds, can fail before or after it has had its effect, and appears in the story of a failure.
+   * Turns an object into a system outside the cluster, such as a database. Pass the result to your program, and let the
+   * checks read the original object. Each method call takes some milliseconds, can fail before or after it has taken
+   * effect, and appears in the timeline of a failure.
    */
   external<System extends object>(name: string, system: System): External<System>;
 }
 
-/** An object whose methods all return promises, also those of the objects in it. */
+/** An object whose methods, including those of nested objects, all return promises. */
 export type External<System> = {
   readonly [Name in keyof System]: System[Name] extends (...args: infer Args) => infer Result
     ? Result extends Promise<unknown>
@@ -60,7 +65,10 @@ const testFields = fields({
   atEnd: callback(),
 });
 
-/** Throws `invalid-options`. A misspelled check would otherwise never fail. */
+/**
+ * Validates a test, and throws `invalid-options`. Unknown fields are rejected, because a misspelled check would
+ * silently never run.
+ */
 export function checkProgramTest(test: ProgramTest): ProgramTest {
   read(testFields, test);
   const names = Object.keys(test.nodes);

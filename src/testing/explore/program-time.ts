@@ -2,11 +2,11 @@ import { after, type CancelTimer, type Clock, toWallMs, type WallMs } from '../.
 import type { Random } from '../../base/random.js';
 import type { Simulator } from '../simulator.js';
 
-/** One life of a node, or the test itself. */
+/** The process of a node from one start to its end, or the test itself. */
 export interface SimProcess {
   readonly name: string;
   readonly clock: Clock;
-  /** For the program. The node has random numbers of its own. */
+  /** Random numbers for the program's code. The node has its own. */
   readonly random: Random;
   isAlive: boolean;
 }
@@ -14,34 +14,42 @@ export interface SimProcess {
 /** Something that a process waits for. */
 export interface ProgramTimer {
   readonly owner: SimProcess;
-  /** The line of the program that has set it. */
+  /** The source line of the program that set the timer, as `file:line`. */
   readonly place?: string | undefined;
-  /** False after it was cleared. */
+  /** Returns false once the timer has been cleared. */
   readonly isPending: () => boolean;
   readonly fire: () => void;
 }
 
-/** A node's timers up to this length are taken for its periodic work. A longer one is a deadline or a pause that the program has chosen. */
+/**
+ * A node's timers up to this duration count as periodic work. A longer one is a deadline or pause that the program has
+ * chosen, and prevents skips while it is pending.
+ */
 const periodMsMax = 60_000;
-/** Nothing is skipped for this long after something has happened, so that every shorter timeout ends first. */
+/** No time is skipped for this long after any activity, so that all shorter timeouts expire first. */
 export const calmMs = periodMsMax + 1000;
 
 /**
- * The time of the program: the time of the simulator, and the quiet time that was skipped. During a skip all machines are as if suspended. Their wall
- * clocks go on and their monotonic clocks do not, so no lease ends and no probe is late.
+ * The time of the program: the time of the simulator plus the idle time that was skipped. Skipping lets a test cover
+ * days without simulating the periodic work of the nodes.
+ *
+ * During a skip, all machines behave as if suspended. Their wall clocks advance and their monotonic clocks do not, so
+ * no lease expires and no probe is late.
  */
 export class ProgramTime {
-  /** The test itself, with its checks and its external systems. */
+  /** The pseudo-process of the test itself, which runs the checks and the external systems. */
   readonly world: SimProcess;
-  /** The process whose event runs. */
+  /** The process whose event is running. */
   running: SimProcess;
   readonly #simulator: Simulator;
   readonly #onTimer: (owner: SimProcess) => void;
   readonly #timers = new Map<ProgramTimer, { readonly dueMs: number; readonly cancel: CancelTimer }>();
+  /** The pending node timers that are longer than `periodMsMax`. */
   readonly #longTimers = new Set<{ readonly owner: SimProcess }>();
-  /** What `Clock.expect` has announced: for each time, how long before it the nodes must be awake. */
+  /** The work announced by `Clock.expect`. Maps each due time to how long before it a skip must end. */
   readonly #expected = new Map<number, number>();
   #skippedMs = 0;
+  /** No time is skipped before this time. */
   #awakeUntilMs = calmMs;
 
   /** `onTimer` is called before each timer of the program. */
@@ -60,7 +68,10 @@ export class ProgramTime {
     return this.#simulator.wallMs() + this.#skippedMs;
   }
 
-  /** The process that runs on a clock of a machine. Its own clock reports what must not be skipped. */
+  /**
+   * Creates a process on the clock of a machine. The process's clock includes the skipped time, and tracks the timers
+   * and announcements that a skip must respect.
+   */
   createProcess(name: string, machine: Clock): SimProcess {
     const wallMs = (): WallMs => toWallMs(machine.wallMs() + this.#skippedMs);
     const background: Clock = {
@@ -68,7 +79,7 @@ export class ProgramTime {
       wallMs,
       machineMs: wallMs,
       expect: (atMs, lookMs) => {
-        // Whole seconds, because a node announces the same work again and again.
+        // Round to whole seconds, so that repeated announcements of the same work share one entry.
         const dueMs = Math.floor((atMs - this.wallMs() + this.nowMs) / 1000) * 1000;
         if (dueMs < Infinity) this.#expected.set(dueMs, Math.max(lookMs, this.#expected.get(dueMs) ?? 0));
       },
@@ -92,7 +103,7 @@ export class ProgramTime {
     return owner;
   }
 
-  /** The timer waits while its process is paused, and never fires after a kill. */
+  /** Sets a timer of the program. It is delayed while its process is paused, and never fires after a kill. */
   setTimer(timer: ProgramTimer, delayMs: number): CancelTimer {
     if (timer.owner.isAlive) this.#arm(timer, this.nowMs + delayMs);
     return () => {
@@ -101,7 +112,7 @@ export class ProgramTime {
     };
   }
 
-  /** Runs work of the test itself at a time. */
+  /** Schedules work of the test itself. */
   at(atMs: number, fire: () => void): void {
     this.#arm({ owner: this.world, isPending: () => true, fire }, atMs);
   }
@@ -110,18 +121,18 @@ export class ProgramTime {
     return new Promise((resolve) => this.at(this.nowMs + durationMs, resolve));
   }
 
-  /** The lines of the program at which a process waits. */
+  /** Returns the source lines of the program at which a process is waiting. */
   placesOf(owner: SimProcess): string[] {
     const waiting = [...this.#timers.keys()].filter((timer) => timer.owner === owner && timer.isPending());
     return [...new Set(waiting.flatMap(({ place }) => place ?? []))];
   }
 
-  /** Something has happened, whose effects must not be skipped. */
+  /** Prevents skips for `calmMs`, so that the effects of some activity can play out. */
   stayAwake(): void {
     this.#awakeUntilMs = this.nowMs + calmMs;
   }
 
-  /** Goes on to the next thing that is due, if the cluster is quiet. */
+  /** Skips ahead to the next timer or announced work, if the cluster is idle. */
   skip(): void {
     const { nowMs } = this;
     if (nowMs < this.#awakeUntilMs || [...this.#longTimers].some(({ owner }) => owner.isAlive)) return;
@@ -133,7 +144,7 @@ export class ProgramTime {
     for (const [timer, { dueMs }] of this.#timers) {
       if (timer.owner.isAlive && timer.isPending()) untilMs = Math.min(untilMs, dueMs);
     }
-    // Whole seconds keep the periodic work of the nodes on its grid.
+    // Skip whole seconds, so that the periodic work of the nodes keeps its phase.
     const skipMs = Math.floor((untilMs - nowMs) / 1000) * 1000;
     if (skipMs <= 0 || skipMs === Infinity) return;
     this.#skippedMs += skipMs;

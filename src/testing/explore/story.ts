@@ -4,22 +4,22 @@ import { inspect, stripVTControlCharacters } from 'node:util';
 import { errorText, readField } from '../../base/errors.js';
 import { toFrames } from '../../base/handler-bugs.js';
 
-/** One thing that has happened in a run. */
+/** One event in the story of a run, which is the timeline that a failure prints. */
 export interface StoryLine {
   readonly atMs: number;
   readonly node: string;
   readonly text: string;
-  /** A line of the program, as `file:line`. */
+  /** The source line of the program, as `file:line`. */
   readonly place?: string | undefined;
   readonly isFault?: boolean;
 }
 
-/** A story with more lines shows only those around its faults, and its end. */
+/** A story with more lines than this is cut down to those around its faults and its end. */
 const linesMax = 30;
 const contextLines = 5;
 const valueLengthMax = 60;
 
-/** A table of times, nodes and events. */
+/** Formats a story as a table of times, nodes and events. */
 export function storyToText(lines: readonly StoryLine[]): string {
   const marks = [
     ...lines.flatMap(({ isFault }, index) => (isFault === true ? [index] : [])),
@@ -37,7 +37,7 @@ export function storyToText(lines: readonly StoryLine[]): string {
     .join('\n');
 }
 
-/** A value in a part of one line. */
+/** Formats a value on one line, truncated to `valueLengthMax` characters. */
 export function valueToText(value: unknown): string {
   const text = inspect(value, { breakLength: Infinity, compact: true, depth: 2 });
   return text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}...` : text;
@@ -48,9 +48,12 @@ export function errorToLine(error: unknown): string {
   return stripVTControlCharacters(errorText(error)).split('\n')[0] ?? '';
 }
 
-/** The innermost line of the program in the stack of an error, or in the current one. */
+/**
+ * Returns the innermost source line of the program in the stack of an error, or in the current stack. Frames of
+ * scalebus, Node.js and dependencies are skipped.
+ */
 export function findPlace(error: unknown = createDeepError()): string | undefined {
-  // The frame of this function tells where the package is, also when it is linked or runs from its source.
+  // The frame of this function reveals the directory of the package, even if it is linked or runs from source.
   const [own = ''] = placesOf(new Error('own'));
   const ownFolder = /^.*[/\\](?:src|dist)[/\\]/.exec(own)?.[0] ?? own;
   const place = placesOf(error).find((one) => !one.startsWith(ownFolder) && !/^node:|[/\\]node_modules[/\\]/.test(one));
