@@ -1,13 +1,17 @@
 import type { BridgeCounters } from '../../../features/bridges/api.js';
 import type { Arrival } from './sim-target.js';
 
-/** Whether the counters add up, and none is negative. */
+/** Checks that no counter is negative, and that `taken` is the sum of the others. */
 export function addsUp({ taken, delivered, waiting, inFlight, dropped }: BridgeCounters): boolean {
   const terms = [delivered, waiting, inFlight, ...Object.values(dropped)];
   return terms.every((term) => term >= 0) && taken === terms.reduce((sum, term) => sum + term);
 }
 
-/** The messages are growing numbers. Each promised one has arrived, each has one id of its own, and first arrivals of a topic are in order. */
+/**
+ * Checks the arrivals of messages whose payloads are increasing numbers, and returns the violations. Every promised
+ * message must arrive, and must have one unique id. With `keepsOrder`, the first arrivals on each topic must be in
+ * order.
+ */
 export function findArrivalFaults(
   arrivals: readonly Arrival[],
   promised: Iterable<number>,

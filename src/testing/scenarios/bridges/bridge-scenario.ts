@@ -7,7 +7,7 @@ import { type Arrival, SimTarget, targetFaults } from './sim-target.js';
 import { ChaosRun } from '../../chaos-run.js';
 import { pickRandom } from '../../../base/random.js';
 
-/** A bridge to three MQTT servers. Seeds take turns: one node with power failures, three nodes of which one is lost, and partitions in both modes. */
+/** A bridge to three MQTT servers, which fail together with the nodes. The seed selects one of `kinds`. */
 export const bridgeScenario: SimScenario = {
   name: 'bridge',
   summary:
@@ -15,6 +15,10 @@ export const bridgeScenario: SimScenario = {
   run: (seed) => new BridgeRun(seed).run(),
 };
 
+/**
+ * The variants of the scenario. `alone` is one node with power failures. `copies` is three nodes, of which one is
+ * killed. `both` and `one` are three nodes with partitions, and that value of `when_split`.
+ */
 const kinds = ['alone', 'copies', 'both', 'one'] as const;
 
 class BridgeRun {
@@ -24,8 +28,10 @@ class BridgeRun {
   readonly #registry: MemoryRegistry;
   readonly #arrivals: Arrival[] = [];
   readonly #targets: readonly SimTarget[];
+  /** The values whose publish was confirmed, and which must therefore arrive. */
   readonly #promised = new Set<number>();
   #published = 0;
+  /** Number of times that the counters of a part were checked. */
   #sums = 0;
 
   constructor(seed: number) {
@@ -59,7 +65,7 @@ class BridgeRun {
     });
   }
 
-  /** Ends when the queue can survive the next failure. */
+  /** Heals the network and starts the nodes that are down. Resolves when the queue can survive the next failure. */
   async #repair(): Promise<void> {
     const { cluster, missing } = this.#run;
     const isStrict = this.#kind === 'one';
@@ -123,7 +129,7 @@ class BridgeRun {
     }
   }
 
-  /** Returns while the last messages are on their way. */
+  /** Publishes a few messages, and returns while they may still be in flight. */
   async #load(): Promise<void> {
     const { cluster } = this.#run;
     for (const name of cluster.running) {
@@ -157,7 +163,7 @@ class BridgeRun {
     if (state !== 'connected' || counters.delivered < counters.taken || intake.arriving > 0) {
       return [`${state}: ${JSON.stringify(counters)}`];
     }
-    // Two halves that both send have no common order.
+    // With `both`, the two sides of a partition send independently, so there is no common order.
     return findArrivalFaults(this.#arrivals, this.#promised, this.#kind !== 'both');
   }
 

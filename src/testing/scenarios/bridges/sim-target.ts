@@ -9,7 +9,9 @@ import {
 import type { Connection } from '../../../io/transport/connections.js';
 import type { SimCluster } from '../../sim-cluster.js';
 
-/** The ways in which a server can be down. `stopped` is SIGSTOP: connections open, and nothing answers. */
+/**
+ * The ways in which a server can be down. `stopped` is like SIGSTOP: connections are accepted, but nothing responds.
+ */
 export const targetFaults = ['killed', 'stopped', 'unreachable', 'refuses', 'closes'] as const;
 
 /** A message that a target has accepted. */
@@ -23,15 +25,15 @@ export interface Arrival {
   readonly packet: IPublishPacket;
 }
 
-/** An MQTT server on a simulated machine. It shares no packet code with the bridge. */
+/** An MQTT server on a simulated machine, as the target of a bridge. It shares no packet code with the bridge. */
 export class SimTarget {
   readonly name: string;
   readonly logins: IConnectPacket[] = [];
   /** The filters of all subscriptions so far. */
   readonly filters: string[] = [];
-  /** The topics of the retained messages that each subscription gets. */
+  /** The topics of the retained messages that are sent for each subscription. */
   retained: readonly string[] = [];
-  /** The reason code for a message, or `close`. */
+  /** Decides the reason code for a published message, or returns `close` to drop the connection. */
   judge: (packet: IPublishPacket) => number | 'close' = () => 0;
   readonly #cluster: SimCluster;
   readonly #arrivals: Arrival[];
@@ -50,7 +52,7 @@ export class SimTarget {
       .connections.listen({ host: this.name, port: 1883 }, (connection) => this.#accept(connection));
   }
 
-  /** Without a fault, the server is back. */
+  /** Injects a fault, or restores the server if `fault` is omitted. */
   set(fault?: (typeof targetFaults)[number]): void {
     if (fault === this.#fault) return;
     this.#fault = fault;
@@ -84,7 +86,7 @@ export class SimTarget {
     });
   }
 
-  /** Returns false to close the connection. */
+  /** Handles a packet. Returns false to close the connection. */
   #take(packet: Packet, remote: string, answer: (packet: Packet) => void): boolean {
     if (packet.cmd === 'connect') {
       this.logins.push(packet);

@@ -3,15 +3,19 @@ import type { SimCluster } from '../../sim-cluster.js';
 import { findWillFaults } from './sessions-checker.js';
 import { SimMqttClient } from './sim-mqtt-client.js';
 
-/** Clients that notice if a will overtakes the next connection of its device, or if a new subscriber misses a retained change. */
+/**
+ * Clients that check two orderings of a broker: a will must precede the messages of its device's next connection, and a
+ * new subscriber must not miss a change of a retained message.
+ */
 export class OrderClients {
-  /** A device whose state is a retained topic, and a subscriber of it. */
+  /** A device that publishes its state on a retained topic, and a subscriber of that topic. */
   readonly clients: readonly [device: SimMqttClient, watcher: SimMqttClient];
   readonly #cluster: SimCluster;
   readonly #random: Random;
   readonly #seed: number;
+  /** The numbers of the device's connections that got a CONNACK. */
   readonly #admitted = new Set<number>();
-  /** The CONNECT packets of the device so far. */
+  /** Number of CONNECT packets that the device has sent, which is also the number of its latest connection. */
   #count = 0;
 
   constructor(cluster: SimCluster, seed: number) {
@@ -32,7 +36,7 @@ export class OrderClients {
     this.clients = [device, new SimMqttClient(cluster, { clientId: `watcher-${seed}`, clean: true, filters: [topic] })];
   }
 
-  /** Connects the clients that are away. */
+  /** Connects the clients that are disconnected. */
   async connect(): Promise<void> {
     for (let step = 0; step < 600 && this.clients.some(({ state }) => state !== 'connected'); step += 1) {
       for (const client of this.clients) if (client.state === 'away') client.connect(this.#anyNode());
@@ -40,7 +44,7 @@ export class OrderClients {
     }
   }
 
-  /** Sometimes moves one of the clients. */
+  /** With a chance of 1 in 6, reconnects one of the clients to a random node. */
   act(): void {
     const client = this.clients[this.#random.below(12)];
     if (client === undefined || client.state === 'connecting') return;
@@ -48,7 +52,10 @@ export class OrderClients {
     client.connect(this.#anyNode());
   }
 
-  /** Looks at all that the subscriber has got. A node that is silent for long may get the messages of two others in any order, so call it only without one. */
+  /**
+   * Checks the order of the wills that the subscriber has received. Call it only if no node was unresponsive for long,
+   * because such a node may receive the messages of two others in any order.
+   */
   findWillFaults(): string[] {
     const live = this.clients[1].messages.filter(({ retain }) => !retain);
     return findWillFaults(
@@ -57,7 +64,10 @@ export class OrderClients {
     );
   }
 
-  /** Changes a retained value while new clients subscribe, and looks at what all subscribers end with. The cluster must be calm. */
+  /**
+   * Changes a retained value while new clients subscribe, and checks that all subscribers end with the latest values.
+   * The cluster must be stable.
+   */
   async findFaults(): Promise<string[]> {
     await this.connect();
     const [device, watcher] = this.clients;
@@ -70,7 +80,7 @@ export class OrderClients {
           filters: at < 2 ? ['order/#'] : [topic, `order/${this.#seed}/state`],
         }),
     );
-    // A slow link lets a subscriber overtake the changes on their way to their slot.
+    // A slow link lets a subscription overtake the changes on their way to the owner of their slot.
     const slowNode =
       findRandom(
         this.#random,
@@ -90,7 +100,7 @@ export class OrderClients {
       ...newcomers.flatMap((client) => findOldValue(client, topic, String(last))),
     ];
     await this.#cluster.pass(400);
-    // What is only slow gets more time.
+    // Wait longer before reporting, in case delivery is only slow.
     if (find().length > 0) await this.#cluster.pass(20_000);
     return find();
   }

@@ -2,19 +2,24 @@
 export interface SentMessage {
   readonly payload: string;
   readonly qos: 1 | 2;
-  /** Messages of one line have the same publisher, topic and quality of service, so they keep their order. */
+  /**
+   * The ordering key. Messages with the same `line` have the same publisher, topic and QoS, so they must stay in order.
+   */
   readonly line: string;
-  /** It must arrive. */
+  /** True if the message must arrive. */
   readonly isPromised: boolean;
 }
 
-/** What is promised besides the arrival. */
+/** The guarantees to check in addition to arrival. `isOnce` only applies to QoS 2. */
 export interface DeliveryPromise {
   readonly isOnce: boolean;
   readonly isOrdered: boolean;
 }
 
-/** Compares what a receiver got with what was sent to it, both in their order. Returns one sentence for each broken promise. */
+/**
+ * Compares the payloads that a receiver got with the messages that were sent to it, both in order. Returns one sentence
+ * for each violation.
+ */
 export function findDeliveryFaults(
   receiver: string,
   sent: readonly SentMessage[],
@@ -39,18 +44,22 @@ export function findDeliveryFaults(
   return faults;
 }
 
-/** Judges what a subscriber that comes last gets of one retained topic. `isWhole` is false after a partition. */
+/**
+ * Checks what a final subscriber receives on one retained topic. `isWhole` is false if a partition has weakened the
+ * guarantees.
+ */
 export function findRetainedFaults(sent: readonly SentMessage[], got: readonly string[], isWhole: boolean): string[] {
   if (got.length === 0) return sent.some(({ isPromised }) => isPromised) ? ['the retained message is lost'] : [];
-  // A repetition at QoS 1 may bring an older message back.
+  // Only QoS 2 is checked, because a redelivery at QoS 1 may restore an older message.
   const kept = sent.find(({ payload, qos }) => payload === got.at(-1) && qos === 2);
   if (!isWhole || kept === undefined || sent.findLast(({ line }) => line === kept.line) === kept) return [];
   return [`${kept.payload} is retained, and not the last`];
 }
 
 /**
- * Judges the live messages of a device that says `online N` on its connection N, whose will is `offline N`. A will must come before anything of a later
- * connection. `admitted` has the connections that got a CONNACK: any other one may have reached the broker after a later one.
+ * Checks the live messages of a device that publishes `online N` on its connection N, whose will is `offline N`. A will
+ * must precede all messages of a later connection. Only the connections in `admitted`, which got a CONNACK, are
+ * checked, because any other may have reached the broker after a later one.
  */
 export function findWillFaults(got: readonly string[], admitted: ReadonlySet<number>): string[] {
   let latest = 0;
@@ -69,13 +78,17 @@ export interface ClientsAtEnd {
   readonly twins: readonly { readonly state: string }[];
   /** Clients with a persistent session. */
   readonly roamers: readonly { readonly clientId: string; readonly newSessionCount: number }[];
-  /** Each has the name of its node as its will. */
+  /** Clients whose will payload is the name of their node. */
   readonly devices: readonly { readonly node: string; readonly state: string }[];
   /** The wills that were published. */
   readonly wills: readonly string[];
 }
 
-/** One id has one connection, a session stays, and a will comes once for a client that has gone. A partition ends some of these promises. */
+/**
+ * Checks that a client id has only one connection, that persistent sessions survive, and that a will is published
+ * exactly once for a client that has gone. If `isWhole` is false, after a partition, only the checks of connected
+ * clients apply.
+ */
 export function findClientFaults({ twins, roamers, devices, wills }: ClientsAtEnd, isWhole: boolean): string[] {
   const faults = devices.flatMap(({ node, state }) => {
     const count = wills.filter((payload) => payload === node).length;

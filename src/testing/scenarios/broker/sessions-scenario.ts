@@ -10,7 +10,10 @@ import { findClientFaults, findDeliveryFaults, findRetainedFaults, type SentMess
 import { SimBrokers } from './sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
 
-/** MQTT clients that roam between three brokers while these fail. One run in four has replication, and then no failure is an excuse. */
+/**
+ * MQTT clients that roam between three brokers while these fail. One run in four uses replication, and then no failure
+ * weakens the guarantees.
+ */
 export const sessionsScenario: SimScenario = {
   name: 'sessions',
   summary:
@@ -37,6 +40,15 @@ interface Published extends Omit<SentMessage, 'isPromised'> {
   readonly by: SimMqttClient;
 }
 
+/**
+ * One run of the scenario. It starts three brokers, connects the clients, and injects one kind of failure, chosen by
+ * the seed, in the middle of a burst of messages. The clients publish at QoS 1 and 2, and keep reconnecting to random
+ * nodes.
+ *
+ * After the cluster has recovered and all exchanges are complete, it compares what each client received with what was
+ * acknowledged. Without replication, a partition or a staggered restart of all nodes weakens the guarantees, as
+ * `#findFaults` describes.
+ */
 class SessionsRun {
   readonly #failure: (typeof failures)[number];
   readonly #hasCopies: boolean;
@@ -48,15 +60,18 @@ class SessionsRun {
   readonly #workers: readonly SimMqttClient[];
   readonly #direct: SimMqttClient;
   readonly #willReader: SimMqttClient;
-  /** All of the above: they have persistent sessions. */
+  /** The clients with persistent sessions: publishers, readers, workers, `#direct` and `#willReader`. */
   readonly #roamers: readonly SimMqttClient[];
   /** Two clients with one id. */
   readonly #twins: readonly SimMqttClient[];
-  /** One client with a will on each node. They never connect again. */
+  /** One client with a will on each node. These clients never reconnect. */
   readonly #devices: readonly SimMqttClient[];
   readonly #order: OrderClients;
   readonly #published: Published[] = [];
-  /** Messages that were not acknowledged before a partition, and were published before its end. */
+  /**
+   * Messages that were published before a partition ended, and were not acknowledged before it began. They may be lost
+   * without replication.
+   */
   readonly #uncertain = new Set<Published>();
   #moves = 0;
 
@@ -69,7 +84,7 @@ class SessionsRun {
     this.#cluster = this.#brokers.cluster;
     this.#random = this.#cluster.simulator.random.fork('sessions');
     this.#order = new OrderClients(this.#cluster, seed);
-    // Other ids fall into other slots.
+    // The seed in the client ids makes them fall into different slots in each run.
     const create = (name: string, options: Partial<SimClientOptions> = {}): SimMqttClient =>
       new SimMqttClient(this.#cluster, {
         clientId: `${name}-${seed}`,
@@ -103,7 +118,7 @@ class SessionsRun {
     const late = new SimMqttClient(cluster, { clientId: 'late', clean: true, filters: ['+/retained'] });
     late.connect(this.#anyNode());
     await cluster.pass(400);
-    // What is only slow gets more time.
+    // Wait longer before reporting, in case delivery is only slow.
     if (this.#findFaults(late).length > 0) await cluster.pass(20_000);
     const faults = [...this.#findFaults(late), ...(await this.#order.findFaults())];
     if (['stop', 'kill', 'two-kills'].includes(this.#failure)) faults.push(...this.#order.findWillFaults());
@@ -127,7 +142,10 @@ class SessionsRun {
     await cluster.pass(1000);
   }
 
-  /** A stream that was away for long may get messages in another order. */
+  /**
+   * Checks the stream that records `data/#`. Order is not checked, because a stream that was unavailable for long may
+   * get messages out of order.
+   */
   async #findStreamFaults(): Promise<string[]> {
     const stream = await this.#cluster.node(this.#anyNode()).streams.open('data');
     const got: string[] = [];
@@ -151,7 +169,7 @@ class SessionsRun {
         if (this.#hasCopies) cluster.disk(victim).erase();
         if (this.#random.below(2) === 0) await this.#brokers.calm();
         await this.#brokers.startAll();
-        // A wiped voter counts as failed until it has caught up. With a second failure before that, the registry must stop.
+        // A wiped voter counts as failed until it has caught up. A second failure before that would stop the registry.
         if (this.#hasCopies) await cluster.pass(5000);
         this.#kill(await this.#beginLoad());
         break;
@@ -209,7 +227,9 @@ class SessionsRun {
     for (const message of this.#published) if (!safe.has(message)) this.#uncertain.add(message);
   }
 
-  /** Returns in the middle of a burst, so that a failure meets messages on their way. */
+  /**
+   * Starts a burst of load, and returns a random node while messages are still in flight, so that a failure hits them.
+   */
   async #beginLoad(): Promise<string> {
     this.#planLoad(22, 12);
     this.#planLoad(8, 1000);
@@ -249,13 +269,13 @@ class SessionsRun {
     this.#dropClientsOf(name);
   }
 
-  /** Stands for their keep-alive. */
+  /** Disconnects the clients of a node, as their keep-alive timeout would. */
   #dropClientsOf(name: string): void {
     const clients = [...this.#roamers, ...this.#twins, ...this.#devices, ...this.#order.clients];
     for (const client of clients) if (client.node === name) client.drop();
   }
 
-  /** Connects all persistent clients, and lets them finish their messages. */
+  /** Connects all persistent clients, and waits until their exchanges are complete. */
   async #finish(): Promise<void> {
     for (let step = 0; step < 600 && this.#findUnfinished().length > 0; step += 1) {
       for (const client of this.#roamers) if (client.state === 'away') client.connect(this.#anyNode());
@@ -280,10 +300,11 @@ class SessionsRun {
           payload: one.payload,
           qos: one.qos,
           line: one.line,
-          // A client that has been in both halves has packet identifiers of two sessions, so QoS 2 promises nothing then.
+          // A client that was connected to both sides of a partition has packet identifiers from two sessions, so QoS 2
+          // guarantees nothing then.
           isPromised: one.by.acknowledged.has(one.payload) && (isWhole || (one.qos === 1 && !this.#uncertain.has(one))),
         }));
-    // A message that was on its way when all nodes died may be kept for a session that has it already.
+    // A message that was in flight when all nodes died may be queued for a session that has already received it.
     const promise = { isOnce: this.#hasCopies || (isWhole && this.#failure !== 'staggered'), isOrdered: isWhole };
     const clients = {
       twins: this.#twins,

@@ -24,7 +24,7 @@ export class SimBrokers {
   readonly cluster: SimCluster;
   /** Opens the device gateway of a broker. Set it before the first node starts. */
   openDevices: ((node: ClusterNode) => Promise<BrokerDevices>) | undefined;
-  /** Makes the logins of a broker. Set it before the first node starts. */
+  /** Creates the logins of a broker. Set it before the first node starts. */
   openLogins: ((node: ClusterNode, revocations: Revocations) => readonly Login[]) | undefined;
   readonly #names: readonly string[];
   readonly #limits: BrokerLimits;
@@ -38,7 +38,7 @@ export class SimBrokers {
     this.#options = options;
   }
 
-  /** Every node sees all others, and each slot has one owner and a complete follower. */
+  /** True if every node sees all others, and each slot has one owner and a complete follower. */
   get isCalm(): boolean {
     const { running } = this.cluster;
     if (running.some((name) => this.cluster.node(name).members().length !== running.length)) return false;
@@ -57,7 +57,7 @@ export class SimBrokers {
     return started.broker;
   }
 
-  /** The nodes that own a client id or a retained topic, and that keep its replica. */
+  /** Returns the node that owns a client id or a retained topic, and the node with its replica (`copy`). */
   placeOf(key: string): { readonly owner: string; readonly copy: string } {
     const explain = (name = ''): ReturnType<Placement['explain']> | undefined =>
       this.#started.get(name)?.placement.explain('mqtt', key);
@@ -65,13 +65,15 @@ export class SimBrokers {
     return { owner, copy: explain(owner)?.copy ?? '' };
   }
 
-  /** Starts the nodes that do not run, and waits for calm. */
+  /** Starts the nodes that are not running, and waits until `isCalm`. */
   async startAll(): Promise<this> {
     await this.start(this.#names.filter((name) => !this.cluster.running.includes(name)));
     return this;
   }
 
-  /** Starts some nodes, and waits for calm. With a suffix they get other names than their machines. */
+  /**
+   * Starts some nodes, and waits until `isCalm`. `suffix` is appended to the machine's name to form the node's name.
+   */
   async start(names: readonly string[], suffix = '', options: NodeOptions = {}): Promise<void> {
     await this.open(names, suffix, options);
     await this.calm();
@@ -90,7 +92,9 @@ export class SimBrokers {
     }
   }
 
-  /** The steps of `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation. */
+  /**
+   * Repeats the steps of `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation.
+   */
   async #start(name: string, options: NodeOptions): Promise<void> {
     const node = await this.cluster.start(name, { ...this.#options, ...options });
     const { parts, bus } = node;

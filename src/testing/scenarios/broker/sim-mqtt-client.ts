@@ -14,37 +14,43 @@ import type { SimCluster } from '../../sim-cluster.js';
 /** How a simulated client connects. It has a persistent session, unless `clean` is true. */
 export interface SimClientOptions extends Partial<IConnectPacket> {
   readonly clientId: string;
-  /** It subscribes to these at QoS 2 whenever it has no session. */
+  /** Filters to which the client subscribes at QoS 2 whenever the broker has no session for it. */
   readonly filters?: readonly string[];
-  /** Gives each connection a will of its own. */
+  /** Creates a new will for each connection. */
   readonly createWill?: () => NonNullable<IConnectPacket['will']>;
-  /** Called after each CONNACK that admits it. */
+  /** Called after each successful CONNACK. */
   readonly onAdmitted?: (client: SimMqttClient) => void;
 }
 
-/** An MQTT client, of version 5 unless its options name another. It keeps its side of the session, as the standard demands. Another library reads and writes its packets. */
+/**
+ * An MQTT client for simulations, of version 5 by default. It maintains the client's side of the session as the
+ * standard requires. Its packets are encoded and parsed by an independent library.
+ */
 export class SimMqttClient {
   readonly clientId: string;
-  /** What its program has got. */
+  /** The messages delivered to the application. Duplicates at QoS 2 are filtered out. */
   readonly messages: IPublishPacket[] = [];
   /** The payloads that the broker has accepted. */
   readonly acknowledged: Set<string> = new Set();
-  /** How often the broker had no session for it. */
+  /** Number of connections for which the broker had no session. */
   newSessionCount = 0;
-  /** The node of its connection, or of the last one. */
+  /** The node of the current or last connection. */
   node = '';
   state: 'away' | 'connecting' | 'connected' = 'away';
   lastDisconnect: IDisconnectPacket | undefined;
-  /** False: it takes messages without an answer. */
+  /** If false, the client receives messages without acknowledging them. */
   acknowledges = true;
   readonly #cluster: SimCluster;
   readonly #options: SimClientOptions;
   readonly #version: { readonly protocolVersion: 3 | 4 | 5 };
+  /** The PUBLISH or PUBREL packet of each incomplete outgoing exchange, by packet id. */
   readonly #outgoing = new Map<number, Packet>();
+  /** Ids of the received QoS 2 messages that wait for their PUBREL. */
   readonly #incoming = new Set<number>();
   #connection: Connection | undefined;
   #isAdmitted = false;
   #isSubscribed = false;
+  /** Incremented by `connect` and `drop`, so that the result of an outdated dial is ignored. */
   #attempt = 0;
   #lastId = 0;
 
@@ -59,7 +65,7 @@ export class SimMqttClient {
     return this.messages.map(({ payload }) => payload.toString());
   }
 
-  /** Its messages whose exchange is not complete. */
+  /** Number of outgoing messages whose exchange is not complete. */
   get openCount(): number {
     return this.#outgoing.size;
   }
@@ -100,7 +106,7 @@ export class SimMqttClient {
       messageId: this.#lastId,
       ...more,
     } as const;
-    // Open messages are sent again after the CONNACK, and a new one must not overtake them (MQTT 5, 4.6).
+    // Unacknowledged messages are resent after the CONNACK, and a new one must not overtake them (MQTT 5, 4.6).
     const mustWait = qos > 0 && !this.#isAdmitted && this.#outgoing.size > 0;
     if (qos > 0) this.#outgoing.set(packet.messageId, packet);
     if (!mustWait) this.#send(packet);
@@ -115,7 +121,7 @@ export class SimMqttClient {
     const reader = parser({ ...this.#version });
     reader.on('packet', (packet) => this.#connection === connection && this.#onPacket(packet));
     connection.listen({
-      // The parser takes any bytes, and keeps them.
+      // The parser accepts any `Uint8Array` and retains it, so it gets a copy.
       onBytes: (bytes) => reader.parse(new Uint8Array(bytes) as Parameters<typeof reader.parse>[0]),
       onDrain: () => undefined,
       onClosed: () => this.#connection === connection && this.drop(),

@@ -1,25 +1,41 @@
 import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../base/topic.js';
 import type { BusEvent, Gap, Receipt } from '../../../cluster/bus/api.js';
 
-/** A value that identifies an event: the life of the node that published it, and a running number. */
+/**
+ * A value that identifies an event: the generation of its publisher (`life`, as `NODE@EPOCH`) and a sequence number.
+ */
 export interface MarkedValue {
   readonly life: string;
   readonly number: number;
 }
 
-/** Watches a simulation from outside. It knows all published events and all deliveries, but not how the bus works. */
+/**
+ * Checks the guarantees of the event bus in a simulation, as a black box. A scenario reports each publish, receipt,
+ * delivery and loss report to it, and calls `judgeLosses` at the end. Violations are collected in `faults`. Publishers
+ * are identified by their generation (`life`), written as `NODE@EPOCH`.
+ *
+ * Each delivery is checked immediately: the event must have been published, match the subscription, arrive only once,
+ * and be in order for its publisher.
+ *
+ * An event is expected at every matching subscription that its publisher knew of. If it is missing at the end, the loss
+ * must have been reported: in the receipt, by a gap, by the sender, or by the subscription's overflow policy.
+ */
 export class BusChecker {
   readonly faults: string[] = [];
   readonly #published: Published[] = [];
+  /** The published events, by generation of the publisher and sequence number. */
   readonly #byLife = new Map<string, Map<number, Published>>();
   readonly #subscriptions: CheckedSubscription[] = [];
+  /** Number of events that senders have reported as lost, by `GENERATION>NODE`. */
   readonly #senderLosses = new Map<string, number>();
   deliveries = 0;
 
   /**
-   * Notes that an event is about to be published. Subscriptions on the same node get it before the receipt exists.
-   * `known` are the lanes, as `shared NODE` or `lane N NODE`, to nodes that the publisher knows to want the event. A
-   * receipt says nothing about other nodes; whether the publisher should have known them is checked at the end.
+   * Records that an event is about to be published. This must come first, because subscriptions on the same node get
+   * the event before the receipt exists.
+   *
+   * `known` lists the lanes, as `shared NODE` or `lane N NODE`, to the nodes that the publisher knows to be interested.
+   * A receipt says nothing about other nodes. Whether the publisher should have known them is checked at the end.
    */
   willPublish(value: MarkedValue, topic: string, known: ReadonlySet<string>): void {
     const expected = this.#subscriptions.filter(
@@ -35,21 +51,21 @@ export class BusChecker {
     this.#byLife.set(value.life, ofLife.set(value.number, event));
   }
 
-  /** Notes the receipt. */
+  /** Records the receipt of an event. */
   published(value: MarkedValue, receipt: Receipt): void {
     const event = this.#find(value);
     if (event !== undefined) event.receipt = receipt;
   }
 
   /**
-   * Notes that all handlers on these nodes have finished an event. All subscriptions there that are known to want it
-   * MUST have it by now.
+   * Records that all handlers on these nodes have finished an event. All subscriptions there that expect it MUST have
+   * it by now.
    */
   confirmed(value: MarkedValue, nodes: readonly string[]): void {
     const event = this.#find(value);
     for (const { subscription, revision } of event?.expected ?? []) {
       if (!nodes.includes(subscription.node) || subscription.isOver || subscription.revision !== revision) continue;
-      // An event that the subscription's own policy dropped was not lost on the way.
+      // An event that the subscription's own overflow policy dropped was not lost in transit.
       if (subscription.dropped() > 0 || event?.gotBy.has(subscription) === true) continue;
       this.faults.push(`${markOf(value)} was confirmed as handled and is not at ${subscription.name}`);
     }
@@ -61,18 +77,18 @@ export class BusChecker {
     return subscription;
   }
 
-  /** Notes that a life of a node ended. Its subscriptions get nothing more. */
+  /** Records that a generation of a node has ended. Its subscriptions must receive nothing more. */
   lifeEnded(life: string): void {
     for (const subscription of this.#subscriptions) if (subscription.life === life) subscription.end();
   }
 
-  /** Notes that a sender reported events for a node as lost, or their delivery as unknown. */
+  /** Records that a sender has reported events for a node as lost, or their delivery as unknown. */
   senderLost(life: string, node: string, count: number): void {
     const key = `${life}>${node}`;
     this.#senderLosses.set(key, (this.#senderLosses.get(key) ?? 0) + count);
   }
 
-  /** Notes one delivery. */
+  /** Records and checks one delivery. */
   delivered(subscription: CheckedSubscription, event: BusEvent): void {
     this.deliveries += 1;
     const value = event.value as MarkedValue;
@@ -94,7 +110,7 @@ export class BusChecker {
     subscription.came(value);
   }
 
-  /** Checks what is missing, once everything had time to arrive. */
+  /** Checks that every missing event is explained. Call it once everything has had time to arrive. */
   judgeLosses(): void {
     const missing = new Map<string, Missing>();
     for (const event of this.#published) {
@@ -119,11 +135,14 @@ export class BusChecker {
     return this.#byLife.get(life)?.get(number);
   }
 
-  /** Subscriptions that should have the event, do not have it, and got no gap of unknown length around it. */
+  /**
+   * Returns the subscriptions that expected the event, did not get it, and have no gap of unknown length that covers
+   * it.
+   */
   #lackingOf({ value, expected, gotBy }: Published): readonly CheckedSubscription[] {
     const lacking: CheckedSubscription[] = [];
     for (const { subscription, revision } of expected) {
-      // An update may have withdrawn the subscription while the event was on its way.
+      // An update may have withdrawn the subscription while the event was in flight.
       if (subscription.isOver || subscription.revision !== revision || gotBy.has(subscription)) continue;
       if (!subscription.gaps.covers(value.life, value.number)) lacking.push(subscription);
     }
@@ -131,7 +150,8 @@ export class BusChecker {
   }
 
   /**
-   * The receipt says how many copies were refused, but not which: one per lane, or per subscription on the same node.
+   * Checks an event whose receipt reports drops. The receipt only has their number: one per lane, or per subscription
+   * on the publisher's node.
    */
   #judgeDropped({ value }: Published, dropped: number, lacking: readonly CheckedSubscription[]): void {
     const untold = lacking.filter((one) => one.dropped() + this.#toldOf(one, value.life) === 0);
@@ -141,7 +161,10 @@ export class BusChecker {
     this.faults.push(`${markOf(value)} is at none of ${names}, and its receipt told of ${dropped} copies`);
   }
 
-  /** An event dropped by a subscription's own policy explains one missing event of any publisher. */
+  /**
+   * Checks the missing events against the reported losses. Each drop by a subscription's own policy explains one
+   * missing event of any publisher.
+   */
   #judgeMissing(missing: readonly Missing[]): void {
     const ownDrops = new Map<CheckedSubscription, number>();
     for (const { subscription, life, count } of missing) {
@@ -157,7 +180,6 @@ export class BusChecker {
     return subscription.gaps.of(life) + (this.#senderLosses.get(`${life}>${subscription.node}`) ?? 0);
   }
 
-  /** Number of published events. */
   get publishedCount(): number {
     return this.#published.length;
   }
@@ -168,24 +190,26 @@ export class CheckedSubscription {
   readonly life: string;
   readonly node: string;
   readonly name: string;
+  /** The number of the last delivered event, by generation of the publisher. */
   readonly lastOf: Map<string, number> = new Map();
-  /** True if this node and those of `isKnownTo` know the subscription. Events that they publish are expected here. */
+  /** True if this node and those of `isKnownTo` know the subscription, so that their events are expected here. */
   isSure = false;
   isOver = false;
-  /** Grows with each update. */
+  /** Incremented by each update of the patterns. */
   revision = 0;
-  /** Reads how many events it dropped. */
+  /** Returns the number of events that the real subscription has dropped. */
   dropped: () => number = () => 0;
-  /** Reads how many events reached it. */
+  /** Returns the number of events that have reached the real subscription, including queued ones. */
   received: () => number = () => 0;
   readonly gaps: GapLog = new GapLog();
   readonly #checker: BusChecker;
+  /** Number of events delivered to the handler. */
   #got = 0;
   #way: string;
-  /** Lives of other nodes that knew the subscription when last asked. */
+  /** Generations of the other nodes that are confirmed to know the current patterns. */
   #knownTo: ReadonlySet<string> = new Set();
   #patterns: readonly TopicPattern[];
-  /** Results of the simple matcher. Runs have few topics and many events. */
+  /** Cached results of `wants`, by topic. Runs have few topics and many events. */
   #answers = new Map<string, boolean>();
 
   constructor(checker: BusChecker, life: string, patterns: readonly string[], index: number) {
@@ -197,12 +221,12 @@ export class CheckedSubscription {
     this.#patterns = patterns.flatMap((pattern) => parsePattern(pattern));
   }
 
-  /** The lane that carries its events, and its node. */
+  /** The lane that carries the subscription's events, and its node: `shared NODE` or `lane N NODE`. */
   get way(): string {
     return this.#way;
   }
 
-  /** Notes that its events have a lane of their own: `lane N`. */
+  /** Records that the subscription has its own lane, given as `lane N`. */
   useLane(lane: string): void {
     this.#way = `${lane} ${this.node}`;
   }
@@ -215,7 +239,7 @@ export class CheckedSubscription {
     this.#patterns = patterns.flatMap((pattern) => parsePattern(pattern));
   }
 
-  /** Notes that all linked peers know the subscription. Nodes without a link learn of it with the next link. */
+  /** Records that all linked peers know the subscription. Other nodes learn of it with their next link. */
   sure(linked: Iterable<string>): void {
     this.isSure = true;
     this.#knownTo = new Set([...this.#knownTo, ...linked]);
@@ -247,7 +271,7 @@ export class CheckedSubscription {
     this.gaps.add(gap, this.lastOf.get(`${gap.node}@${gap.epoch}`), this.received());
   }
 
-  /** Notes a delivery, for the checker. */
+  /** Records a delivery. Only `BusChecker` calls it. */
   came({ life, number }: MarkedValue): void {
     this.#got += 1;
     this.gaps.came(life, number, this.#got);
@@ -255,16 +279,17 @@ export class CheckedSubscription {
 }
 
 /**
- * The gaps that a subscription was told of, by life: the number of missing events, or, if that is unknown, the range
- * between the last event before the gap and the next one after it.
+ * The gaps that were reported to a subscription, by generation of the publisher. For gaps of known length it stores the
+ * number of missing events. For the others it stores the range from the last event before the gap to the first one
+ * after it.
  */
 export class GapLog {
   readonly #counts = new Map<string, number>();
   readonly #openEnded = new Map<string, OpenGap[]>();
 
   /**
-   * `last` is the number of the last event of that life that the subscription handled. `received` is the number of
-   * events that had reached it.
+   * Records a gap. `last` is the number of the last event from that publisher that the subscription has handled.
+   * `received` is the number of events that had reached the subscription.
    */
   add(gap: Gap, last = 0, received = 0): void {
     const life = `${gap.node}@${gap.epoch}`;
@@ -277,7 +302,10 @@ export class GapLog {
     }
   }
 
-  /** Notes the delivery with number `got`. If more events came than before a gap, this one came after it. */
+  /**
+   * Records the subscription's delivery number `got`. If that exceeds the events received before a gap, this event came
+   * after the gap and bounds it.
+   */
   came(life: string, number: number, got: number): void {
     for (const gap of this.#openEnded.get(life) ?? []) {
       if (got > gap.receivedBefore) gap.below = Math.min(gap.below, number);
@@ -289,16 +317,19 @@ export class GapLog {
     return this.#openEnded.get(life)?.some(({ above, below }) => number > above && number < below) ?? false;
   }
 
-  /** Missing events of a life in gaps of known length. */
+  /** Returns the number of missing events from one publisher in gaps of known length. */
   of(life: string): number {
     return this.#counts.get(life) ?? 0;
   }
 }
 
-/** A gap of unknown length, between two event numbers of a life. */
+/** A gap of unknown length. It covers the event numbers of one publisher strictly between `above` and `below`. */
 interface OpenGap {
   readonly above: number;
-  /** Events that had reached the subscription may still wait in its queue. They say nothing about this gap. */
+  /**
+   * Number of events that had reached the subscription before the gap. Some may still be queued, and their delivery
+   * does not bound the gap.
+   */
   readonly receivedBefore: number;
   below: number;
 }
@@ -316,7 +347,7 @@ interface Published {
   receipt: Receipt | undefined;
 }
 
-/** Names an event in messages and maps. */
+/** Returns the id of an event, for messages and map keys. */
 export function markOf(value: MarkedValue): string {
   return `${value.life}#${value.number}`;
 }

@@ -15,9 +15,9 @@ import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario
 import { must } from '../../../base/assert.js';
 
 /**
- * Buses of several nodes on links in memory, with random use and random faults: publishing, subscribing, updating,
- * stopping, slow handlers, lost links, partitions, congestion, restarts. Then all faults end, and the checker
- * decides. Faults that need whole nodes are tested by the scenario `events`.
+ * The buses of several nodes on in-memory links, with a random workload and random faults: publishing, subscribing,
+ * updating, stopping, slow handlers, lost links, partitions, congestion and restarts. Then all faults end, and
+ * `BusChecker` verifies the run. The scenario `events` covers the faults that need whole nodes.
  */
 export const busScenario: SimScenario = {
   name: 'bus',
@@ -28,7 +28,7 @@ export const busScenario: SimScenario = {
 const names = ['n0', 'n1', 'n2', 'n3'];
 const steps = 150;
 
-/** One life of a node. */
+/** One generation of a node, identified by `life` as `NODE@EPOCH`. */
 interface BusHost {
   readonly life: string;
   readonly bus: ClusterBus;
@@ -84,7 +84,8 @@ class BusRun {
       for (const right of names) this.#hub.congest(left, right, false);
     }
     await this.#sim.runAsync(healMs);
-    // A slow lossless subscription takes the events of all peers one by one. One that is blocked never ends.
+    // A slow lossless subscription handles the events of all peers one by one, which takes long. A deadlocked one never
+    // becomes idle.
     const isQuiet = (): boolean => [...this.#hosts.values()].every(isIdle);
     const hasSettled = await this.#sim.runUntil(isQuiet, quietMaxMs);
     if (!hasSettled) this.#checker.faults.push(`not quiet ${quietMaxMs} ms after all healed`);
@@ -109,7 +110,7 @@ class BusRun {
   #publishBurst(name: string): void {
     const host = this.#host(name);
     const count = this.#random.below(10) === 0 ? 600 : 1 + this.#random.below(20);
-    // A burst takes one turn, in which the node learns nothing about its peers.
+    // The lanes can be cached, because a burst runs in one turn, in which the node learns nothing about its peers.
     const lanes = new Map<string, ReadonlySet<string>>();
     for (let index = 0; index < count; index += 1) {
       const topic = pickRandom(this.#random, everyTopic);
@@ -182,12 +183,12 @@ class BusRun {
   }
 }
 
-/** True if nothing waits in its queues or on the way to a peer. */
+/** Checks that no event is in the node's queues or in flight to a peer. */
 function isIdle({ bus, subscriptions }: BusHost): boolean {
   return subscriptions.isIdle && bus.links().every(({ inFlight }) => inFlight === 0);
 }
 
-/** Links, and the subscriptions known over them, are back within this time. */
+/** Time within which the links are back, and the peers know the subscriptions again. */
 const healMs = 10_000;
 
 /** Twice the time that a subscription needs for 200 events from each of three peers, at 20 ms each. */

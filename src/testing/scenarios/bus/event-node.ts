@@ -7,14 +7,15 @@ import type { Interest } from './interest-checker.js';
 import { RandomSubscriptions, type SubscriptionRules } from './random-subscriptions.js';
 import { everyTopic, linkedTo } from './event-views.js';
 
-/** One life of a node in an event run, with its subscriptions. */
+/** One generation of a node in the `events` scenario, with its subscriptions. */
 export class EventNode {
   readonly node: ClusterNode;
+  /** The generation, as `NODE@EPOCH`. */
   readonly life: string;
   published = 0;
-  /** Its machine is blocked until then. */
+  /** Simulated time until which the node's machine is stalled. */
   stalledUntilMs = 0;
-  /** Requests and confirmations that have not settled. */
+  /** Number of requests and confirmations that have not settled. */
   open = 0;
   readonly subscriptions: RandomSubscriptions;
   members: { readonly subscription: BusSubscription; readonly group: GroupChecker; readonly member: CheckedMember }[] =
@@ -32,14 +33,14 @@ export class EventNode {
     });
   }
 
-  /** Waits on the clock of this process. It never continues if the process was killed. */
+  /** Sleeps on the clock of this process. Never resolves if the process is killed. */
   pause(ms: number): Promise<void> {
     const { clock } = this.node.parts;
     return sleep(clock, ms);
   }
 }
 
-/** What nodes reported about events that will not arrive, or may not. */
+/** Counts the events that nodes have reported as lost, or whose delivery is unknown. */
 export class LossLog {
   unknown = 0;
   unsent = 0;
@@ -51,12 +52,12 @@ export class LossLog {
     this.#checker = checker;
   }
 
-  /** Events of one life for another one that were reported as lost or unknown. */
+  /** Returns the number of events from one generation to another that were reported as lost or unknown. */
   toldOf(from: string, to: string): number {
     return this.#told.get(`${from}>${to}`) ?? 0;
   }
 
-  /** Listens to one node, as its program would. */
+  /** Listens to the loss reports of one node, as an application would. */
   watch({ node, life }: EventNode): void {
     node.bus.onUndelivered(({ kind, node: peer, epoch, count }) => {
       if (kind === 'unknown') this.unknown += count;
@@ -69,16 +70,16 @@ export class LossLog {
   }
 }
 
-/** Nothing waits anywhere and nothing is on its way. */
+/** Checks that no event or request is queued or in flight on any node. */
 export function isQuiet(hosts: readonly EventNode[]): boolean {
-  // It is asked at each simulated moment, so the costly explanations come last.
+  // This runs at every simulated instant, so the costly `explain` calls come last.
   if (!hosts.every(({ subscriptions, open }) => open === 0 && subscriptions.isIdle)) return false;
   return ['/group/random', ...everyTopic].every((topic) =>
     hosts.every(({ node }) => node.bus.explain(topic).nodes.every(({ inFlight }) => inFlight === 0)),
   );
 }
 
-/** What each node knows about each of these topics. */
+/** Lists, for each node and topic, whether the node subscribes to it and to which nodes it would send it. */
 export function listInterests(hosts: readonly EventNode[], topics: readonly string[]): readonly Interest[] {
   return topics.flatMap((topic) =>
     hosts.map(({ node, subscriptions }) => ({

@@ -12,9 +12,10 @@ import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../si
 import type { SubscriptionRules } from './random-subscriptions.js';
 
 /**
- * The event bus of whole nodes under faults, then a quiet time. No event may come twice, unwanted or out of order.
- * Each event that is missing must be explained by a receipt, a gap, the sender's report or a policy. A group's event
- * reaches one member. Requests settle in time. At the end all nodes agree on who wants which events.
+ * The event bus of whole nodes under faults, followed by a quiet period. No event may arrive twice, without a matching
+ * subscription, or out of order. Each missing event must be explained by a receipt, a gap, the sender's report or an
+ * overflow policy. A group's event reaches one member. Requests settle in time. At the end, all nodes agree on which
+ * node subscribes to which events.
  */
 export const eventScenario: SimScenario = {
   name: 'events',
@@ -25,21 +26,33 @@ export const eventScenario: SimScenario = {
 const steps = 60;
 const healMaxMs = 120_000;
 const requestMs = 3000;
-/** Longer than the slowest handler needs for the events that it has started. */
+/** Final wait, longer than the slowest handler needs for the events that it has started. */
 const quietMs = 5000;
 
+/**
+ * One run of the scenario, on three to five nodes. It takes `steps` random steps, of which about a fifth inject or end
+ * a fault, and the others publish, send requests, or change subscriptions and groups. It then heals the cluster, waits
+ * until it is idle, and collects the violations that the checkers of events, groups and requests have found.
+ */
 class EventRun {
   readonly #cluster: SimCluster;
   readonly #random: Random;
   readonly #names: readonly string[];
-  /** Every fourth seed overflows the window of a link. That takes as long as the rest of a run. */
+  /**
+   * Size of the largest bursts. Only in every fourth seed does it overflow the window of a link, because that takes as
+   * long as the rest of a run.
+   */
   readonly #floodEvents: number;
-  /** In every fourth seed, group members are slow and lossless, each with its own lane from each node. */
+  /**
+   * Overflow policy of the group members. In every fourth seed they are slow and lossless, each with its own lane from
+   * each node.
+   */
   readonly #groupOverflow: OverflowPolicy;
   readonly #rules: SubscriptionRules;
   readonly #checker = new BusChecker();
   readonly #requests = new RequestChecker();
   readonly #log = new LossLog(this.#checker);
+  /** The nodes that are running, by name. */
   readonly #hosts = new Map<string, EventNode>();
   readonly #groups = new Map<string, GroupChecker>();
   readonly #faults: string[] = [];
@@ -177,7 +190,7 @@ class EventRun {
     this.#counts.stops += 1;
     const host = this.#hosts.get(name);
     if (host === undefined) return;
-    // The node withdraws its interest itself. It may still get events until then, but none are expected.
+    // The stopping node withdraws its interest itself. It may get events until then, but none are expected.
     for (const { checked } of host.subscriptions.entries) checked.isSure = false;
     try {
       await this.#cluster.settle(this.#cluster.stop(name), 30_000);
@@ -197,7 +210,7 @@ class EventRun {
   #publish(host: EventNode): void {
     const draw = this.#random.below(40);
     const count = draw === 0 ? this.#floodEvents : draw < 4 ? 1500 : 1 + this.#random.below(30);
-    // What the node knows cannot change within this turn.
+    // The known lanes cannot change within this turn.
     const known = new Map(everyTopic.map((topic) => [topic, knownLanes(host.node.bus, topic)]));
     for (let index = 0; index < count; index += 1) {
       const topic = pickRandom(this.#random, everyTopic);
@@ -262,7 +275,7 @@ class EventRun {
     });
     void settled.finally(() => {
       host.open -= 1;
-      // Stalls of the machine delay it, and they add up.
+      // Time during which the machine was stalled does not count as late. Consecutive stalls add up.
       const lateMs = this.#cluster.simulator.now() - Math.max(dueMs, host.stalledUntilMs);
       this.#requests.settled(`${what} at ${host.life}`, lateMs);
     });
@@ -316,8 +329,8 @@ class EventRun {
       findInterestFaults(listInterests([...this.#hosts.values()], topics));
     const isEqual = (): boolean => everyTopic.every((topic) => differences([topic]).length === 0);
     if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#faults.push(...differences(everyTopic));
-    // A slow lossless subscription takes 30 ms for each of up to 1024 events of each node. A lane that is blocked
-    // never ends.
+    // A slow lossless subscription takes 30 ms for each of up to 1024 events from each node. A deadlocked lane never
+    // becomes idle.
     await simulator.runUntil(() => isQuiet([...this.#hosts.values()]), 180_000);
     await this.#cluster.pass(quietMs);
     for (const { life, open } of this.#hosts.values()) this.#requests.ended(life, open);

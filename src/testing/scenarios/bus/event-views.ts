@@ -14,17 +14,17 @@ export function knownLanes(bus: Pick<EventBus, 'explain'>, topic: string): Reado
   return known;
 }
 
-/** The lives that a node has a link to, as `NODE@EPOCH`. */
+/** Returns the generations of the linked peers, as `NODE@EPOCH`. */
 export function linkedLives(links: readonly Pick<BusLinkInfo, 'node' | 'epoch' | 'linked'>[]): readonly string[] {
   return links.filter(({ linked }) => linked).map(({ node, epoch }) => `${node}@${epoch}`);
 }
 
-/** The lives that a node has a link to and that want anything. */
+/** Returns the generations of the linked peers that subscribe to any topic of the scenario. */
 export function linkedTo(bus: EventBus): readonly string[] {
   const topics = [...everyTopic, ...groupStrategies.map((strategy) => `/group/${strategy}`)];
   const linkedCount = linkedLives(bus.links()).length;
   const lives = new Set<string>();
-  // An explanation is costly, and the first ones mostly name every linked peer.
+  // `explain` is costly, and the first topics usually cover all linked peers.
   for (const topic of topics) {
     if (lives.size === linkedCount) break;
     for (const life of linkedLives(bus.explain(topic).nodes)) lives.add(life);
