@@ -3,28 +3,37 @@ import { type MarkedValue, markOf } from './bus-checker.js';
 
 /** A member of a group, as the checker sees it. */
 export interface CheckedMember {
-  /** The life of its node, as `NODE@EPOCH`. */
+  /** Identifies the process of the member's node, as `NODE@EPOCH`. */
   readonly life: string;
-  /** Events that it reported as dropped. */
+  /** Number of events that the member reported as dropped. */
   dropped(): number;
-  /** Events of a life that it was told are lost on the way to it. A gap without an end has no number, and does not count. */
+  /**
+   * Number of events from the given publisher process that the member's gaps reported as lost. An open-ended gap has no
+   * count and is ignored.
+   */
   gapOf(life: string): number;
 }
 
-/** How many events one life reported as lost, or as unknown, on the way to another life. */
+/**
+ * Returns how many events the process `from` reported as lost, or as of unknown outcome, on the way to the process
+ * `to`.
+ */
 export type ToldLosses = (from: string, to: string) => number;
 
 /**
- * Watches one group from outside. Each event reaches at most one member. If it reached none, a report about the
- * chosen node must explain it (a drop, a gap, an unknown or refused delivery), or a killed process held it. Each report and each held event
- * explains one loss. A process can hold only an event that is young, and that no later one has passed.
+ * Checks the deliveries to one subscription group. Processes are identified as `NODE@EPOCH`.
+ *
+ * Each event must reach at most one member. If it reached none, the loss must be explained: either by a report about
+ * the chosen node (a drop, a gap, an unknown or refused delivery), or because a killed process held the event. Each
+ * report and each held event explains one loss. A killed process can have held an event only if the event is recent and
+ * no later event on the same route was delivered.
  */
 export class GroupChecker {
   readonly faults: string[] = [];
   readonly name: string;
   readonly #events = new Map<string, GroupEvent>();
   readonly #members = new Set<CheckedMember>();
-  /** By the life of the member. */
+  /** Queue length of each killed member at the time of the kill, by its process. */
   readonly #queuedAtDeath = new Map<string, number>();
   readonly #nowMs: () => number;
   delivered = 0;
@@ -38,7 +47,10 @@ export class GroupChecker {
     this.#members.add(member);
   }
 
-  /** Notes that a member's process was killed with this many events in its queue. A member that shuts down gracefully reports everything. */
+  /**
+   * Records that a member's process was killed with `queued` events in its queue. A graceful shutdown needs no such
+   * call, because it reports all drops.
+   */
   died(member: CheckedMember, queued: number): void {
     this.#queuedAtDeath.set(member.life, queued);
     for (const from of new Set(Array.from(this.#events.values(), ({ life }) => life))) {
@@ -46,13 +58,13 @@ export class GroupChecker {
     }
   }
 
-  /** Notes that a publisher was killed while another life had not acknowledged this many of its events. */
+  /** Records that a publisher was killed while the process `to` had not yet acknowledged `inFlight` of its events. */
   publisherDied(life: string, to: string, inFlight: number): void {
-    // A lane keeps the order, so the events in flight are the last ones.
+    // A lane preserves order, so the events in flight are the most recent ones.
     for (const event of this.#listWaiting(life, to).toReversed().slice(0, inFlight)) event.diedWithPublisher = true;
   }
 
-  /** Notes that an event for the group is about to be published. */
+  /** Records that an event for the group is about to be published. */
   willPublish(value: MarkedValue): void {
     this.#events.set(markOf(value), {
       life: value.life,
@@ -64,7 +76,7 @@ export class GroupChecker {
     });
   }
 
-  /** Notes that a member in the life `to` was chosen, and that by the receipt nothing was dropped. */
+  /** Records that the publish receipt chose a member in the process `to`, and reported no drop. */
   promised(value: MarkedValue, to: string): void {
     const event = this.#events.get(markOf(value));
     if (event !== undefined) event.promisedTo = to;
@@ -82,7 +94,7 @@ export class GroupChecker {
     if (known.gotBy.length > 1) this.faults.push(`group ${this.name} got ${mark} at ${known.gotBy.join(' and ')}`);
   }
 
-  /** Checks the events that no member got. */
+  /** Checks that the loss of each undelivered event is explained. */
   judge(told: ToldLosses): void {
     const missing = [...this.#events.values()].filter((event) => event.gotBy.length === 0 && !event.diedWithPublisher);
     for (const to of new Set(missing.flatMap(({ promisedTo }) => promisedTo ?? []))) {
@@ -91,7 +103,7 @@ export class GroupChecker {
     }
   }
 
-  /** The events that may still be on the way from one life to another, or in its queue. */
+  /** Lists the events of `from` that may still be in flight to `to`, or in its queue. */
   #listWaiting(from: string, to: string): readonly GroupEvent[] {
     const events = [...this.#events.values()].filter(({ life, promisedTo }) => life === from && promisedTo === to);
     const lastGot = events.findLastIndex(({ gotBy }) => gotBy.includes(to));
@@ -104,7 +116,7 @@ export class GroupChecker {
     const members = [...this.#members].filter(({ life }) => life === to);
     const sum = (read: (member: CheckedMember) => number): number =>
       members.reduce((total, member) => total + read(member), 0);
-    // A queue does not say whose events it lost.
+    // Queue drops are not attributed to a publisher, so all publishers share these counts.
     let dropped = sum((member) => member.dropped());
     let queued = this.#queuedAtDeath.get(to) ?? 0;
     for (const from of new Set(missing.map(({ life }) => life))) {
@@ -126,11 +138,12 @@ interface GroupEvent {
   readonly life: string;
   readonly atMs: number;
   readonly gotBy: string[];
+  /** Process of the member that the publish receipt chose, if any. */
   promisedTo: string | undefined;
   diedWithPublisher: boolean;
-  /** It may have been in the queue of its member when that was killed. */
+  /** True if the event may have been in its member's queue when that process was killed. */
   mayBeQueued: boolean;
 }
 
-/** Longer than any event waits for a link or in a queue in these runs. */
+/** Upper bound on the time that an event waits for a link or in a queue in these scenarios. */
 const waitMaxMs = 30_000;

@@ -1,14 +1,14 @@
-/** What one node knows about one topic. */
+/** One node's subscription and routing state for one topic. */
 export interface Interest {
   readonly node: string;
   readonly topic: string;
-  /** It has a subscription for the topic. */
+  /** True if the node has a subscription that matches the topic. */
   readonly wants: boolean;
-  /** The other nodes to which it would send an event of the topic. */
+  /** The other nodes to which this node would send an event on the topic. */
   readonly sendsTo: readonly string[];
 }
 
-/** Where a node's belief about who wants a topic is not the truth. */
+/** Reports each node whose routing for a topic differs from the actual subscribers. */
 export function findInterestFaults(interests: readonly Interest[]): readonly string[] {
   return interests.flatMap(({ node, topic, sendsTo }) => {
     const wanting = interests.filter((other) => other.topic === topic && other.node !== node && other.wants);

@@ -2,37 +2,39 @@ import { findRandom, pickRandom, type Random } from '../../../base/random.js';
 import type { BusApi, BusSubscription, OverflowPolicy } from '../../../cluster/bus/api.js';
 import type { BusChecker, CheckedSubscription } from './bus-checker.js';
 
-/** A subscription, and what the checker knows of it. */
+/** A subscription and the checker's model of it. */
 export interface RandomSubscription {
   readonly subscription: BusSubscription;
   readonly checked: CheckedSubscription;
 }
 
-/** How a run draws its subscriptions. */
+/** Settings for generating random subscriptions. */
 export interface SubscriptionRules {
   readonly checker: BusChecker;
   readonly random: Random;
   readonly patterns: readonly string[];
-  /** One of this many subscriptions has a slow handler. */
+  /** On average, one in this many subscriptions has a slow handler. */
   readonly slowEvery: number;
   readonly slowMaxMs: number;
-  /** Length of the queue of a fast handler. */
+  /** Queue limit of a subscription with a fast handler. */
   readonly queueMax: number;
-  /** Called for each event that a handler gets. */
+  /** Called for each event that a handler receives. */
   handled(): void;
   count?(what: 'slow' | 'gaps' | 'policyDrops', by: number): void;
 }
 
-/** One life of a node. */
+/** The node process that owns the subscriptions. */
 export interface SubscribingLife {
   readonly life: string;
   readonly bus: BusApi;
-  /** The lives that it has a link to. */
+  /** The processes to which this one has a link, as `NODE@EPOCH`. */
   linked(): readonly string[];
   pause(ms: number): Promise<void>;
 }
 
-/** The subscriptions outside groups that one life of a node makes, changes and stops. The checker learns of each step. */
+/**
+ * Creates, updates and stops random non-group subscriptions on one node process, and reports each step to the checker.
+ */
 export class RandomSubscriptions {
   entries: readonly RandomSubscription[] = [];
   readonly #rules: SubscriptionRules;
@@ -43,7 +45,7 @@ export class RandomSubscriptions {
     this.#owner = owner;
   }
 
-  /** No event waits in a queue. */
+  /** True if all subscription queues are empty. */
   get isIdle(): boolean {
     return this.entries.every(({ subscription }) => subscription.stats.queued === 0);
   }
@@ -76,7 +78,7 @@ export class RandomSubscriptions {
           rules.count?.('gaps', 1);
           checked.gap(gap);
         },
-        // Only when asked for, because the reports are events of the simulation.
+        // Set `onDropped` only if drops are counted, because its calls add events to the simulation.
         ...(rules.count === undefined ? {} : { onDropped: (count: number) => rules.count?.('policyDrops', count) }),
       },
     );
@@ -88,7 +90,7 @@ export class RandomSubscriptions {
     this.#beSureLater({ subscription, checked });
   }
 
-  /** Gives a subscription other patterns. */
+  /** Replaces the patterns of a subscription with new random ones. */
   update(entry: RandomSubscription | undefined): void {
     if (entry === undefined) return;
     const patterns = this.#drawPatterns();
@@ -105,7 +107,10 @@ export class RandomSubscriptions {
     entry.checked.end();
   }
 
-  /** Nodes that had no link when a subscription was announced learn of it later, so the bus is asked again. */
+  /**
+   * Waits for readiness again where a newly linked node is not yet known to have a subscription. Nodes that had no link
+   * when it was announced learn of it later.
+   */
   beSureAgain(): void {
     const linked = this.#owner.linked();
     for (const entry of this.entries) {
@@ -114,7 +119,10 @@ export class RandomSubscriptions {
     }
   }
 
-  /** Expects all events from the moment when the bus reports the subscription as known. */
+  /**
+   * Once the bus reports that the cluster knows the subscription, makes the checker expect all events from the linked
+   * nodes.
+   */
   #beSureLater({ subscription, checked }: RandomSubscription): void {
     const { revision } = subscription;
     subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).then(
@@ -122,7 +130,7 @@ export class RandomSubscriptions {
         if (!checked.isOver && subscription.revision === revision) checked.sure(this.#owner.linked());
         return undefined;
       },
-      // A fault lasted longer than the deadline. Then nothing is expected.
+      // An injected fault outlasted the timeout, so the checker expects no events.
       () => undefined,
     );
   }

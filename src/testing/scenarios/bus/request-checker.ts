@@ -1,13 +1,16 @@
 import { ClusterError } from '../../../base/errors.js';
 
-/** How late a promise may settle, after its deadline and after the stalls of its machine. */
+/** Longest allowed delay between a promise's deadline and its settling, not counting stalls of its machine. */
 const lateMaxMs = 1000;
 
-/** Judges the requests and confirmations of running nodes: each settles soon after its deadline, with its own answer or a `ClusterError`. */
+/**
+ * Checks the requests and confirmations of running nodes: each must settle soon after its deadline at the latest, with
+ * its own response or a `ClusterError`.
+ */
 export class RequestChecker {
   readonly faults: string[] = [];
 
-  /** A node answers with its life and the question. */
+  /** Checks a response. A node responds with its `NODE@EPOCH`, followed by the request. */
   answered(question: string, asked: string, answer: unknown): void {
     const [life = '', ...words] = String(answer).split(' ');
     if (life.startsWith(`${asked}@`) && words.join(' ') === question) return;
@@ -22,7 +25,7 @@ export class RequestChecker {
     if (lateMs > lateMaxMs) this.faults.push(`${what} settled ${lateMs} ms late`);
   }
 
-  /** The run ends, and a node has this many promises open. */
+  /** Checks at the end of the run that a node has no unsettled promises. */
   ended(life: string, open: number): void {
     if (open !== 0) this.faults.push(`${open} requests or confirmations of ${life} never settled`);
   }

@@ -1,26 +1,28 @@
 import type { DeviceStatus } from '../../../features/devices/api.js';
 
-/** A command, and what really happened around it. */
+/** The result of a command, together with what actually happened during it. */
 export interface CommandFacts {
-  /** `answer`, `refuse`, `ignore` or `hang-up`: what the device does with it. */
+  /** The command name, which selects the device's behaviour: `answer`, `refuse`, `ignore` or `hang-up`. */
   readonly name: string;
   readonly token: number;
-  /** The status or the reason that the caller got. */
+  /** The status or failure reason that the caller received. */
   readonly result: string;
   readonly output: unknown;
-  /** How often the device got it. */
+  /** How many times the device received the command. */
   readonly received: number;
-  /** The device kept one connection all the time. */
+  /** True if the device stayed on one connection for the whole command. */
   readonly wasConnected: boolean;
-  /** No node had failed, stopped or been partitioned by then. */
+  /** True if no node had failed, stopped or been partitioned before the command ended. */
   readonly wasCalm: boolean;
-  /** The cluster had been split by then. */
+  /** True if the cluster had been partitioned before the command ended. */
   readonly wasSplit: boolean;
+  /** True if the command was stored for an offline device (status `kept`). */
   readonly wasKept: boolean;
-  /** Only one side of a split cluster has the records. */
+  /** True if the device records are strict, so that only one side of a partition has them. */
   readonly isStrict?: boolean;
 }
 
+/** For each result of a command, the condition under which that result is correct. */
 const truths: Readonly<Record<string, (facts: CommandFacts) => boolean>> = {
   replied: ({ name, output, token, received }) => name === 'answer' && output === token && received > 0,
   refused: ({ name, output, token, received }) => name === 'refuse' && output === token && received > 0,
@@ -33,7 +35,7 @@ const truths: Readonly<Record<string, (facts: CommandFacts) => boolean>> = {
   cancelled: isUnsentKept,
 };
 
-/** Each half of a split cluster has the kept command, and speaks only for itself. */
+/** True if both sides of a partition may have stored the command. Each side then reports only what it did itself. */
 function wasKeptTwice({ wasKept, wasSplit, isStrict = false }: CommandFacts): boolean {
   return wasKept && wasSplit && !isStrict;
 }
@@ -42,13 +44,13 @@ function isUnsentKept(facts: CommandFacts): boolean {
   return facts.wasKept && (facts.received === 0 || wasKeptTwice(facts));
 }
 
-/** Says what is wrong with the result of a command. */
+/** Describes what is wrong with the result of a command, if anything. */
 export function findCommandFault(facts: CommandFacts): string | undefined {
   const isTrue = truths[facts.result]?.(facts) === true && (facts.received < 2 || wasKeptTwice(facts));
   return isTrue ? undefined : `a command has a false result: ${JSON.stringify(facts)}`;
 }
 
-/** Says what is wrong with the states that one watcher got, given the devices that are connected in the end. */
+/** Checks the states that one watcher received, given the devices that are connected at the end. */
 export function findWatchFaults(seen: readonly DeviceStatus[], connected: ReadonlySet<string>): readonly string[] {
   const faults: string[] = [];
   const last = new Map<string, string>();
@@ -64,19 +66,22 @@ export function findWatchFaults(seen: readonly DeviceStatus[], connected: Readon
   return faults;
 }
 
-/** Judges the states that all watchers got of a device that kept one connection in a cluster that stayed whole. */
+/**
+ * Checks that no watcher saw the device `steady` go offline. Valid only if it stayed connected and the cluster was
+ * never partitioned.
+ */
 export function findFlickerFaults(seen: readonly DeviceStatus[], steady: string): readonly string[] {
   const flickers = seen.some(({ device, state }) => device === steady && state !== 'online');
   return flickers ? ['a device that never left was reported away'] : [];
 }
 
-/** A device at a node. */
+/** A device and the node to which it is connected. */
 export interface DevicePlace {
   readonly device: string;
   readonly node?: string | undefined;
 }
 
-/** The records say `online` for exactly the connections that exist, each with its node. */
+/** Checks that the device records are `online` for exactly the existing connections, each with the right node. */
 export function findRecordFaults(
   online: readonly DevicePlace[],
   connections: readonly DevicePlace[],

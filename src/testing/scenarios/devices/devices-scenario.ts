@@ -14,7 +14,10 @@ import {
 } from './devices-checker.js';
 import { type SimDevice, SimFleet } from './sim-fleet.js';
 
-/** Devices that come, go and move, while nodes die, stop, restart and separate. One run in four has replication. */
+/**
+ * Devices connect, disconnect and move while nodes are killed, stopped, restarted and partitioned. One run in four has
+ * replication.
+ */
 export const devicesScenario: SimScenario = {
   name: 'devices',
   summary:
@@ -23,7 +26,7 @@ export const devicesScenario: SimScenario = {
 };
 
 const deviceNames = ['p/a', 'p/b', 'p/c', 'p/d', 'p/e'];
-/** Never disconnects by itself. */
+/** A device that never disconnects by itself. */
 const steady = 'p/steady';
 
 class DevicesRun {
@@ -35,10 +38,12 @@ class DevicesRun {
   readonly #up = new Set<ClusterNode>();
   readonly #connections: SimDevice[] = [];
   readonly #seen = new Map<ClusterNode, DeviceStatus[]>();
+  /** Commands without a result yet: the calling node by command token. */
   readonly #open = new Map<number, ClusterNode>();
   readonly #ended: Omit<CommandFacts, 'received'>[] = [];
   readonly #counts: Record<string, number> = {};
   #tokens = 0;
+  /** True until the first fault is injected. */
   #wasCalm = true;
   #wasSplit = false;
 
@@ -105,7 +110,7 @@ class DevicesRun {
       if (kind === 'stop') await cluster.settle(cluster.stop(node.name));
       else cluster.kill(node.name, kind);
     }
-    // A node that hears nobody needs more than half a minute to give the others up.
+    // An isolated node needs more than half a minute to declare the others failed.
     await this.#play(8, this.#pick(kind === 'split' ? [300, 300, 2000, 2000, 2000, 2000, 2000, 11_000] : [50, 1000]));
     if (kind === 'split') cluster.network.faults.heal();
     else if (this.#up.size < 2 || this.#random.below(2) === 0) await cluster.settle(this.#start(node.name));
@@ -116,7 +121,7 @@ class DevicesRun {
     for (let step = 0; step < steps; step += 1) {
       const name = this.#pick(deviceNames);
       const choice = this.#random.below(7);
-      // 0 leaves, 1 moves, and 2 moves while its old connection stays open.
+      // 0 disconnects, 1 moves, 2 moves while the old connection stays open, and the rest send a command.
       if (choice < 2) for (const connection of this.#live(name)) connection.close('lost');
       if (choice > 2) void this.#command(name);
       else if (choice > 0) this.#connect(name);
@@ -162,7 +167,9 @@ class DevicesRun {
     });
   }
 
-  /** Gives the cluster a minute to agree with the truth. */
+  /**
+   * Waits up to a minute for watchers and records to match the actual connections. Returns the remaining violations.
+   */
   async #awaitTruth(): Promise<string[]> {
     for (let second = 0; ; second += 1) {
       await this.#cluster.pass(1000);

@@ -21,7 +21,7 @@ import type {
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
 import type { SimCluster } from '../../sim-cluster.js';
 
-/** The JSON protocol, in which the property `ts` of a report is its time. */
+/** Creates a JSON protocol that takes the time of a report from its property `ts`. */
 export function createTimedProtocol(): DeviceProtocol {
   const json = new JsonProtocol();
   return {
@@ -55,7 +55,10 @@ export class SimFleet {
     await this.open(await this.cluster.start(name, options));
   }
 
-  /** The steps of `createGateway`, which loads its modules in real time and so cannot run in a simulation. */
+  /**
+   * Starts a gateway on a running node. Repeats the steps of `createGateway`, which loads its modules in real time and
+   * so cannot run in a simulation.
+   */
   async open(node: ClusterNode, isShared = false): Promise<void> {
     const devices = await loadDevices(node);
     const { clock, random, logger } = node.parts;
@@ -83,20 +86,23 @@ export class SimFleet {
     await gateway.start();
   }
 
-  /** Connects `product/id`. It has sent nothing yet. */
+  /** Connects the device `name` (`product/id`) to a node, without subscribing or sending anything. */
   connect(node: string, name: string): SimDevice {
     const device = new SimDevice(this, this.cluster.node(node), name);
     this.accept(node, device);
     return device;
   }
 
-  /** Gives a client to the gateway of a node. */
+  /** Passes a client to the gateway of a node. */
   accept(node: string, client: DeviceClient): void {
     must(this.#accepts.get(node), `a gateway on ${node}`)(client);
   }
 }
 
-/** One connection of a device. It answers a command with its input, except for the commands `refuse`, `ignore` and `hang-up`. */
+/**
+ * One connection of a device. It replies to a command with the command's input, except for the commands `refuse`,
+ * `ignore` and `hang-up`.
+ */
 export class SimDevice implements DeviceClient {
   readonly clientId: string;
   readonly remote = '10.0.0.1:1';
@@ -135,7 +141,7 @@ export class SimDevice implements DeviceClient {
     return this;
   }
 
-  /** Sends a report at QoS 1, and says whether it is acknowledged. */
+  /** Sends a report at QoS 1. Returns true if it was acknowledged. */
   async report(value: unknown): Promise<boolean> {
     const message = { topic: `${this.clientId}/report`, payload: textToBytes(JSON.stringify(value)), headers: {} };
     const outcome = this.end === undefined ? await this.#handlers?.onMessage({ ...message, qos: 1 }) : undefined;

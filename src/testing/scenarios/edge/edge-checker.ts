@@ -1,13 +1,16 @@
 import type { StreamEvent } from '../../../state/streams/api.js';
 
-/** Knows every record that was appended at one edge, and judges what the hub has of it. */
+/**
+ * Tracks every record that was appended at one edge, and checks the hub's stream against them. The value of a record is
+ * its number.
+ */
 export class EdgeChecker {
   readonly #edge: string;
-  /** Records whose receipt came. */
+  /** Records whose append was acknowledged. */
   readonly #acknowledged = new Set<number>();
-  /** Records that a restore may have taken from the edge, each with the last number before that restore. */
+  /** Records that a restore of the edge may have erased, each mapped to the last record number before that restore. */
   readonly #abandoned = new Map<number, number>();
-  /** Records that the disk of the hub is known to have. No restore of the edge excuses their loss. */
+  /** Records that are known to be on the hub's disk. A restore of the edge does not excuse their loss. */
   #atHub = new Set<number>();
   #last = -1;
 
@@ -19,7 +22,7 @@ export class EdgeChecker {
     return this.#acknowledged.size;
   }
 
-  /** The number of the next record. Numbers grow with the order of appending. */
+  /** Returns the number of the next record. Numbers increase in append order. */
   next(): number {
     return (this.#last += 1);
   }
@@ -28,12 +31,12 @@ export class EdgeChecker {
     this.#acknowledged.add(number);
   }
 
-  /** A reader at the hub has got this event, so the hub has stored it. */
+  /** Records that a reader at the hub received this event, which proves that the hub stored it. */
   sawAtHub({ edge, value }: StreamEvent): void {
     if (edge === this.#edge && typeof value === 'number') this.#atHub.add(value);
   }
 
-  /** The disk of the edge is copied. Call the returned function when the copy is restored. */
+  /** Records a backup of the edge's disk. Call the returned function when the backup is restored. */
   backUp(): () => void {
     const saved = new Set(this.#acknowledged);
     return () => {
@@ -43,7 +46,7 @@ export class EdgeChecker {
     };
   }
 
-  /** The disk of the hub is copied. Call the returned function when the copy is restored. */
+  /** Records a backup of the hub's disk. Call the returned function when the backup is restored. */
   backUpHub(): () => void {
     const saved = [...this.#atHub];
     return () => {
@@ -51,7 +54,7 @@ export class EdgeChecker {
     };
   }
 
-  /** Returns what is wrong with the events of this edge at the hub. */
+  /** Checks this edge's events in the hub's stream, and returns up to 10 violations. */
   judge(events: readonly StreamEvent[]): readonly string[] {
     const values = events.flatMap(({ edge, value }) => (edge === this.#edge && typeof value === 'number' ? value : []));
     const faults: string[] = [];
@@ -65,7 +68,7 @@ export class EdgeChecker {
     }
     for (const number of new Set([...this.#acknowledged, ...this.#atHub])) {
       if (seen.has(number)) continue;
-      // Records travel in their order, so a restore can take only the end of what the edge had.
+      // Records are sent in order, so a restore can erase only a suffix of the edge's stream.
       const isTaken = this.#abandoned.has(number) && this.#findLater(number, seen) === undefined;
       if (this.#atHub.has(number)) faults.push(`${number} was at the hub and is gone`);
       else if (!isTaken) faults.push(`${number} was acknowledged and is not at the hub`);
@@ -73,7 +76,10 @@ export class EdgeChecker {
     return faults.slice(0, 10).map((fault) => `${this.#edge}: ${fault}`);
   }
 
-  /** One of `numbers` that the edge has sent behind `number`. What it appends after a restore may overtake what was still on its way. */
+  /**
+   * Finds one of `numbers` that the edge sent after `number`. Ignores records appended after a restore, because they
+   * may overtake those still in flight.
+   */
   #findLater(number: number, numbers: ReadonlySet<number>): number | undefined {
     const last = this.#abandoned.get(number) ?? Infinity;
     return [...numbers].find((other) => other > number && other <= last);

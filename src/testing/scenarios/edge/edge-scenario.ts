@@ -6,7 +6,10 @@ import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
 import { EdgeChecker } from './edge-checker.js';
 import { ChaosRun } from '../../chaos-run.js';
 
-/** Edges that record while hub, edges and network fail. In the end the hub must have every acknowledged record once, in order. */
+/**
+ * Edges append records while the hub, the edges and the network fail. At the end, the hub must have every acknowledged
+ * record exactly once, in order.
+ */
 export const edgeScenario: SimScenario = {
   name: 'edge',
   summary:
@@ -20,14 +23,14 @@ const retentions: readonly StreamRetention[] = [{}, { untilAcknowledged: true },
 const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'clockJumps', 'stalls'] as const;
 const diskFaults = ['backups', 'restores', 'fullDisks'] as const;
 const chaosSteps = 12;
-/** Longest time after the faults until the hub has everything. */
+/** Longest time for the hub to catch up after the last fault. */
 const calmMaxMs = 180_000;
 
 class EdgeRun {
   readonly #run: ChaosRun;
   readonly #checkers = new Map<string, EdgeChecker>(edges.map((name) => [name, new EdgeChecker(name)]));
   readonly #retention: StreamRetention;
-  /** By machine: puts its last backup on its disk. */
+  /** For each machine, a function that restores its latest backup. */
   readonly #restorers = new Map<string, () => void>();
   #isStopping = false;
 
@@ -38,7 +41,7 @@ class EdgeRun {
 
   async run(): Promise<SimOutcome> {
     for (const name of [...hubs, ...edges]) await this.#start(name);
-    // The first backups have the streams already, so that a restore keeps the ids of their logs.
+    // Create the streams before the first backups, so that a restore preserves the ids of their logs.
     for (const edge of edges) this.#append(edge, 1);
     await this.#run.cluster.pass(100);
     for (const name of [...hubs, ...edges]) this.#backUp(name);
@@ -76,7 +79,7 @@ class EdgeRun {
   async #disturb(): Promise<void> {
     const { cluster, random } = this.#run;
     for (const edge of edges) this.#append(edge, random.below(12));
-    // The fault comes while records are on their way.
+    // Inject the fault while records are in flight.
     await cluster.pass(random.below(80) / 10);
     const name = pickRandom(random, [...hubs, ...edges]);
     const kind = pickRandom(random, ['start', 'start', 'restores', ...strikes, ...diskFaults] as const);
@@ -103,7 +106,8 @@ class EdgeRun {
 
   async #restore(name: string): Promise<void> {
     const { cluster } = this.#run;
-    // A restored hub gets again only what the edges have kept.
+    // A restored hub can recover only the records that the edges still retain, so skip this if their retention is
+    // limited.
     if (!this.#checkers.has(name) && Object.keys(this.#retention).length > 0) return;
     this.#run.count('restores');
     if (cluster.running.includes(name)) cluster.kill(name, 'reset');
@@ -122,12 +126,15 @@ class EdgeRun {
     this.#run.cluster.disk(name).faults.totalBytes = soundDisk().totalBytes;
   }
 
-  /** `drop-oldest` may delete what the hub has not. With `refuse`, a limit of events would refuse most records. */
+  /**
+   * The `whenFull` policy of the edges. `drop-oldest` may delete records that the hub does not have yet, but with a
+   * limit on the event count, `refuse` would refuse most records.
+   */
   get #whenFull(): 'refuse' | 'drop-oldest' {
     return this.#retention.events === undefined ? 'refuse' : 'drop-oldest';
   }
 
-  /** Appends without waiting: what happens meanwhile decides which receipts come. */
+  /** Appends without waiting, so that concurrent faults decide which appends are acknowledged. */
   #append(edge: string, count: number): void {
     const checker = this.#checkers.get(edge);
     if (checker === undefined || !this.#run.cluster.running.includes(edge)) return;
@@ -140,7 +147,7 @@ class EdgeRun {
       for (let index = 0; index < count; index += 1) {
         const number = checker.next();
         this.#run.count('appended');
-        // A refused record is one that the hub need not have.
+        // The hub is not required to have a refused record.
         void stream.append(number).then(
           () => checker.acknowledge(number),
           () => undefined,

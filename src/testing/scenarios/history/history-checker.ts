@@ -1,25 +1,28 @@
 import type { HistoryPoint } from '../../../features/history/api.js';
 
-/** A report with the one reading `n`. No two have the same device and time. */
+/** A report with the single property `n`. Each pair of device and time is unique. */
 export interface SentReading {
   readonly device: string;
   readonly timeMs: number;
   readonly n: number;
-  /** It was acknowledged before the question began. */
+  /** True if the write was acknowledged before the query began. */
   readonly isAcknowledged: boolean;
 }
 
-/** What a history says about all devices and times. */
+/** The results of querying a history for all devices and times. */
 export interface SeenHistory {
   readonly points: readonly HistoryPoint[];
-  /** For each device: what its summaries say. They come from other blocks than the points. */
+  /** Count and sum from the summaries of each device. Summaries are read from different blocks than the points. */
   readonly totals: ReadonlyMap<string, { readonly count: number; readonly sum: number }>;
   readonly devices: readonly string[];
 }
 
 /**
- * Each acknowledged reading is there once with its value, and nothing that nobody has sent. A removed device has nothing. The summaries
- * have each acknowledged reading once, and with `isQuiet` exactly the points.
+ * Checks query results against the readings that were sent:
+ * - Each acknowledged reading appears exactly once, with its value, and no reading appears that was never sent.
+ * - A removed device has no data.
+ * - The summaries count each acknowledged reading once. With `isQuiet` (no writes in progress), they match the points
+ *   exactly.
  */
 export function findHistoryFaults(
   { sent, removed, isQuiet }: { sent: readonly SentReading[]; removed: ReadonlySet<string>; isQuiet: boolean },
@@ -52,7 +55,10 @@ export function findHistoryFaults(
   return faults;
 }
 
-/** `possible` are the readings that the summaries may have. With `isExact` they must have all, else the acknowledged ones. */
+/**
+ * Checks the summaries of one device. They may include only readings of `possible`. With `isExact` they must include
+ * all of them, otherwise the acknowledged ones.
+ */
 function findTotalFaults(
   device: string,
   { count, sum }: { count: number; sum: number },

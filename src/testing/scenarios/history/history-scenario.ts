@@ -12,7 +12,7 @@ import type { HistoryStore } from '../../../features/history/history-store.js';
 import { findHistoryFaults, type SeenHistory } from './history-checker.js';
 import { neverCancelled, runSimPartitions, SimHistoryCounts } from './sim-history.js';
 
-/** Late and repeated readings, while the leader of an embedded history fails in the middle of its work. */
+/** Writes late and duplicate readings to an embedded history, while its leader fails in the middle of writing pages. */
 export const historyScenario: SimScenario = {
   name: 'history',
   weight: 25,
@@ -93,7 +93,7 @@ class HistoryRun {
     return pickRandom(this.#run.random, [...this.#stores.values()]);
   }
 
-  /** Sends without waiting: what happens meanwhile decides what is acknowledged. */
+  /** Sends without waiting, so that concurrent faults decide which readings are acknowledged. */
   #send(): void {
     if (!this.#isSending || this.#stores.size === 0) return;
     const { random } = this.#run;
@@ -103,7 +103,7 @@ class HistoryRun {
     this.#write(readings).catch(() => this.#run.count('refused'));
   }
 
-  /** Its number makes its time unique. */
+  /** Creates a reading at a random time. Adding the reading's number makes the time unique. */
   #create(device: string): Reading {
     const n = this.#sent.length + 1;
     const reading = {
@@ -131,7 +131,7 @@ class HistoryRun {
     this.#removed.add(device);
   }
 
-  /** Returns a node in the moment after it has begun to write a page. */
+  /** Waits until a node has just started to write a page, and returns its name. */
   async #findWorkingLeader(): Promise<string> {
     const { cluster, random } = this.#run;
     await cluster.pass(1000 + random.below(3000));
@@ -185,7 +185,10 @@ class HistoryRun {
     this.#run.faults.push(...findHistoryFaults({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
   }
 
-  /** Soon after a fault, the leader may still move or be behind. The answer must say so then. */
+  /**
+   * Queries the whole history. Soon after a fault, the leader may still be moving or lagging, and the store must report
+   * that. Unless `isQuiet`, the result is then `undefined`.
+   */
   async #ask(isQuiet: boolean): Promise<SeenHistory | undefined> {
     const store = this.#anyStore();
     const askedMs = this.#run.cluster.simulator.wallMs();

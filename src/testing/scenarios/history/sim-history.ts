@@ -12,7 +12,7 @@ import { HistoryIntake } from '../../../features/history/intake/history-intake.j
 import { historyTopics } from '../../../features/history/intake/history-topics.js';
 import { usualInboxBytes } from '../../../features/history/options.js';
 
-/** With these, some hundred reports cause flushes, merges and moves. */
+/** Store sizes so small that a few hundred reports cause flushes, merges and moves. */
 export const smallSizes: StoreSizes = {
   freshBytes: 8000,
   cacheBytes: 20_000,
@@ -22,10 +22,10 @@ export const smallSizes: StoreSizes = {
   slackBytes: 2000,
 };
 
-/** A token that nobody cancels. */
+/** A token that is never cancelled. */
 export const neverCancelled: CancelToken = new CancelSource();
 
-/** Runs the embedded history `test` for all devices on a node. An event that it cannot store is a fault of the test. */
+/** Runs an embedded history named `test` for all devices on a node. Throws if the history drops an event. */
 export function runSimHistory(
   node: Pick<HostNode, 'parts'>,
   settings: Partial<EmbeddedSettings> = {},
@@ -61,11 +61,11 @@ function toSettings(settings: Partial<EmbeddedSettings>): EmbeddedSettings {
   };
 }
 
-/** The metrics of a simulated node, of which a test reads those of its history. */
+/** Collects the metrics of a simulated node, so that a test can read those of its history. */
 export class SimHistoryCounts implements Metrics {
   readonly #values = new Map<string, number>();
 
-  /** `name` is without `scalebus_history_`. */
+  /** Reads a metric by its name without the prefix `scalebus_history_`. */
   of(name: string): number {
     return this.#values.get(`scalebus_history_${name}`) ?? 0;
   }

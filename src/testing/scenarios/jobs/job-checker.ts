@@ -1,25 +1,30 @@
 import type { JobRun, JobStatus } from '../../../features/jobs/api.js';
 
-/** What the checker needs of an attempt. `isHeld` is read when the next attempt begins. */
+/** The fields of an attempt that the checker reads. `isHeld` is read when the next attempt begins. */
 export type CheckedAttempt = Pick<JobRun, 'id' | 'attempt' | 'token' | 'isHeld'>;
 
-/** Knows each start and each attempt of the runs of one job. The handler returns its token. */
+/** Checks every start and attempt of the runs of one job. The job's handler must return its fencing token. */
 export class JobChecker {
   readonly faults: string[] = [];
   readonly #started = new Set<string>();
   readonly #dueAtMs = new Map<string, number>();
-  /** The answer of `cancel` for each id. After a lost answer, `false` does not say who has ended the run. */
+  /**
+   * The result of `cancel` for each run id. `false` is ambiguous: an earlier call whose response was lost may have
+   * cancelled the run.
+   */
   readonly #cancels = new Map<string, boolean>();
-  /** The newest attempt of each id. */
+  /** The latest attempt of each run id. */
   readonly #attempts = new Map<string, CheckedAttempt>();
 
-  /** `isNew` is the answer of `start`. */
+  /** Records a call of `start`, whose result is `isNew`. */
   started(id: string, isNew: boolean): void {
     if (isNew && this.#started.has(id)) this.faults.push(`${id} was started twice`);
     this.#started.add(id);
   }
 
-  /** Called before each `start`. Any of the calls for one id may be the one that counts. */
+  /**
+   * Records the due time before each `start`. Any of the calls for one id may take effect, so the earliest time counts.
+   */
   delayed(id: string, dueAtMs: number): void {
     this.#dueAtMs.set(id, Math.min(dueAtMs, this.#dueAtMs.get(id) ?? Infinity));
   }
@@ -29,7 +34,7 @@ export class JobChecker {
     if (this.#cancels.get(id) !== true) this.#cancels.set(id, isCancelled);
   }
 
-  /** A handler begins. Returns true if an attempt came before it. */
+  /** Checks an attempt when its handler begins. Returns true if the run had an earlier attempt. */
   attempted(run: CheckedAttempt, nowMs = Infinity): boolean {
     if (nowMs < (this.#dueAtMs.get(run.id) ?? 0)) this.faults.push(`${run.id} ran before its time`);
     const last = this.#attempts.get(run.id);

@@ -12,7 +12,10 @@ import { MemoryRegistry } from '../../memory-registry.js';
 import { JobPaths } from '../../../features/jobs/job-records.js';
 import { JobChecker } from './job-checker.js';
 
-/** Three workers on a registry that delays commits and loses their answers. With an odd seed they have data folders, so the runs move to a stream. */
+/**
+ * Three workers on a registry that delays commits and loses their responses. With an odd seed the workers have data
+ * directories, so the runs move to a stream.
+ */
 export const jobScenario: SimScenario = {
   name: 'jobs',
   summary:
@@ -53,7 +56,7 @@ class JobStory {
     const { jobs, registry } = await this.#startNode('client');
     await Promise.all(names.map((name) => this.#startNode(name)));
     const workers = Promise.all(names.map((name) => this.#workWithFaults(name)));
-    // Its error is reported below.
+    // Avoid an unhandled rejection. `workers` is awaited below.
     void Promise.allSettled([workers]);
     const ids = Array.from({ length: 40 }, () => `run-${this.#random.below(30)}`);
     for (const id of ids) {
@@ -71,7 +74,7 @@ class JobStory {
       this.#checker.ended(id, await jobs.wait('work', id, { waitMs: patienceMs }));
     }
     if ((await registry.get(new JobPaths('work').moved)) !== undefined) this.#counts.moved += 1;
-    // The schedule must go on too.
+    // Scheduled runs must continue too.
     const { scheduled } = this.#counts;
     while (this.#counts.scheduled === scheduled) await this.#pass(1000);
   }
@@ -132,7 +135,7 @@ class JobStory {
     const commit: RegistryBackend['commit'] = async (given) => {
       const result = sleep(clock, this.#random.below(50)).then(() => backend.commit(given));
       if (this.#random.below(10) > 0) return result;
-      // The commit still happens, after its caller got the error.
+      // The commit still takes effect, after its caller has received the error.
       void Promise.allSettled([result]);
       throw new ClusterError('link-lost', 'the answer is lost');
     };

@@ -2,7 +2,7 @@ import type { Member, MemberEvent, MemberStatus } from '../../../cluster/members
 import { MembershipTruth } from './membership-truth.js';
 import type { Watched } from './watched.js';
 
-/** The rules. Each has a count of how often it was checked. */
+/** The name of an invariant. The checker counts how often it checks each one. */
 export type MembershipRule =
   | 'illegal-pair'
   | 'incarnation-monotonic'
@@ -14,7 +14,6 @@ export type MembershipRule =
   | 'convergence'
   | 'healthy-pair';
 
-/** All rules. */
 export const membershipRules: readonly MembershipRule[] = [
   'illegal-pair',
   'incarnation-monotonic',
@@ -27,6 +26,7 @@ export const membershipRules: readonly MembershipRule[] = [
   'healthy-pair',
 ];
 
+/** An observer's view of one member, derived from the observer's events. */
 interface Belief {
   status: MemberStatus;
   epoch: number;
@@ -42,8 +42,15 @@ interface Observer {
 }
 
 /**
- * Watches what all nodes of a simulated cluster report and believe: eight invariants, and that two healthy nodes that
- * can reach each other do not stay apart. Counts each check that could have failed.
+ * Checks the events and member lists of all nodes in a simulated cluster.
+ *
+ * For each node process (an observer), the checker builds a model of the member list from the events that the process
+ * emits. Each event must be a legal status transition, must not go back in epoch or incarnation, and must agree with
+ * what the member itself has stated (`MembershipTruth`). The scenario also calls `look` periodically, which compares
+ * the actual member list with the model and checks the size limits.
+ *
+ * `MembershipRun` checks the rules `convergence` and `healthy-pair` (two healthy nodes that can reach each other do not
+ * stay apart), and reports through `blame`. `checked` counts each check that could have failed.
  */
 export class MembershipChecker {
   readonly faults: string[] = [];
@@ -58,11 +65,11 @@ export class MembershipChecker {
     this.#nowMs = nowMs;
     const checked: Record<string, number> = {};
     for (const rule of membershipRules) checked[rule] = 0;
-    // The loop above has set all rules.
+    // The loop above has set a count for every rule.
     this.checked = checked;
   }
 
-  /** Starts to watch one life of a node, before it starts. */
+  /** Starts watching one process of a node. Call it before the process starts. */
   watch(name: string, watched: Watched): void {
     const { epoch, incarnation } = watched.self;
     const observer = { name, watched, beliefs: new Map(), selfEpoch: epoch, selfIncarnation: incarnation };
@@ -72,8 +79,9 @@ export class MembershipChecker {
   }
 
   /**
-   * Checks the members of a running node, from its own event loop. Changes by a call are reported in the next turn,
-   * so a difference between members and events only counts if it still exists `later`.
+   * Checks the member list of a running node. Call it from that node's event loop. Changes made by a call are emitted
+   * in the next turn, so a mismatch between the list and the events counts only if it persists through two calls of
+   * `later`.
    */
   look(watched: Watched, later: (look: () => void) => void): void {
     this.#truth.noteAll();
@@ -86,12 +94,12 @@ export class MembershipChecker {
     });
   }
 
-  /** Notes what each node says about itself now. */
+  /** Records each node's current statement about itself. */
   note(): void {
     this.#truth.noteAll();
   }
 
-  /** Notes a broken rule. */
+  /** Records a violation of a rule. */
   blame(rule: MembershipRule, text: string): void {
     if (this.faults.length < faultsMax) this.faults.push(`${rule}: ${Math.round(this.#nowMs())} ms: ${text}`);
   }
@@ -156,7 +164,10 @@ export class MembershipChecker {
     if (self.status !== 'alive') this.blame('self-liveness', `${observer.name} holds itself for ${self.status}`);
   }
 
-  /** Returns true if the members match the events. */
+  /**
+   * Compares the member list with the events so far. On a mismatch, returns false in the mode `doubt`, and records a
+   * violation in the mode `blame`.
+   */
   #lookAtTable(observer: Observer, unequal: 'doubt' | 'blame'): boolean {
     const { name, watched, beliefs } = observer;
     const members = watched.members();
@@ -185,7 +196,10 @@ export class MembershipChecker {
     return true;
   }
 
-  /** A suspicion may raise the incarnation before the member's own statement with new metadata arrives. */
+  /**
+   * Checks the metadata of alive members only. A suspicion may raise the incarnation before the member's own statement
+   * with the new metadata arrives.
+   */
   #checkMetadata(what: string, member: Member): void {
     if (member.status !== 'alive' || member.metadata === undefined || member.metadata.length === 0) return;
     this.#count('metadata-per-incarnation');
@@ -197,9 +211,10 @@ export class MembershipChecker {
   }
 }
 
-/** A broken run breaks the same rule again and again. */
+/** Limit on recorded violations, because a failing run tends to violate the same rule repeatedly. */
 const faultsMax = 50;
 
+/** For each kind of event, the statuses that the member may have had before it. */
 const befores: Readonly<Record<MemberEvent['kind'], readonly (MemberStatus | 'unknown')[]>> = {
   joined: ['unknown', 'failed', 'left'],
   updated: ['alive', 'suspect'],

@@ -1,7 +1,7 @@
 import type { Random } from '../../../base/random.js';
 import type { EdgeFaults } from '../../sim-network-faults.js';
 
-/** What may happen to a simulated cluster. */
+/** The kinds of faults and changes that a run can inject. */
 export const disturbances = [
   'loss',
   'partition',
@@ -20,28 +20,31 @@ export const disturbances = [
 /** One kind of disturbance. */
 export type Disturbance = (typeof disturbances)[number];
 
-/** What one seed does. Leaving out whole kinds finds faults that a mixture of everything hides. */
+/**
+ * The parameters of one run, drawn from its seed. Each run omits some kinds of disturbance, which finds bugs that a mix
+ * of all kinds hides.
+ */
 export interface MembershipPlan {
   readonly nodes: number;
   readonly edge: Partial<EdgeFaults>;
   readonly eventCostMs: number;
-  /** Clocks run up to this much too fast or too slow. */
+  /** Largest amount by which a clock runs fast or slow. */
   readonly clockSkewPpm: number;
   readonly steps: number;
   readonly stepMaxMs: number;
   readonly stallMaxMs: number;
   readonly metadataMaxBytes: number;
-  /** Some restarted nodes have a clock that was reset, and start with a far too low epoch. */
+  /** If true, some nodes restart with a reset clock, and so with an epoch that is far too low. */
   readonly forgetsTime: boolean;
   readonly kinds: readonly Disturbance[];
 }
 
-/** Chooses a plan. */
+/** Draws a random plan. */
 export function drawPlan(random: Random): MembershipPlan {
   const isOn = (): boolean => random.below(2) === 0;
   const delayMaxMs = [1, 5, 50, 150][random.below(4)] ?? 1;
   const wanted: Disturbance[] = disturbances.filter(() => isOn());
-  // Without these two kinds, a permanent fault would leave nothing to test in most of the run.
+  // Always allow `heal` and `restart`. Otherwise a permanent fault would leave nothing to test for most of the run.
   const kinds: Disturbance[] = [...wanted, 'heal', 'restart'];
   return {
     nodes: 3 + random.below(10),

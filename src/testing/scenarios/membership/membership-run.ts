@@ -12,15 +12,24 @@ import { type Watched, watchedOf } from './watched.js';
 
 /** Options of a run besides its seed. */
 export interface MembershipRunOptions {
-  /** Wraps the membership for the checkers, so that tests can break it there. */
+  /** Wraps the membership that the checker sees, so that tests can inject a bug there. */
   readonly wrap?: (watched: Watched, name: string) => Watched;
-  /** Replaces defaults of the protocol. */
+  /** Overrides defaults of the SWIM protocol. */
   readonly swim?: Partial<SwimOptions>;
-  /** Replaces parts of the chosen plan. */
+  /** Overrides parts of the random plan. */
   readonly plan?: Partial<MembershipPlan>;
 }
 
-/** One seed: disturbances, then a quiet time. */
+/**
+ * One run of the membership scenario, for one seed. It has three phases:
+ * 1. Start all nodes of a random `MembershipPlan`.
+ * 2. Inject the plan's disturbances at random times.
+ * 3. Heal the network. Within `convergenceMs`, each running node must list exactly the running nodes as alive. That
+ *    must still hold after `stayMs`, and gossip updates must then stop.
+ *
+ * Throughout the run, `MembershipChecker` checks every event, and polls each node's member list every `lookMs`. Node
+ * names and machines are tracked separately, because a restarted node may move to another machine.
+ */
 export class MembershipRun {
   readonly plan: MembershipPlan;
   readonly checker: MembershipChecker;
@@ -31,15 +40,17 @@ export class MembershipRun {
   readonly #names: readonly string[];
   /** The machine of each running node. */
   readonly #hostOf = new Map<string, string>();
+  /** The latest process of each node name, also if it no longer runs. */
   readonly #watched = new Map<string, Watched>();
   readonly #counts: Record<string, number> = {};
   #cancelLook: CancelTimer | undefined;
+  /** Number of restarts so far, used to give new machines unique names. */
   #hosts = 0;
 
   constructor(seed: number, options: MembershipRunOptions = {}) {
     this.#options = options;
     this.#swim = resolveSwimOptions(options.swim);
-    // The plan has random numbers of its own, so that it does not depend on the run.
+    // The plan uses its own random generator, so that it does not depend on the run.
     this.#sim = new SimMembers({ seed, membership: { swim: this.#swim } });
     this.#random = this.#sim.simulator.random.fork('scenario');
     this.plan = { ...drawPlan(this.#random.fork('plan')), ...options.plan };
@@ -62,20 +73,21 @@ export class MembershipRun {
   }
 
   /**
-   * The longest time that a quiet network may need until all nodes agree, from the options. Each part is a worst case
-   * of its own.
+   * Upper bound on the time until all nodes agree on a fault-free network, computed from the options. It is the sum of
+   * the worst case of each stage.
    */
   get convergenceMs(): number {
     const { probePeriodMs, healthMax, gossipPeriodMs, reconnectPeriodMs } = this.#swim;
     const { nodes, stallMaxMs } = this.plan;
     const times = suspicionTimes(this.#swim, nodes);
-    // An unhealthy node needs this long to recover, and then a full round to find out who is gone.
+    // An unhealthy node needs this long to recover, and then a full probe round to find the failed members.
     const recoverMs = (probePeriodMs * (healthMax + 1) * (healthMax + 2)) / 2;
-    // Each probe of a lost member lowers the node's health, so where most are lost each of them may cost a full
-    // extended period.
+    // Each probe of a failed member worsens the node's health score. If most members have failed, each may cost a full
+    // extended probe period.
     const roundMs = probePeriodMs * (healthMax + 1) * nodes + probePeriodMs * (nodes - 1);
     const holdMs = times.minMs * 8;
-    // In this time each node tries one of up to n lost addresses. Several rounds find one that answers.
+    // In each reconnect period, a node tries one of up to n lost addresses. It takes several rounds to find one that
+    // responds.
     const meetMs = reconnectPeriodMs * nodes * 4;
     return stallMaxMs + recoverMs + roundMs + holdMs + times.maxMs + meetMs + gossipPeriodMs * 40;
   }
@@ -162,7 +174,7 @@ export class MembershipRun {
     const gone = this.#names.filter((name) => !this.#hostOf.has(name));
     const name = findRandom(this.#random, gone);
     if (name === undefined) return;
-    // A node may come back on another machine, except for the seeds, which all nodes look for at fixed addresses.
+    // A node may restart on another machine, except for the seeds, whose addresses are fixed.
     const isMoved = this.#random.below(4) === 0 && !this.#seeds.includes(name);
     if (isMoved) addCount(this.#counts, 'moved');
     this.#hosts += 1;
@@ -189,7 +201,7 @@ export class MembershipRun {
     });
   }
 
-  /** Reports a random observation of a link, true or not. */
+  /** Reports random link evidence to a node's membership, whether or not it is true. */
   #report(host: string): void {
     const kinds: readonly LinkEvidence['kind'][] = ['refused', 'reset', 'closed', 'heard'];
     const kind = findRandom(this.#random, kinds) ?? 'heard';
@@ -198,18 +210,18 @@ export class MembershipRun {
     if (node !== undefined) this.#within(host, () => membership?.report({ node, address: node.address, kind }));
   }
 
-  /** Calls something in the event loop of a machine, like user code there. */
+  /** Runs a function in the event loop of a machine, as user code would. */
   #within(host: string, call: () => void): void {
     if (host !== '') this.#sim.network.machine(host).clock.afterTurn(call);
   }
 
-  /** Ends all faults, waits until all nodes agree within the allowed time, and checks that this lasts. */
+  /** Ends all faults, waits until all nodes agree within the allowed time, and checks that they keep agreeing. */
   async #calm(): Promise<void> {
     const { faults } = this.#sim.network;
     faults.heal();
     faults.clearEdges();
     faults.setEverywhere(quietEdge);
-    // Without any seed no node could find one that moved.
+    // Without a running seed, no node could find one that has moved.
     if (!this.#seeds.some((name) => this.#hostOf.has(name))) {
       this.#sim.network.revive('n1');
       await this.#start('n1', 'n1');
@@ -226,7 +238,7 @@ export class MembershipRun {
     }
     this.checker.checked['healthy-pair'] += this.#hostOf.size * (this.#hostOf.size - 1);
     for (const text of this.#differences()) this.checker.blame('healthy-pair', `still, ${text}`);
-    // A suspicion about a member that is long gone may come up once more, but those updates must end too.
+    // A suspicion about a member that failed long ago may resurface once, but such updates must stop too.
     const isQuiet = (): boolean =>
       this.#hostOf.size < 2 || this.#live().every(([, watched]) => watched.updateCount === 0);
     if (!(await this.#sim.simulator.runUntil(isQuiet, stayMs))) {
@@ -296,14 +308,14 @@ export class MembershipRun {
   }
 }
 
-/** The rule that a fault line is about. */
+/** Returns the rule that a violation message refers to. */
 export function ruleOf(fault: string): MembershipRule | undefined {
   return membershipRules.find((rule) => fault.startsWith(`${rule}: `));
 }
 
 const phases = ['timer', 'io', 'immediate'] as const;
 const machineCounts = ['refuted-self', 'stalled', 'suspicion-held', 'life-replaced', 'reconnect-tried'] as const;
-/** Time between two checks of the members. */
+/** Interval between two checks of the member lists. */
 const lookMs = 250;
-/** The nodes must agree for longer than a suspicion and its consequences take. */
+/** How long the nodes must keep agreeing. It is longer than a suspicion and its consequences take. */
 const stayMs = 20_000;

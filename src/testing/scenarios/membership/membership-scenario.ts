@@ -2,9 +2,9 @@ import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
 import { MembershipRun } from './membership-run.js';
 
 /**
- * Membership alone, with random disturbances and then a quiet network. After it, each running node knows exactly the
- * running nodes, within a time that follows from the options, and this lasts. Uses the production driver, state
- * machine and codec.
+ * Tests membership alone, with random disturbances followed by a fault-free period. Each running node must then list
+ * exactly the running nodes, within a time computed from the options, and keep doing so. Uses the production driver,
+ * state machine and codec.
  */
 export const membershipScenario: SimScenario = {
   name: 'membership',

@@ -2,7 +2,7 @@ import { hashBytes } from '../../../base/hash.js';
 import type { Member } from '../../../cluster/membership/api.js';
 import type { Watched } from './watched.js';
 
-/** What a member said about itself from one incarnation on. */
+/** The metadata that a member announced about itself, valid from `incarnation` on. */
 interface Statement {
   readonly epoch: number;
   readonly incarnation: number;
@@ -16,8 +16,8 @@ interface NodeTruth {
 }
 
 /**
- * What really happened: all lives, their incarnations and what they said about themselves. No node may believe
- * anything else.
+ * The ground truth of a run: all processes of all nodes, with their epochs, incarnations and announced metadata. No
+ * node's view of a member may contradict it.
  */
 export class MembershipTruth {
   readonly #nodes = new Map<string, NodeTruth[]>();
@@ -26,7 +26,7 @@ export class MembershipTruth {
     return this.#nodes.size;
   }
 
-  /** Notes that a process of this name started. */
+  /** Records that a process of a node has started. */
   began(watched: Watched): void {
     const { name } = watched.self;
     const node = { watched, statements: [], epochs: new Set<number>() };
@@ -34,12 +34,12 @@ export class MembershipTruth {
     note(node);
   }
 
-  /** Reads the state of all processes. Call it before beliefs are checked. */
+  /** Records the current state of all processes. Call it before checking a node's view. */
   noteAll(): void {
     for (const nodes of this.#nodes.values()) for (const node of nodes) note(node);
   }
 
-  /** Why this description of a member cannot be true, or `undefined`. */
+  /** Returns why this view of a member is impossible, or `undefined` if it is possible. */
   findFault(member: Member): string | undefined {
     const node = this.#nodes.get(member.name)?.find(({ epochs }) => epochs.has(member.epoch));
     if (node === undefined) return 'is a life that never was';

@@ -12,17 +12,16 @@ import { SimNetwork } from '../../sim-network.js';
 import type { SimHostOptions } from '../../simulator-host.js';
 import { Simulator } from '../../simulator.js';
 
-/** Options of a simulated membership cluster. */
 export interface SimMembersOptions {
   readonly seed: number;
   readonly host?: SimHostOptions;
-  /** Replaces what each node gets, such as its logger or resolver. */
+  /** Overrides dependencies of each node, such as its logger or resolver. */
   readonly deps?: Partial<SwimMembershipDeps>;
-  /** Replaces defaults for each node. */
+  /** Overrides the default options of each node. */
   readonly membership?: Partial<SwimMembershipOptions>;
 }
 
-/** One event that one node reported, and when. */
+/** A membership event, with its time and the node that emitted it. */
 export interface SeenEvent extends MemberEvent {
   readonly atMs: number;
   readonly observer: string;
@@ -33,13 +32,13 @@ export interface SimMember {
   readonly name: string;
   readonly host: string;
   readonly membership: SwimMembership;
-  /** Settles like `start`. */
+  /** The promise that `membership.start()` returned. */
   readonly started: Promise<void>;
 }
 
 /**
- * Memberships on simulated machines: the production driver, state machine and codec on one clock. Records all events
- * of all nodes.
+ * A cluster of `SwimMembership` instances on simulated machines: the production driver, state machine and codec on one
+ * simulated clock. Records all events of all nodes.
  */
 export class SimMembers {
   readonly simulator: Simulator;
@@ -47,7 +46,10 @@ export class SimMembers {
   readonly events: SeenEvent[] = [];
   readonly #options: SimMembersOptions;
   readonly #catalogue = new MemberCatalogue();
-  /** Real implementations: nothing in the simulation depends on their random numbers. */
+  /**
+   * The cipher and the secrets are real implementations, because nothing in the simulation depends on their random
+   * numbers.
+   */
   readonly #cipher = new NodeCipher();
   readonly #secrets = new NodeSecrets();
   readonly #running = new Map<string, SimMember & { readonly socket: DatagramSocket }>();
@@ -59,12 +61,12 @@ export class SimMembers {
     this.network = new SimNetwork(this.simulator, options.host);
   }
 
-  /** Nodes that run now. */
+  /** The nodes that are currently running. */
   get running(): readonly SimMember[] {
     return [...this.#running.values()];
   }
 
-  /** Starts a node on a machine of its own name, or on `host`. Does not wait until it is up. */
+  /** Starts a node on the machine with the same name, or on `host`. Does not wait until it is up. */
   async start(
     name: string,
     given: Partial<SwimMembershipOptions> & { readonly host?: string } = {},
@@ -87,7 +89,7 @@ export class SimMembers {
     );
     membership.listen((event) => this.events.push({ ...event, atMs: this.simulator.now(), observer: name }));
     const started = membership.start();
-    // Tests that need the result await it.
+    // Avoid an unhandled rejection. Tests that need the result await `started`.
     started.catch(() => undefined);
     const member = { name, host, membership, started, socket };
     this.#running.set(host, member);
@@ -111,13 +113,13 @@ export class SimMembers {
     return must(this.#running.get(host), `a node on ${host}`).membership;
   }
 
-  /** Ends the process at once, like `kill -9`. */
+  /** Kills the process immediately, like `kill -9`. */
   kill(host: string, how: 'reset' | 'silent' = 'silent'): void {
     this.#running.delete(host);
     this.network.kill(host, how);
   }
 
-  /** Lets a node leave, and ends its process. */
+  /** Makes a node leave gracefully, and ends its process. */
   async leave(host: string): Promise<void> {
     const member = must(this.#running.get(host), `a node on ${host}`);
     this.#running.delete(host);
@@ -129,7 +131,7 @@ export class SimMembers {
   agree(): boolean {
     const { running } = this;
     const views = running.map(({ membership }) => membership.swim.view);
-    // It is asked at each simulated moment, so the look at each pair comes last.
+    // This runs at every simulated instant, so the quadratic check comes last.
     if (views.some((view) => view.liveCount !== running.length || view.suspectCount > 0)) return false;
     if (new Set(views.map((view) => view.tableHash)).size > 1) return false;
     return views.every((view) => running.every(({ name }) => view.findMember(name) !== undefined));
@@ -141,8 +143,8 @@ export class SimMembers {
   }
 
   /**
-   * Lets simulated time pass until the condition is true, and returns that time. Throws, with the seed, if it takes
-   * too long.
+   * Advances simulated time until the condition is true, and returns the elapsed time. Throws an error with the seed
+   * after `maxMs`.
    */
   async until(condition: () => boolean, what: string, maxMs = 60_000): Promise<number> {
     const from = this.simulator.now();
@@ -151,7 +153,7 @@ export class SimMembers {
     throw new Error(`sim seed ${this.#options.seed}: waited ${maxMs} ms for ${what}\n${views.slice(0, 20).join('\n')}`);
   }
 
-  /** Events of a kind about a member, as all nodes or one `observer` reported them. */
+  /** Lists the events of one kind about the member `subject`, from all nodes or from one `observer`. */
   seen(kind: MemberEvent['kind'], subject: string, observer?: string): readonly SeenEvent[] {
     return this.events.filter(
       (event) =>

@@ -1,7 +1,7 @@
 import type { SwimMembership } from '../../../cluster/membership/swim-membership.js';
 import type { Member, MemberEvent } from '../../../cluster/membership/api.js';
 
-/** What checkers see of one life of a node. Tests put a broken one in its place, to see that the checkers notice. */
+/** The checker's view of one process of a node. Tests substitute a broken one to verify that the checker detects it. */
 export interface Watched {
   readonly self: Member;
   /** True from when the node is up until it begins to leave. */
@@ -9,14 +9,14 @@ export interface Watched {
   readonly goneCount: number;
   readonly updateCount: number;
   readonly healthScore: number;
-  /** Reads a count of the state machine. */
+  /** Reads a counter of the state machine. */
   count(name: 'refuted-self' | 'stalled' | 'suspicion-held' | 'life-replaced' | 'reconnect-tried'): number;
   members(): readonly Member[];
   /** Calls the listener for events from now on. */
   listen(listener: (event: MemberEvent) => void): void;
 }
 
-/** A production membership, as checkers see it. */
+/** Adapts a production membership for the checker. */
 export function watchedOf(membership: SwimMembership): Watched {
   const { swim: machine } = membership;
   return {
