@@ -1,6 +1,6 @@
 import type { Member } from '../../../cluster/membership/api.js';
 
-/** What one node believes after all faults have ended. */
+/** One node's member list after all faults have ended. */
 export interface NodeView {
   readonly name: string;
   readonly members: readonly Pick<Member, 'name' | 'status'>[];
@@ -15,12 +15,12 @@ export function findViewFaults(names: readonly string[], views: readonly NodeVie
   });
 }
 
-/** A node must know one instance of a service on each node. */
+/** A node must know exactly one instance of the service on each node. */
 export function findInstanceFaults(names: readonly string[], node: string, known: readonly string[]): string[] {
   return isEachOnce(names, known) ? [] : [`${node} knows ${known.join()} as instances`];
 }
 
-/** Each node must get an event exactly once. `gotBy` has one name for each delivery. */
+/** Each node must receive the event exactly once. `gotBy` has the node name of each delivery. */
 export function findEventFaults(names: readonly string[], from: string, gotBy: readonly string[]): string[] {
   return names.flatMap((name) => {
     const times = gotBy.filter((one) => one === name).length;

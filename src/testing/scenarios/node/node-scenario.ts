@@ -7,8 +7,8 @@ import { ChaosRun } from '../../chaos-run.js';
 import { findEventFaults, findInstanceFaults, findViewFaults } from './node-checker.js';
 
 /**
- * Whole nodes under faults, then a quiet time. After it, all nodes must see the same members, call each other, get
- * each event exactly once, and shut down gracefully.
+ * Runs complete nodes under faults, followed by a fault-free period. All nodes must then see the same members, be able
+ * to call each other, receive each event exactly once, and shut down gracefully.
  */
 export const nodeScenario: SimScenario = {
   name: 'nodes',
@@ -37,7 +37,7 @@ class NodeRun {
     const count = 3 + (seed % 3);
     this.#names = Array.from({ length: count }, (_, index) => `n${index + 1}`);
     this.#run = new ChaosRun(seed, this.#names, counted);
-    // Every fourth seed has a fixed list of nodes in place of gossip.
+    // Every fourth seed uses a static list of nodes instead of gossip.
     const nodes = this.#names.map((name) => ({ name, address: `${name}:7700` }));
     this.#options = seed % 4 === 3 ? { nodes } : {};
   }
@@ -68,7 +68,7 @@ class NodeRun {
     } else if (kind === 'heal') {
       network.faults.heal();
     } else if (kind === 'clock') {
-      // It counts at the next start of this node.
+      // The clock change takes effect at the next start of this node.
       this.#run.count('clocksSetBack');
       network.machine(name).loop.setWallClock(-random.below(86_400_000));
     } else if (kind === 'losses') {
@@ -107,7 +107,10 @@ class NodeRun {
     return isRight;
   }
 
-  /** A link that broke is dialed again after a pause, so the call is repeated until then. */
+  /**
+   * Checks that a call succeeds. Retries for up to `linkedMaxMs`, because a broken link is redialed only after a
+   * backoff.
+   */
   async #checkCall(from: ClusterNode, to: string): Promise<void> {
     this.#run.count('calls');
     const client = from.rpc.client(echoService, { timeoutMs: 2000 });

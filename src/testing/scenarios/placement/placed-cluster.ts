@@ -7,11 +7,13 @@ import { SimCluster } from '../../sim-cluster.js';
 import { PlacementChecker } from './placement-checker.js';
 import { addCount } from '../../sim-scenario.js';
 
-/** What differs between the clusters of the scenario. */
+/** The configuration of a cluster in the placement scenario. */
 export interface ClusterKind {
   readonly isStrict: boolean;
   readonly copies: 2 | 3;
+  /** True if the nodes have data directories. */
   readonly isStored: boolean;
+  /** True if transfers between nodes are limited to 1000 bytes per second. */
   readonly isThrottled: boolean;
 }
 
@@ -22,26 +24,31 @@ export interface PlacedNode {
   isStopping: boolean;
 }
 
-/** The name of the role. A call is `read`, `delete`, or a number to add. Its answer is the list of the record. */
+/**
+ * Name of the placement role. Each record is a list of numbers. A call is `read`, `delete`, or a number to append, and
+ * its response is the record's list.
+ */
 export const roleName = 'lists';
-/** The time after which the registry ends the session of a silent node. */
+/** Time after which the registry expires the session of an unresponsive node. */
 export const sessionMs = 2000;
 
 const machines = ['a', 'b', 'c', 'd', 'e'];
 const slots = 4;
 const allSlots = Array.from({ length: slots }, (_, slot) => slot);
 
-/** Whole nodes with one role, and a checker that watches them. */
+/**
+ * A simulated cluster of complete nodes with one placement role. The role's handlers report to a `PlacementChecker`.
+ */
 export class PlacedCluster {
   readonly sim: SimCluster;
-  /** Nodes that start from now on define the role in this way. */
+  /** The configuration for nodes that start from now on. */
   kind: ClusterKind;
   readonly random: Random;
   readonly registry: MemoryRegistry;
   readonly checker: PlacementChecker;
   readonly nodes: Map<string, PlacedNode> = new Map();
   readonly counts: Record<string, number> = {};
-  /** While true, a call that fails is a fault. */
+  /** True while no call may fail. A failed call is then a violation. */
   isGentle = false;
   readonly #wasStrict: boolean;
 
@@ -59,11 +66,12 @@ export class PlacedCluster {
     return [...this.nodes.keys()];
   }
 
-  /** A machine without a node. */
+  /** The name of a machine that runs no node, if there is one. */
   get spare(): string | undefined {
     return machines.find((name) => !this.nodes.has(name));
   }
 
+  /** Picks a random node that is not one of `others`. */
   pick(...others: readonly string[]): string {
     const names = this.names.filter((name) => !others.includes(name));
     return pickRandom(this.random, names);
@@ -73,7 +81,7 @@ export class PlacedCluster {
     addCount(this.counts, event);
   }
 
-  /** Lets a random time pass. */
+  /** Advances simulated time by a random duration. */
   pass(maxMs: number, minMs = 0): Promise<void> {
     return this.sim.pass(minMs + this.random.below(maxMs - minMs + 1));
   }
@@ -83,7 +91,7 @@ export class PlacedCluster {
     await this.join(name);
   }
 
-  /** Starts a node whose program has not defined the role yet. */
+  /** Starts a node without defining the role. `join` defines it. */
   async startMember(name: string, seeds: readonly string[]): Promise<void> {
     const { isStrict, isStored, isThrottled } = this.kind;
     const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
@@ -127,14 +135,17 @@ export class PlacedCluster {
     this.nodes.delete(name);
   }
 
-  /** From now until the next calm, the halves of a cluster that is not strict may differ. */
+  /** Allows the sides of a partition to diverge until the next `calm`, unless the role is strict. */
   allowSplit(): void {
     this.checker.isSplit = !this.kind.isStrict;
   }
 
-  /** Waits until all nodes know each other, and each slot has its owner and its followers. Then the next failure may come. */
+  /**
+   * Waits until the cluster is stable: all nodes know each other, and each slot has its owner and its followers. The
+   * next fault may then be injected.
+   */
   async calm(): Promise<void> {
-    // After a partition the last records are offered within a second.
+    // After a partition, the last records are offered for merging within a second.
     const calmMs = this.checker.isSplit ? 1500 : 200;
     for (let waitedMs = 0, sinceMs = 0; waitedMs - sinceMs < calmMs;) {
       await this.sim.pass(100);
@@ -148,7 +159,7 @@ export class PlacedCluster {
     if (this.kind.isStrict) for (const slot of allSlots) this.checker.becameStrict(slot);
   }
 
-  /** Waits until each slot has an owner and complete followers, whatever the nodes have defined. */
+  /** Waits until each slot has an owner and up-to-date followers, even if the nodes define the role differently. */
   async copied(): Promise<void> {
     const isCopied = (): boolean => {
       const infos = [...this.nodes.values()].flatMap(({ placement }) => placement.info());
@@ -194,7 +205,7 @@ export class PlacedCluster {
   }
 }
 
-/** The numbers of a record. */
+/** Decodes a record into its list of numbers. */
 export function bytesToList(bytes: Uint8Array): readonly number[] {
   return bytes.length === 0 ? [] : bytesToText(bytes).split(',').map(Number);
 }

@@ -1,14 +1,17 @@
-/** Knows every answer that callers got, and judges the next ones. Each record is a list of numbers, and each change adds a new number. */
+/**
+ * Checks each response against all earlier ones. Each record is a list of numbers, and each change appends a unique
+ * number, so lost, duplicated and resurrected changes are visible.
+ */
 export class PlacementChecker {
   readonly faults: string[] = [];
-  /** While true, each half may have its own owner. */
+  /** True while each side of a partition may have its own owner of a slot. */
   isSplit = false;
-  /** For each key the numbers that an answer has shown. */
+  /** For each key, the numbers that any response has contained. */
   readonly #shown = new Map<string, Set<number>>();
   readonly #deleted = new Set<string>();
   readonly #refused = new Set<number>();
   readonly #tokens = new Map<number, { readonly token: number; readonly node: string }>();
-  /** Slots of a strict role that may still have records from before it was strict. */
+  /** Slots of a strict role that may still have records from before the role became strict. */
   #changing = new Set<number>();
   readonly #now: () => number;
 
@@ -20,7 +23,7 @@ export class PlacementChecker {
     return [...this.#shown.keys(), ...this.#deleted];
   }
 
-  /** A call begins. The returned function takes the list of its answer. */
+  /** Records the start of a call. Pass the list in its response to the returned function. */
   begin(key: string): (numbers: readonly number[]) => void {
     const shown = this.#shown.get(key) ?? new Set<number>();
     const wasDeleted = this.#deleted.has(key);
@@ -39,23 +42,25 @@ export class PlacementChecker {
     };
   }
 
-  /** A deletion begins. The returned function says that it found the record and was confirmed. */
+  /** Records the start of a deletion. Call the returned function if the deletion found the record and was confirmed. */
   beginDeletion(key: string): () => void {
     this.#shown.delete(key);
     return () => void this.#deleted.add(key);
   }
 
-  /** The caller of this change learned that it surely did not run. */
+  /** Records that the caller of a change was told that it definitely did not run. */
   refused(number: number): void {
     this.#refused.add(number);
   }
 
-  /** A handler runs while these nodes would answer for its slot. */
+  /**
+   * Checks that a slot has only one owner while a handler runs. `nodes` are all nodes that would serve the slot now.
+   */
   served(slot: number, nodes: readonly string[]): void {
     if (nodes.length > 1 && !this.isSplit) this.fail(`slot ${slot} is served by ${nodes.join(' and ')}`);
   }
 
-  /** The owner of a strict slot acts with a token. */
+  /** Checks the fencing token that the owner of a strict slot uses. */
   fenced(slot: number, node: string, token: number): void {
     const last = this.#tokens.get(slot);
     if (last !== undefined && (token < last.token || (token === last.token && node !== last.node))) {
@@ -64,17 +69,23 @@ export class PlacementChecker {
     this.#tokens.set(slot, { token, node });
   }
 
-  /** The role is not strict. When it becomes strict, each of these slots may merge until it has confirmed a change. */
+  /**
+   * Records that the role is not strict. If it becomes strict, each of these slots may still merge until it has
+   * confirmed a change.
+   */
   wasPlain(slots: readonly number[]): void {
     this.#changing = new Set(slots);
   }
 
-  /** The change to strict is over for this slot. */
+  /** Records that a slot has completed its transition to strict mode. */
   becameStrict(slot: number): void {
     this.#changing.delete(slot);
   }
 
-  /** A node merged a record. `isStrict` is its mode, and `wantsStrict` is the newest definition. */
+  /**
+   * Checks that a node was allowed to merge a record. `isStrict` is the node's current mode, and `wantsStrict` is the
+   * mode in the latest definition of the role.
+   */
   merged(key: string, slot: number, mode: { readonly isStrict: boolean; readonly wantsStrict: boolean }): void {
     const isAllowed = mode.wantsStrict ? this.#changing.has(slot) : !mode.isStrict;
     if (!isAllowed) this.fail(`the strict key ${key} was merged`);

@@ -4,10 +4,10 @@ import { findRandom } from '../../../base/random.js';
 import { textToBytes } from '../../../base/text.js';
 import { bytesToList, type PlacedCluster, type PlacedNode, roleName } from './placed-cluster.js';
 
-/** Programs on all nodes that read, change and delete records, and tell the checker what they get. */
+/** Clients on all nodes that read, change and delete records, and report their responses to the checker. */
 export class PlacementClients {
   readonly #cluster: PlacedCluster;
-  /** Keys with one confirmed change. Nothing but a deletion follows. */
+  /** Keys with exactly one confirmed change. The only further operation on them is a deletion. */
   readonly #deletable: string[] = [];
   #lastNumber = 0;
   #isOver = false;
@@ -16,7 +16,7 @@ export class PlacementClients {
     this.#cluster = cluster;
   }
 
-  /** Makes calls until `readAll`. */
+  /** Makes calls at random intervals until `readAll` is called. */
   work(): void {
     if (this.#isOver) return;
     const { random, sim } = this.#cluster;
@@ -24,7 +24,7 @@ export class PlacementClients {
     sim.simulator.setTimer(after(sim.simulator.now(), random.below(600)), () => this.work());
   }
 
-  /** Begins calls on random nodes. A paused node makes its calls when it resumes. */
+  /** Starts calls on random nodes. A paused node makes its calls when it resumes. */
   call(count: number): void {
     const { random, sim, nodes, names } = this.#cluster;
     for (let index = 0; index < count; index += 1) {
@@ -38,7 +38,7 @@ export class PlacementClients {
     }
   }
 
-  /** Reads every key that the checker knows. */
+  /** Stops the load, and reads every key that the checker knows. These reads must not fail. */
   async readAll(): Promise<void> {
     const cluster = this.#cluster;
     const [node] = cluster.nodes.values();

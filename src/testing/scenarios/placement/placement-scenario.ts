@@ -4,7 +4,10 @@ import { type ClusterKind, PlacedCluster } from './placed-cluster.js';
 import { PlacementClients } from './placement-clients.js';
 import { diskSchedules, schedules } from './placement-schedules.js';
 
-/** Whole nodes with one role. The seeds go through all schedules with all kinds of clusters; in a third of them another schedule follows. Clusters with data folders end with a bad disk. */
+/**
+ * Runs complete nodes with one placement role. Consecutive seeds cover all schedules with all cluster configurations.
+ * In a third of the runs, a second schedule follows. Runs with data directories end with a disk fault.
+ */
 export const placementScenario: SimScenario = {
   name: 'placement',
   summary:

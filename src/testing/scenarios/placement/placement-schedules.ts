@@ -2,18 +2,31 @@ import { findRandom } from '../../../base/random.js';
 import { type PlacedCluster, sessionMs } from './placed-cluster.js';
 import type { PlacementClients } from './placement-clients.js';
 
-/** One disturbance of a calm cluster with calls under way. It leaves at least two nodes, and a sound network. */
+/**
+ * A scripted sequence of faults, applied to a stable cluster with calls in flight. It must leave at least two nodes and
+ * a healthy network.
+ */
 export type Schedule = (cluster: PlacedCluster, clients: PlacementClients) => Promise<void>;
 
-/** Each schedule aims at rules of `docs/internals/placement.md`. */
+/**
+ * The fault schedules of the placement scenario, by name. Each targets rules of `docs/internals/placement.md`, which
+ * its comment states.
+ *
+ * The scenario starts a schedule on a stable cluster while `PlacementClients` make calls, and waits for the cluster to
+ * stabilize afterwards. A schedule only injects faults: `PlacementChecker` detects the violations from the responses. A
+ * schedule that does not apply to the cluster's configuration returns immediately.
+ */
 export const schedules: Readonly<Record<string, Schedule>> = {
-  /** An answer must show only what the follower has. The node may be back before it is missed. */
+  /**
+   * Kills a node. A response may contain only changes that the follower has. The node may restart before its failure is
+   * detected.
+   */
   async kill(cluster, clients) {
     const { faults } = cluster.sim.network;
     const name = cluster.pick();
     const isSilent = cluster.random.below(2) === 0;
     if (isSilent) {
-      // Its last changes never leave the machine.
+      // Isolate the node first, so that its last changes never leave the machine.
       faults.isolate(name);
       for (let round = 0; round < 3; round += 1) {
         clients.call(12);
@@ -26,20 +39,20 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     if (cluster.nodes.size < 2 || cluster.random.below(2) === 0) await cluster.start(name);
   },
 
-  /** A newcomer whose only seed dies must not open empty slots. */
+  /** A new node whose only seed dies must not open empty slots. */
   async seedDies(cluster, clients) {
     const { faults } = cluster.sim.network;
     const { spare } = cluster;
     const seed = cluster.pick();
     if (spare === undefined) return;
-    // It knows the other members, but may not reach them yet.
+    // The new node learns of the other members, but may be unable to reach them yet.
     const isCut = cluster.random.below(2) === 0;
     if (isCut) for (const name of cluster.names) if (name !== seed) faults.cut(name, spare);
     await cluster.start(spare, [seed]);
     await cluster.pass(5);
     if (cluster.random.below(2) === 0) cluster.kill(seed, 'reset');
     else await cluster.stop(seed);
-    // If the seed has handed slots to the newcomer, an owner now has no path to any other node. That is a partition.
+    // If the seed has handed slots to the new node, their owner now cannot reach any other node, which is a partition.
     const hasSlots = [...(cluster.nodes.get(spare)?.role.owned() ?? [])].length > 0;
     if (isCut && hasSlots && !cluster.kind.isStrict) cluster.checker.isSplit = true;
     clients.call(10);
@@ -47,7 +60,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     faults.heal();
   },
 
-  /** A resumed owner must not answer with the lease of a node that joined meanwhile. */
+  /** An owner that resumes after a pause must not rely on a lease from a node that joined in the meantime. */
   async pause(cluster) {
     const name = cluster.pick();
     const durationMs = 300 + cluster.random.below(cluster.random.below(2) === 0 ? 2000 : 12_000);
@@ -57,7 +70,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await passUntil(cluster, endMs);
   },
 
-  /** A paused node whose peers were all replaced must not count itself alone. */
+  /** A paused node whose peers were all replaced must not conclude that it is alone. */
   async peersReplaced(cluster) {
     if (cluster.nodes.size < 3) await join(cluster);
     await cluster.calm();
@@ -72,21 +85,24 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await passUntil(cluster, endMs);
   },
 
-  /** The first node that is up again must wait for those that its folder names. */
+  /** Restarts all nodes. The first one to come back must wait for the nodes that its data directory lists. */
   async powerFailure(cluster) {
     if (!cluster.kind.isStored) return;
     const { names } = cluster;
     const isGraceful = cluster.random.below(3) === 0;
     if (isGraceful) for (const name of names) await cluster.stop(name);
     else for (const name of names) cluster.kill(name, 'power');
-    // Nodes that left one by one did not see the later changes, and wait for those that stayed.
+    // Nodes that left one by one missed the later changes, and wait for the nodes that stayed longer.
     for (const name of cluster.random.below(2) === 0 ? names : names.toReversed()) {
       await cluster.start(name);
       await cluster.pass(cluster.nodes.size === 1 ? 3000 : 300);
     }
   },
 
-  /** Both halves change and delete records. With three parts, merging in pairs would bring deleted records back. */
+  /**
+   * All sides of a partition change and delete records. With three sides, pairwise merging would resurrect deleted
+   * records.
+   */
   async partition(cluster, clients) {
     const { faults } = cluster.sim.network;
     const parts: string[][] = [[], [], []];
@@ -106,7 +122,10 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     for (const name of cluster.names) cluster.registry.reconnect(name);
   },
 
-  /** Changes and answers are lost with a link. A third node passes questions on, and nobody may take the slots of the other end. */
+  /**
+   * A cut link loses changes and responses. A third node relays requests, and neither end of the link may take over the
+   * slots of the other.
+   */
   async cutLink(cluster) {
     const { faults } = cluster.sim.network;
     const from = cluster.pick();
@@ -118,7 +137,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     faults.heal();
   },
 
-  /** Pieces of old transfers arrive late, while other nodes are asked to keep the replica. */
+  /** Chunks of old transfers arrive late, while other nodes are chosen to hold the replica. */
   async slowNode(cluster, clients) {
     const { faults } = cluster.sim.network;
     const name = cluster.pick();
@@ -133,7 +152,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await cluster.sim.pass(3000);
   },
 
-  /** A node joins, and another one fails or joins while the slots move. */
+  /** A node joins, and another one fails or joins while the slots are moving. */
   async duringHandover(cluster, clients) {
     await join(cluster);
     const isMoving = (): boolean =>
@@ -146,9 +165,10 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     else cluster.kill(cluster.pick(), 'reset');
   },
 
-  /** No call may fail. */
+  /** Restarts the nodes gracefully, one at a time. No call may fail. */
   async rollingRestart(cluster, clients) {
-    // After an earlier cut, a connection stands still until it repeats its data: at most as long again as the cut lasted.
+    // After an earlier cut, a connection stalls until it retransmits, which takes at most as long again as the cut
+    // lasted.
     if (cluster.sim.network.faults.counts.piecesHeld > 0) await cluster.sim.pass(cluster.sim.simulator.now());
     if (cluster.kind.isStrict && cluster.nodes.size < 3) await join(cluster);
     await cluster.calm();
@@ -164,7 +184,10 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     cluster.isGentle = false;
   },
 
-  /** A strict owner whose session was lost must claim each slot again, also if the registry is back at once. Others may be back before it. */
+  /**
+   * A strict owner whose registry session was lost must claim each slot again, even if the registry is reachable again
+   * immediately. Other nodes may reconnect before it.
+   */
   async sessionLost(cluster, clients) {
     if (!cluster.kind.isStrict) return;
     const names = cluster.random.below(2) === 0 ? [cluster.pick()] : cluster.names;
@@ -178,7 +201,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await cluster.sim.pass(sessionMs);
   },
 
-  /** With three replicas, two of five nodes may fail at once or one after the other, and return with empty disks. */
+  /** With three replicas, two of five nodes may fail concurrently or in sequence, and may return with empty disks. */
   async twoFail(cluster, clients) {
     const { random, sim } = cluster;
     if (cluster.kind.copies < 3) return;
@@ -197,7 +220,10 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     for (const name of victims) if (random.below(3) > 0) await cluster.start(name);
   },
 
-  /** `strict` and `copies` change node by node. One node may crash instead of stopping, also while the mode changes. */
+  /**
+   * Changes `strict` and `copies` in a rolling restart. One node may crash instead of stopping, even during the change
+   * of mode.
+   */
   async redefined(cluster, clients) {
     const { random, kind } = cluster;
     if (cluster.nodes.size < 3) await join(cluster);
@@ -212,16 +238,16 @@ export const schedules: Readonly<Record<string, Schedule>> = {
       if (index === crashAt) cluster.kill(name, 'reset');
       else await cluster.stop(name);
       await cluster.start(name);
-      // The crash comes when the replicas are complete again, and no node leaves before they are.
+      // Wait for complete replicas both before the crash and before the next node leaves after it.
       if (index === crashAt || index + 1 === crashAt) await cluster.copied();
       else await cluster.pass(7000);
     }
   },
 };
 
-/** These end the runs with data folders. */
+/** The schedules that end the runs with data directories. */
 export const diskSchedules: Readonly<Record<string, Schedule>> = {
-  /** One bit of one folder is wrong. What it lacks must come back from the other replica. */
+  /** Flips one bit in one data directory. The lost data must be restored from the other replica. */
   async damagedFolder(cluster) {
     const { names } = cluster;
     const disk = cluster.sim.disk(cluster.pick()).names;
@@ -235,8 +261,8 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
   },
 
   /**
-   * A restored folder looks whole, and its node may define the role long before the others do. All nodes are members by then, as they are
-   * when a registry with an emptied voter has its majority again.
+   * A data directory restored from a backup looks intact, and its node may define the role long before the others do.
+   * All nodes are members by then, as they are when a registry with a wiped voter regains its majority.
    */
   async restoredFolder(cluster, clients) {
     const { names, sim, kind } = cluster;
@@ -255,7 +281,7 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
     }
   },
 
-  /** The other nodes must take the slots of a node whose disk is full or fails, and give them back. */
+  /** The other nodes must take over the slots of a node whose disk is full or failing, and return them later. */
   async failingDisk(cluster, clients) {
     const name = cluster.pick();
     const { faults } = cluster.sim.disk(name);
@@ -267,7 +293,7 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
     await cluster.pass(6000);
     faults.totalBytes = totalBytes;
     faults.writeFailPercent = 0;
-    // A log that has failed takes nothing until the node starts again.
+    // A failed log accepts no writes until the node restarts.
     if (!isFull) {
       cluster.kill(name, 'power');
       await cluster.start(name);
@@ -281,7 +307,7 @@ async function join(cluster: PlacedCluster, seeds?: readonly string[]): Promise<
   if (spare !== undefined) await cluster.start(spare, seeds);
 }
 
-/** Returns the time at which the node resumes. */
+/** Pauses a node, and returns the time at which it resumes. */
 function pause({ sim }: PlacedCluster, name: string, durationMs: number): number {
   sim.network.machine(name).loop.stall(durationMs, 'timer');
   return sim.simulator.now() + durationMs;

@@ -1,14 +1,20 @@
 import type { StoredVote } from '../../../state/registry/machine/raft/raft-effects.js';
 import type { RaftEntry } from '../../../state/registry/machine/raft/raft-entry.js';
 
-/** What the checker reads of the log of a leader. */
+/** The part of a leader's log that the checker reads. */
 export interface CheckedLog {
   /** Entries up to this index are in the snapshot. */
   readonly start: number;
   termAt(index: number): number | undefined;
 }
 
-/** Checks what must always hold: one leader in each term, one entry at each index, no vote before its sync, and no leader without a committed entry. */
+/**
+ * Checks the safety properties of Raft:
+ * - A term has at most one leader.
+ * - All voters commit the same entry at each index.
+ * - A vote is synced to disk before it is sent.
+ * - A leader has every entry that was committed in an earlier term.
+ */
 export class RaftChecker {
   readonly faults: string[] = [];
   readonly committed: Map<number, string> = new Map();
@@ -16,7 +22,7 @@ export class RaftChecker {
   /** The term in which each entry was first seen as committed. */
   readonly #committedIn = new Map<number, number>();
 
-  /** A voter applies an entry while it is in `term`. */
+  /** Checks an entry that a voter applies while it is in `term`. */
   applied(voter: string, term: number, index: number, entry: RaftEntry): void {
     const text = entryToText(entry);
     const known = this.committed.get(index);
@@ -26,7 +32,7 @@ export class RaftChecker {
     } else if (known !== text) this.faults.push(`${voter} committed another entry ${index}`);
   }
 
-  /** A voter sends its vote, while its disk has `stored`. */
+  /** Checks a vote that a voter sends, against the vote that is `stored` on its disk. */
   votes(voter: string, sent: StoredVote, stored: StoredVote): void {
     const isStored = stored.term > sent.term || (stored.term === sent.term && stored.vote === sent.vote);
     if (!isStored) this.faults.push(`${voter} sent its vote of term ${sent.term} before it was synced`);
@@ -37,7 +43,8 @@ export class RaftChecker {
     if (known === undefined) this.leaders.set(term, voter);
     else if (known !== voter) this.faults.push(`${known} and ${voter} both led in term ${term}`);
     for (const [index, text] of this.committed) {
-      // A leader that won with late votes of an old term need not know what was committed since; nobody follows it.
+      // A leader that won with delayed votes of an old term may miss entries committed since then. No voter follows
+      // such a leader.
       if ((this.#committedIn.get(index) ?? 0) >= term) continue;
       const isHere = index <= log.start || text.startsWith(`${log.termAt(index)} `);
       if (!isHere) this.faults.push(`${voter} leads in term ${term} without the committed entry ${index}`);
@@ -45,7 +52,7 @@ export class RaftChecker {
   }
 }
 
-/** An entry in the form of `RaftChecker.committed`. */
+/** Formats an entry as it is stored in `RaftChecker.committed`. */
 export function entryToText({ term, kind, data }: RaftEntry): string {
   return `${term} ${kind} ${data.join(',')}`;
 }

@@ -14,30 +14,34 @@ import type { RaftMessage } from '../../../state/registry/machine/raft/raft-mess
 import { Simulator } from '../../simulator.js';
 import { entryToText, RaftChecker } from './raft-checker.js';
 
-/** What a voter has stored. A crash keeps it, and any first part of what was on its way. */
+/**
+ * The simulated disk of a voter. A crash preserves its contents, and completes a random prefix of the pending writes.
+ */
 interface LabDisk {
   vote: StoredVote;
   snapshot: RaftSnapshot | undefined;
-  /** Behind the snapshot. */
+  /** The entries after the snapshot. */
   entries: RaftEntry[];
+  /** Pending writes, in order. */
   waiting: { readonly store: () => void; readonly done: () => void }[];
   isBusy: boolean;
 }
 
-/** One voter of the lab. Without a machine it is down. */
+/** One voter of the lab. It is down while `machine` is undefined. */
 export interface LabVoter extends Voter {
   readonly disk: LabDisk;
   machine: RaftMachine | undefined;
   cancelTimer: CancelTimer | undefined;
-  /** Grows with each crash, so that notifications for an earlier process are dropped. */
+  /** Incremented at each crash, so that callbacks for an earlier process are dropped. */
   life: number;
-  /** A paused process reads and sends nothing. */
+  /** A paused process receives and sends nothing. */
   isPaused: boolean;
+  /** Callbacks that became due during a pause, and run when the voter resumes. */
   missed: (() => void)[];
   readonly applied: Map<number, string>;
 }
 
-/** Disturbances of the network, each in percent of the messages. */
+/** Faults of the network and the disks. The percentages are of all messages. */
 export interface LabWeather {
   losePercent: number;
   repeatPercent: number;
@@ -46,8 +50,15 @@ export interface LabWeather {
 }
 
 /**
- * Voters without a registry on them: state machines, disks and a network that fail as a test wants. Its checker sees each leader and each
- * applied entry.
+ * A test harness for `RaftMachine` alone, without the registry on top. The Raft scenario and tests use it to crash,
+ * pause and disconnect voters.
+ *
+ * The lab takes the place of the driver. It gives each machine a disk that completes writes in order after random
+ * delays, a timer, and a network that loses, duplicates and delays messages according to `weather`. Call a machine only
+ * through `use`, which then flushes it and resets its timer.
+ *
+ * A voter is running, paused (its callbacks are queued until it resumes) or down (only its disk remains). A
+ * `RaftChecker` sees each leader, granted vote and applied entry, and adds violations to `faults`.
  */
 export class RaftLab {
   readonly simulator: Simulator;
@@ -61,7 +72,7 @@ export class RaftLab {
   readonly leaders: ReadonlyMap<number, string> = this.#checker.leaders;
   /** Ids of the reads that a majority has confirmed. */
   readonly confirmedReads: Set<number> = new Set();
-  /** Sees each message. Returns false to drop it. */
+  /** Called for each message. Return false to drop it. */
   filter: (from: string, to: string, message: RaftMessage) => boolean = () => true;
   readonly #random: Random;
   readonly #rules: RaftRules;
@@ -77,7 +88,7 @@ export class RaftLab {
     this.use(first, (machine) => machine.found(votersToBytes(voters), this.simulator.now()));
   }
 
-  /** Adds a machine with an empty disk, which is not started. */
+  /** Adds a voter with an empty disk, without starting it. */
   add(id: string): LabVoter {
     const disk: LabDisk = {
       vote: { term: 0, vote: '' },
@@ -123,7 +134,7 @@ export class RaftLab {
     this.#wake(voter);
   }
 
-  /** Ends the process. What it was storing happens in part. */
+  /** Kills the process of a voter. A random prefix of its pending writes reaches the disk. */
   crash(voter: LabVoter): void {
     voter.life += 1;
     voter.machine = undefined;
@@ -136,7 +147,7 @@ export class RaftLab {
     for (const { store } of waiting.slice(0, this.#random.below(waiting.length + 1))) store();
   }
 
-  /** The process stands still. What others send waits. */
+  /** Pauses the process of a voter. Incoming messages are queued until `resume`. */
   pause(voter: LabVoter): void {
     voter.isPaused = true;
   }
@@ -148,7 +159,9 @@ export class RaftLab {
     for (const run of missed) run();
   }
 
-  /** Cuts or restores all connections between two groups. `isOneWay` leaves the way back. */
+  /**
+   * Cuts all connections between two groups. With `isOneWay`, only those in the direction from `from` to `to` are cut.
+   */
   cut(from: readonly LabVoter[], to: readonly LabVoter[], isOneWay = false): void {
     for (const left of from) {
       for (const right of to) {
@@ -158,7 +171,7 @@ export class RaftLab {
     }
   }
 
-  /** Calls a machine as its driver would. Does nothing while it is down. */
+  /** Calls a voter's machine as its driver would. Does nothing while the voter is down. */
   use<T>(voter: LabVoter | undefined, run: (machine: RaftMachine) => T): T | undefined {
     if (voter?.machine === undefined) return undefined;
     const result = run(voter.machine);
@@ -166,18 +179,18 @@ export class RaftLab {
     return result;
   }
 
-  /** Proposes a text at the leader. Returns its index. */
+  /** Proposes a string at the leader. Returns the index of its entry, or `undefined` if it was not accepted. */
   propose(text: string, voter: LabVoter | undefined = this.leader): number | undefined {
     const index = this.use(voter, (machine) => machine.propose(textToBytes(text)));
     return typeof index === 'number' ? index : undefined;
   }
 
-  /** Lets simulated time pass. */
+  /** Advances simulated time. */
   run(durationMs: number): void {
     this.simulator.run(durationMs);
   }
 
-  /** Lets time pass until the condition holds. Returns false if that takes too long. */
+  /** Advances simulated time until the condition holds. Returns false after `maxMs`. */
   until(condition: () => boolean, maxMs = 20_000): boolean {
     for (let passed = 0; passed < maxMs && !condition(); passed += 10) this.run(10);
     return condition();

@@ -2,7 +2,7 @@ import type { Random } from '../../../base/random.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import { type LabVoter, RaftLab } from './raft-lab.js';
 
-/** Voters that crash, stand still, lose connections and messages, and change who votes, all at once. */
+/** Raft voters under a mix of crashes, pauses, cut connections, lost messages and membership changes. */
 export const raftScenario: SimScenario = {
   name: 'raft',
   summary:
@@ -11,12 +11,11 @@ export const raftScenario: SimScenario = {
 };
 
 const steps = 200;
-/** The higher, the more steps without a fault. */
+/** Range of the random number that selects a step's action. A higher value means more steps without a fault. */
 const calm = 60;
-/** Ten election times. */
+/** Time allowed for the group to settle: ten election timeouts. */
 const recoveryMs = 10_000;
 
-/** Runs one seed. */
 export function runRaftSeed(seed: number): SimOutcome {
   const counts: Record<string, number> = {};
   const lab = new RaftLab(seed, [1, 3, 3, 5][seed % 4] ?? 3, { messageBytes: 2000 });
@@ -28,7 +27,7 @@ export function runRaftSeed(seed: number): SimOutcome {
     delayMaxMs: 1 + random.below(60),
     diskMaxMs: 1 + random.below(30),
   });
-  // Before the first entry is stored there is no group yet.
+  // The group does not exist until its first entry is stored.
   if (!lab.until(() => isSettled(lab), recoveryMs)) lab.faults.push('the first leader did not come');
   for (let step = 0; step < steps; step += 1) {
     draw.next();
@@ -51,7 +50,7 @@ function heal(lab: RaftLab): void {
   }
 }
 
-/** Somebody leads, and everybody who votes has everything. */
+/** True if there is a ready leader, and every voter follows it and has committed its whole log. */
 function isSettled(lab: RaftLab): boolean {
   const { leader } = lab;
   if (leader?.machine?.isReady !== true) return false;
@@ -62,7 +61,7 @@ function isSettled(lab: RaftLab): boolean {
   );
 }
 
-/** Draws what happens next. */
+/** Chooses and runs the random action of each step. */
 class Drawer {
   readonly #lab: RaftLab;
   readonly #random: Random;
@@ -90,7 +89,7 @@ class Drawer {
     else if (kind < 22) this.#changeVoters();
   }
 
-  /** A voter that is down, or stands still, is more likely to come back than another one to fail. */
+  /** Crashes or restarts a voter. If one is down, restarting it is more likely than crashing another. */
   #restart(voter: LabVoter): void {
     const down = this.#lab.voters.find(({ machine }) => machine === undefined);
     if (down !== undefined && this.#random.below(3) > 0) this.#lab.start(down);

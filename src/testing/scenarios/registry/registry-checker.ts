@@ -1,10 +1,13 @@
 import type { RegistryEvent, RegistryLock } from '../../../state/registry/api.js';
 import { checkLinearizable, type HistoryCall, type RegisterCall, registerModel } from '../../linearizability.js';
 
-/** What the checker needs of a lock. `isHeld` is read again when the next client gets the lock. */
+/** The fields of a lock that the checker reads. `isHeld` is read again when the next client acquires the lock. */
 export type CheckedLock = Pick<RegistryLock, 'token' | 'isHeld'>;
 
-/** Judges what the clients of a registry saw of keys, of one lock, and in their watches. Each written value is unique. */
+/**
+ * Checks what the clients of a registry observed: keys are linearizable, one lock is exclusive and fenced, and watches
+ * skip no revision. Each written value must be unique.
+ */
 export class RegistryChecker {
   readonly faults: string[] = [];
   readonly #calls = new Map<string, HistoryCall<RegisterCall>[]>();
@@ -23,7 +26,7 @@ export class RegistryChecker {
     calls.push(call);
   }
 
-  /** Revision 0: the write was refused. */
+  /** Records the revision of a value. Revision 0 means that the write was refused. */
   saw(value: string, revision: number): void {
     const known = this.#revisions.get(value) ?? revision;
     if (known !== revision) this.faults.push(`${value} has the revisions ${known} and ${revision}`);
@@ -38,21 +41,22 @@ export class RegistryChecker {
     this.#holder = lock;
   }
 
-  /** The registry accepted a write under the lock with this token. */
+  /** Records that the registry accepted a write under the lock with this token. */
   guarded(token: number, revision: number): void {
     this.#guarded.push({ token, revision });
   }
 
-  /** The registry refused a write under this lock. */
+  /** Records that the registry refused a write under this lock. */
   fenced({ token, isHeld }: CheckedLock): void {
     if (isHeld) this.faults.push(`the registry has ended the lock with token ${token}, but isHeld is true`);
   }
 
-  /** What went wrong, one sentence each. */
+  /** Runs the final checks, and returns all violations. */
   judge(watches: readonly (readonly RegistryEvent[])[]): readonly string[] {
     for (const events of watches) this.#judgeWatch(events);
     for (const [path, calls] of this.#calls) {
-      // Writes without an answer multiply the work of the search. Usually those that nobody has seen are not needed.
+      // Writes without a response multiply the cost of the search. Try first without the writes that nobody observed,
+      // which usually suffices.
       const likely = calls.filter(({ call }) => call.type !== 'write' || this.#revisions.has(call.value));
       if (checkLinearizable(registerModel, likely) === 'legal') continue;
       const verdict = checkLinearizable(registerModel, calls);

@@ -15,22 +15,25 @@ import { SimFiles } from '../../sim-files.js';
 import { SimChannels } from './sim-channels.js';
 import { testClientOptions } from '../../registry-test-client.js';
 
-/** The voters and clients of production on simulated disks and machines. It leaves out gossip and links, so a run is short. */
+/**
+ * Runs the production registry servers and clients on simulated machines and disks. Gossip and links are omitted to
+ * keep runs short.
+ */
 export class RegistryLab {
   readonly simulator: Simulator;
   readonly network: SimNetwork;
   readonly channels: SimChannels;
-  /** The name of a machine is its address too. */
+  /** Names of the initial voters. The name of a machine is also its address. */
   readonly firstVoters: readonly string[];
   readonly servers: Map<string, RegistryServer> = new Map();
   readonly faults: string[] = [];
-  /** What the voters have logged as errors. */
+  /** Errors that the voters have logged. */
   readonly errors: { readonly name: string; readonly message: string; readonly error: unknown }[] = [];
-  /** What the voters have logged as warnings. */
+  /** Warnings that the voters have logged. */
   readonly warnings: string[] = [];
   /** The leader of each term. */
   readonly leaders: Map<number, string> = new Map();
-  /** Of all voters together. */
+  /** Health warnings, shared by all voters. */
   readonly concerns: Concerns;
   readonly #snapshotBytes: number;
   #ids = 0;
@@ -50,7 +53,7 @@ export class RegistryLab {
     return leaders.toSorted((left, right) => right.machine.term - left.machine.term)[0];
   }
 
-  /** A voter leads, and each voter of its list runs and has the same state. */
+  /** True if there is a leader, and every voter in its configuration is running and has the same state. */
   get isSettled(): boolean {
     const { leader } = this;
     if (leader === undefined) return false;
@@ -107,13 +110,13 @@ export class RegistryLab {
     this.channels.servers.set(name, (channel) => server.accept(channel));
   }
 
-  /** Starts the first voters and waits until they agree. */
+  /** Starts the initial voters and waits until they agree. */
   async startAll(): Promise<void> {
     await this.settle(Promise.all(this.firstVoters.map((name) => this.start(name))));
     await this.until(() => this.isSettled);
   }
 
-  /** `power`: what was not synced may be lost or torn. */
+  /** Kills a voter. With `power`, writes that were not synced may be lost or torn. */
   kill(name: string, how: 'process' | 'power'): void {
     if (how === 'power') this.network.failPower(name);
     else this.network.kill(name, 'reset');
@@ -121,7 +124,10 @@ export class RegistryLab {
     this.channels.reset(name, true);
   }
 
-  /** Changes one bit in the newest log of a voter that is down. Returns false if the log is shorter. */
+  /**
+   * Flips one bit at the offset `at` in the newest log segment of a voter that is down. Returns false if there is no
+   * such byte.
+   */
   damage(name: string, at: number): boolean {
     const { names } = this.network.machine(name).disk;
     const path = names.filePaths
@@ -139,7 +145,7 @@ export class RegistryLab {
     return true;
   }
 
-  /** A back end on the machine of this name. */
+  /** Creates a registry backend on the named machine. */
   createBackend(name: string, timeoutMs = 5000): EmbeddedBackend {
     const { clock } = this.network.machine(name);
     const voters = (): readonly string[] => this.leader?.status.voters ?? this.firstVoters;
@@ -163,7 +169,7 @@ export class RegistryLab {
     return this.simulator.settle(promise, patienceMs);
   }
 
-  /** Checks the condition every 50 ms. */
+  /** Waits for a condition, polling every 50 ms. Throws after `maxMs`. */
   async until(condition: () => boolean, maxMs: number = patienceMs): Promise<void> {
     for (let passedMs = 0; !condition(); passedMs += 50) {
       if (passedMs >= maxMs) throw new Error(`not within ${maxMs} ms: ${String(condition)}`);

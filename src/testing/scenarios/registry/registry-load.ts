@@ -8,7 +8,7 @@ import type { Registry, RegistryEvent } from '../../../state/registry/api.js';
 import type { RegisterCall } from '../../linearizability.js';
 import { RegistryChecker } from './registry-checker.js';
 
-/** All that an outage may cause. */
+/** The error codes that an outage may cause. Any other error is a violation. */
 const outageCodes = new Set(['unavailable', 'quorum-lost', 'link-lost', 'deadline-exceeded', 'overloaded']);
 
 /** A client with the clock of its process. */
@@ -19,7 +19,10 @@ export interface LoadClient {
 
 const paths = ['/load/keys/a', '/load/keys/b'] as const;
 
-/** Clients that read, write, compare-and-set, lock and watch, and the judgement of what they saw. Each written value is unique. */
+/**
+ * A workload of clients that read, write, compare-and-set, lock and watch, and report to a `RegistryChecker`. Each
+ * written value is unique.
+ */
 export class RegistryLoad {
   readonly counts = { reads: 0, writes: 0, conflicts: 0, unknown: 0, refused: 0, locks: 0, fenced: 0, snapshots: 0 };
   readonly #random: Random;
@@ -28,6 +31,7 @@ export class RegistryLoad {
   readonly #watches: RegistryEvent[][] = [];
   readonly #subscriptions: Subscription[] = [];
   readonly #loops: Promise<void>[] = [];
+  /** Logical clock that orders the starts and ends of calls for the linearizability check. */
   #ticks = 0;
   #isRunning = true;
 
@@ -36,7 +40,7 @@ export class RegistryLoad {
     this.#pauseMsMax = pauseMsMax;
   }
 
-  /** Says whether each watch has reached the last known write. */
+  /** True if each watch has reached the last known write. */
   get isWatched(): boolean {
     const last = this.#checker.lastRevision;
     return this.#watches.every((events) => (events.at(-1)?.revision ?? -1) >= last);
@@ -56,14 +60,14 @@ export class RegistryLoad {
     );
   }
 
-  /** Ends the load, and reads each key once more. */
+  /** Stops the workload, and reads each key once more. */
   async stop(registry: Registry): Promise<void> {
     this.#isRunning = false;
     await Promise.all(this.#loops);
     for (const path of paths) await this.#read(registry, path);
   }
 
-  /** What went wrong, one sentence each. */
+  /** Ends the watches, runs the final checks, and returns all violations. */
   judge(): readonly string[] {
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
     this.counts.snapshots = this.#watches.flat().filter(({ type }) => type === 'snapshot').length;
@@ -113,7 +117,7 @@ export class RegistryLoad {
     return entry;
   }
 
-  /** Writes without asking `isHeld`, as a careless program does. */
+  /** Takes the lock and writes without checking `isHeld`, as a careless program would. */
   async #useLock({ registry, clock }: LoadClient): Promise<void> {
     const lock = await registry.lock('load', { waitMs: 4000 });
     const { token } = lock;

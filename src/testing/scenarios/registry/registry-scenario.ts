@@ -7,7 +7,7 @@ import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../si
 import { RegistryLab } from './registry-lab.js';
 import { RegistryLoad } from './registry-load.js';
 
-/** Clients that read, write, lock and watch while voters and clients fail. */
+/** Clients read, write, lock and watch while voters and clients fail. */
 export const registryScenario: SimScenario = {
   name: 'registry',
   summary:
@@ -24,7 +24,10 @@ class RegistryRun {
   readonly #machines: readonly string[];
   readonly #counts: Record<string, number> = {};
   readonly #down = new Set<string>();
-  /** A run has either a lost disk or changes of the voters: with two voters, a lost disk is a lost majority. */
+  /**
+   * True if the run corrupts a log instead of changing the voters. It never does both, because with two voters, a lost
+   * disk means a lost majority.
+   */
   readonly #losesDisk: boolean;
 
   readonly #faults: Readonly<Record<string, (voter: string) => void>> = {
@@ -88,7 +91,7 @@ class RegistryRun {
       this.#step();
     }
     this.#heal();
-    // A fault of a disk shows only when the call to it has ended.
+    // Keep healing, because a disk fault surfaces only when the disk call completes.
     await lab.until(() => {
       this.#heal();
       return lab.leader !== undefined && lab.isSettled;
@@ -141,7 +144,7 @@ class RegistryRun {
     for (const name of this.#machines) {
       const { totalBytes } = soundDisk();
       Object.assign(network.machine(name).disk.faults, { writeFailPercent: 0, syncFailPercent: 0, totalBytes });
-      // After a full or failing disk, a voter must go on without a restart.
+      // Restart only killed voters. After a full or failing disk, a voter must recover without a restart.
       if (this.#down.delete(name)) this.#start(name);
     }
   }

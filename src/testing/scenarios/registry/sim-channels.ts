@@ -3,21 +3,25 @@ import { ClusterError } from '../../../base/errors.js';
 import type { AcceptChannel, Channel, ChannelListener, DialChannel } from '../../../state/registry/embedded/channel.js';
 import type { SimNetwork } from '../../sim-network.js';
 
+/** Retransmission interval for messages that the network did not deliver. */
 const repeatMs = 300;
 
 interface End {
   readonly host: string;
   listener: ChannelListener | undefined;
-  /** What this end has sent and the other has not received yet. */
+  /** Messages that this end has sent and the other end has not received yet. */
   readonly queue: (Uint8Array | 'close')[];
 }
 
-/** Channels between simulated machines, without links below them. As with TCP, messages wait during a cut and arrive late. */
+/**
+ * Channels between simulated machines, with no links underneath. As with TCP, messages are held during a cut and arrive
+ * late.
+ */
 export class SimChannels {
-  /** The processes that take channels, by machine. */
+  /** The processes that accept channels, by machine. */
   readonly servers: Map<string, AcceptChannel> = new Map();
   readonly #network: SimNetwork;
-  /** Each open end with its other end. */
+  /** Maps each open end to its peer. */
   readonly #open = new Map<End, End>();
 
   constructor(network: SimNetwork) {
@@ -35,7 +39,10 @@ export class SimChannels {
     };
   }
 
-  /** Breaks all channels of a machine. What was on its way to the machine is lost, and what it has sent may still arrive. */
+  /**
+   * Breaks all channels of a machine. Messages in flight to the machine are lost, while those that it has sent may
+   * still arrive.
+   */
   reset(host: string, isKilled: boolean): void {
     if (isKilled) this.servers.delete(host);
     for (const [end, other] of [...this.#open].filter(([one]) => one.host === host)) {
@@ -65,7 +72,8 @@ export class SimChannels {
   #carry(from: End, to: End): void {
     const { simulator, faults } = this.#network;
     if (to.listener === undefined) return;
-    // A cut stops a connection in both directions. With the delays of datagrams, a request arrives and its answer does not.
+    // Use the delays of datagrams, because a cut stops a simulated connection in both directions. This way, a one-way
+    // cut can deliver a request and hold its response.
     const delayMs = faults.datagramDelayMs(from.host, to.host, 1);
     simulator.setTimer(after(simulator.now(), delayMs ?? repeatMs), () => {
       if (delayMs === undefined) this.#carry(from, to);

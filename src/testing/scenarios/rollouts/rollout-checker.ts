@@ -1,19 +1,19 @@
 import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.js';
 
-/** What the rollout was told to keep to. */
+/** The limits that the rollout must respect. */
 export interface RolloutPromises {
   readonly atOnce: number;
-  /** A device that has not ended by then no longer counts for `atOnce`. */
+  /** Time after which a device with an unfinished order no longer counts towards `atOnce`. */
   readonly timeoutMs: number;
 }
 
-/** How a device really ended. `had`: it had the version from the start. */
+/** The actual outcome for a device. `had` means that it had the target version from the start. */
 export type DeviceTruth = 'updated' | 'had' | 'failed';
 
-/** Judges a rollout by what its devices have seen. It knows nothing of leaders. */
+/** Checks a rollout from the point of view of its devices, with no knowledge of its leaders. */
 export class RolloutChecker {
   readonly faults: string[] = [];
-  /** The most devices that had an open order at one time. */
+  /** The largest number of devices that had an open order concurrently. */
   openMax = 0;
   repeats = 0;
   readonly #promises: RolloutPromises;
@@ -25,7 +25,7 @@ export class RolloutChecker {
     this.#promises = promises;
   }
 
-  /** The number of devices that got an order. */
+  /** The number of devices that received an order. */
   get ordered(): number {
     return this.#ids.size;
   }
@@ -52,12 +52,12 @@ export class RolloutChecker {
     this.#withProgress.add(device);
   }
 
-  /** The device has reported the new version, or its failure. */
+  /** Records that a device has reported the new version, or a failure. */
   onEnd(device: string): void {
     this.#openSinceMs.delete(device);
   }
 
-  /** For a rollout that must reach every device. */
+  /** Checks the final status of a rollout that must reach every device. */
   checkDone(
     { state }: Pick<RolloutStatus, 'state'>,
     rows: readonly RolloutDevice[],
@@ -78,7 +78,7 @@ export class RolloutChecker {
     }
   }
 
-  /** For a rollout in which too many devices fail. */
+  /** Checks that a rollout with too many failing devices halted in its first wave. */
   checkHalted({ state, wave }: Pick<RolloutStatus, 'state' | 'wave'>, firstWave: number): void {
     if (state !== 'halted' || wave !== 1) {
       this.faults.push(`the rollout is ${state} in wave ${wave}, and not halted in the first`);

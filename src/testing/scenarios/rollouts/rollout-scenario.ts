@@ -10,16 +10,16 @@ import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/ap
 import { type DeviceTruth, RolloutChecker } from './rollout-checker.js';
 import { type UpdateHabit, UpdatingDevice } from './updating-device.js';
 
-/** The size of one run. */
+/** The parameters of one run. */
 export interface RolloutPlan {
   readonly devices: number;
   readonly atOnce: number;
   readonly firstWave: number;
-  /** A fifth of the devices fail, so it must halt. Otherwise it must reach all. */
+  /** If true, a fifth of the devices fail, so the rollout must halt. Otherwise it must reach all devices. */
   readonly isBadFirmware: boolean;
 }
 
-/** A rollout whose leader is killed twice, each time while orders are on their way. */
+/** A rollout whose leader is killed twice, each time while orders are in flight. */
 export const rolloutScenario: SimScenario = {
   name: 'rollouts',
   summary:
@@ -36,7 +36,10 @@ export function runRollout(seed: number, plan: RolloutPlan): Promise<SimOutcome>
 
 const names = ['n1', 'n2', 'n3'];
 const timeoutMs = 90_000;
-/** The leader starts the time of an order before the device has it, and the clocks of the nodes differ. */
+/**
+ * Tolerance for the timeout of an order. The leader starts the timeout before the device receives the order, and the
+ * clocks of the nodes differ.
+ */
 const deadlineSlackMs = 2000;
 const patienceMs = 600_000;
 
@@ -85,7 +88,7 @@ class RolloutRun {
     );
     for (const device of absent) device.connect();
     await this.#await(({ state }) => state !== 'running');
-    // An order that is repeated by mistake needs this time.
+    // Allow time for a wrongly repeated order to appear.
     await cluster.pass(isBadFirmware ? 40_000 : 0);
     const status = await this.#status();
     Object.assign(this.#counts, { done: status.devices.done, failed: status.devices.failed });
@@ -98,7 +101,7 @@ class RolloutRun {
     return checker.checkDone(status, await cluster.settle(this.#readRows()), truths);
   }
 
-  /** Returns those that are absent at first. */
+  /** Creates and connects the devices. Returns those that stay offline at first. */
   async #addDevices(): Promise<readonly UpdatingDevice[]> {
     const { devices, isBadFirmware } = this.#plan;
     const world = {
@@ -140,7 +143,7 @@ class RolloutRun {
     const [cluster, checker] = [this.#cluster, this.#checker];
     const { node, state } = await this.#status();
     const { devices, isBadFirmware } = this.#plan;
-    // Some devices are absent, or need no order. A halt can come first too.
+    // Cap the count, because some devices are offline or need no order. The rollout may also halt first.
     const count = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
     if (state === 'running') {
       await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : patienceMs);
@@ -156,7 +159,7 @@ class RolloutRun {
     await cluster.settle(this.#start(node));
   }
 
-  /** What its devices say in its last second reaches no other node. */
+  /** Isolates a node for a second and then kills it, so that the last messages of its devices reach no other node. */
   async #killAlone(node: string): Promise<void> {
     const { faults } = this.#cluster.network;
     faults.partition([node], [...this.#up]);

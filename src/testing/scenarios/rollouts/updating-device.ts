@@ -5,24 +5,30 @@ import type { DeviceClientHandlers, TransportMessage } from '../../../features/d
 import type { SimFleet } from '../devices/sim-fleet.js';
 import type { RolloutChecker } from './rollout-checker.js';
 
-/** `slow` says nothing for a long time after its first progress, and `hangs` for ever. `deaf` ignores its orders. */
+/**
+ * How a device handles an update. After its first progress event, `slow` is silent for a long time, and `hangs`
+ * forever. `deaf` ignores its orders.
+ */
 export type UpdateHabit = 'quick' | 'slow' | 'fails' | 'refuses' | 'hangs' | 'deaf';
 
-/** What the devices of a simulation share. */
+/** The environment that all devices of a simulation share. */
 export interface UpdateWorld {
   readonly fleet: SimFleet;
   readonly checker: Pick<RolloutChecker, 'onOrder' | 'onProgress' | 'onEnd'>;
-  /** A node that runs. */
+  /** Picks a running node. */
   readonly pickNode: () => string;
 }
 
 const slowMs = 70_000;
 const networkMs = 5;
 
-/** A device of the JSON protocol that takes updates, and restarts between its progress and its new version. */
+/**
+ * A simulated device of the JSON protocol that installs firmware updates. It restarts between its last progress event
+ * and reporting the new version.
+ */
 export class UpdatingDevice {
   readonly name: string;
-  /** The input of each order that has reached it. */
+  /** The input of each order that the device has received. */
   readonly orders: unknown[] = [];
   habit: UpdateHabit;
   version: string;
@@ -30,7 +36,7 @@ export class UpdatingDevice {
   readonly #world: UpdateWorld;
   #handlers: DeviceClientHandlers | undefined;
   #orderId: string | undefined;
-  /** The last event, until it is acknowledged. It is sent again if the connection breaks, as a message with QoS 1 is. */
+  /** The last event, until it is acknowledged. It is resent after a reconnect, like a QoS 1 message. */
   #event: object | undefined;
 
   constructor(world: UpdateWorld, name: string, habit: UpdateHabit = 'quick', version = '1') {
@@ -72,7 +78,7 @@ export class UpdatingDevice {
     handlers?.onClosed('lost');
   }
 
-  /** It connects to another node after a time. */
+  /** Drops the connection, and reconnects to a running node after `pauseMs`. */
   onNodeLost(pauseMs: number): void {
     [this.#handlers, this.node] = [undefined, undefined];
     this.#later(pauseMs, () => {

@@ -1,22 +1,22 @@
 import { ClusterError } from '../../../base/errors.js';
 
-/** What is left when all calls should be over. */
+/** The resources still in use when all calls should have ended. */
 export interface CallRemains {
-  /** Calls whose promise has not settled. */
+  /** Number of calls whose promise has not settled. */
   readonly open: number;
   readonly nodes: readonly { readonly name: string; readonly made: number; readonly served: number }[];
-  /** Open streams, counted at both ends. */
+  /** Number of open streams, counted at both ends. */
   readonly streams: number;
   readonly itemsWithoutCredit: number;
 }
 
-/** A deadline may be noticed one timer tick late, just after the previous tick. */
+/** How late a call may settle. A deadline that falls just after a timer tick is noticed at the next one. */
 const lateMaxMs = 25;
 
-/** Watches calls from outside: they settle in time, run at most once, keep the order of their items, and leave nothing behind. */
+/** Checks that calls settle in time, run at most once, deliver stream items in order, and leak nothing. */
 export class CallChecker {
   readonly faults: string[] = [];
-  /** How often each job ran that must not run twice. */
+  /** How often each non-idempotent job ran. */
   readonly #ran = new Map<number, number>();
   readonly #now: () => number;
 
@@ -24,14 +24,14 @@ export class CallChecker {
     this.#now = now;
   }
 
-  /** A method that is not idempotent runs. */
+  /** Records one run of a non-idempotent method. */
   ran(job: number): void {
     const times = (this.#ran.get(job) ?? 0) + 1;
     this.#ran.set(job, times);
     if (times > 1) this.fail(`job ${job} ran ${times} times`);
   }
 
-  /** The items of a stream count from 1. */
+  /** Checks the order of a stream's items, which count up from 1. */
   gotItem(item: number, last: number): void {
     if (item !== last + 1) this.fail(`item ${item} after ${last}`);
   }
@@ -49,7 +49,7 @@ export class CallChecker {
     for (const { name, made, served } of nodes) {
       if (made + served > 0) this.fail(`${name} still has ${made} calls made and ${served} served`);
     }
-    // Tables keep one channel in each direction on each link.
+    // Replicated tables hold one channel open in each direction on each link.
     const idle = 2 * nodes.length * (nodes.length - 1);
     if (streams !== idle) this.fail(`${streams} streams are open, not ${idle}`);
     if (itemsWithoutCredit > 0) this.fail('items were sent without credit');
