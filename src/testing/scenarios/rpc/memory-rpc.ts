@@ -12,27 +12,29 @@ import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import { jsonCodec } from '../../../io/codec/json-codec.js';
 import { toForeignCodec } from '../../../cluster/rpc/foreign-codec.js';
 
-/** Options of a cluster in memory. */
 export interface MemoryRpcOptions {
   readonly links?: MemoryLinksOptions;
   readonly rpc?: RpcOptions;
   /** @defaultValue JSON */
   readonly codec?: Codec;
-  /** For clients that are not nodes. @defaultValue JSON */
+  /**
+   * Codecs for clients that are not nodes.
+   * @defaultValue JSON
+   */
   readonly foreignCodecs?: readonly Codec[];
   /** @defaultValue a logger that writes nothing */
   readonly logger?: Logger;
   readonly metrics?: Metrics;
 }
 
-/** One node with links, tables and calls. */
+/** One node with its links, tables and RPC module. */
 export interface MemoryRpcNode {
   readonly node: MemoryNode;
   readonly tables: SharedTables;
   readonly rpc: NodeRpc;
 }
 
-/** Nodes that call each other over links in memory, on one clock. */
+/** A cluster of nodes that call each other over in-memory links, on one clock. */
 export class MemoryRpc {
   readonly hub: MemoryLinks;
   readonly nodes: Map<string, MemoryRpcNode> = new Map();
@@ -52,12 +54,12 @@ export class MemoryRpc {
     return this.#start(this.hub.add(name), rpc, tags);
   }
 
-  /** The running node of this name. */
+  /** Returns the running node with this name. */
   get(name: string): MemoryRpcNode {
     return must(this.nodes.get(name), `a node ${name}`);
   }
 
-  /** Ends a node like a crash: its links break and its calls stop. */
+  /** Crashes a node: its links break and its calls stop. */
   async crash(name: string): Promise<void> {
     const { rpc, tables } = this.get(name);
     this.nodes.delete(name);
@@ -78,7 +80,7 @@ export class MemoryRpc {
     this.hub.remove(name, 'left');
   }
 
-  /** Stops everything. */
+  /** Stops all nodes and links. */
   async stop(): Promise<void> {
     for (const { rpc, tables } of this.nodes.values()) {
       await rpc.stop();

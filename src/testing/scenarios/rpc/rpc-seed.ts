@@ -10,7 +10,7 @@ import { CallChecker } from './call-checker.js';
 import { MemoryRpc } from './memory-rpc.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 
-/** Calls of all kinds over links in memory. */
+/** Calls of all kinds over in-memory links. See `runRpcSeed`. */
 export const callScenario: SimScenario = {
   name: 'calls',
   summary:
@@ -18,13 +18,18 @@ export const callScenario: SimScenario = {
   run: (seed) => runRpcSeed(seed),
 };
 
-/** Options of one simulated run. */
 export interface RpcSeedOptions {
   /** @defaultValue 4 */
   readonly nodes?: number;
-  /** Calls of all kinds together. @defaultValue 200 */
+  /**
+   * Total number of calls, of all kinds.
+   * @defaultValue 200
+   */
   readonly calls?: number;
-  /** Faults: lost links, delays, cuts, congestion, crashes, ordered stops. @defaultValue 20 */
+  /**
+   * Number of injected faults: lost links, delays, cuts, congestion, crashes and graceful stops.
+   * @defaultValue 20
+   */
   readonly faults?: number;
 }
 
@@ -45,19 +50,22 @@ interface Job {
 }
 
 /**
- * Calls of all kinds under lost links, delays, cuts, congestion and restarts, with a seed, and then a quiet end. Each
- * call must settle by its deadline. Methods that are not idempotent run at most once. Items keep their order. At the
- * end no call and no stream is left, and calls work again.
+ * Runs one seed of the calls scenario: calls of all kinds under lost links, delays, cuts, congestion and restarts,
+ * followed by a fault-free period.
+ *
+ * Calls and faults are scheduled at random times within `runMs`. Each call must settle by its deadline, non-idempotent
+ * methods must run at most once, and stream items must arrive in order. After all links are healed, no call or stream
+ * may remain open, and every node must be able to call every other.
  */
 export async function runRpcSeed(seed: number, options: RpcSeedOptions = {}): Promise<SimOutcome> {
   const run = new SeedRun(seed, { nodes: 4, calls: 200, faults: 20, ...options });
   return run.run();
 }
 
-/** Items of one stream: several windows of credit. */
+/** Largest number of items in one stream. It spans several credit windows. */
 const itemsMax = 64;
 
-/** A short time, so that faults and calls overlap. */
+/** Period over which calls and faults are spread. It is short, so that they overlap. */
 const runMs = 4000;
 
 class SeedRun {
@@ -69,6 +77,7 @@ class SeedRun {
   readonly #clients = new Map<string, ServiceClient<typeof worker.methods>>();
   readonly #checker = new CallChecker(() => this.#simulator.now());
   readonly #outcomes: Record<string, number> = {};
+  /** Number of calls that have not settled. */
   #open = 0;
   #nextJob = 1;
 
@@ -77,7 +86,7 @@ class SeedRun {
     this.#random = this.#simulator.random.fork('schedule');
     this.#options = options;
     this.#names = Array.from({ length: options.nodes }, (_, index) => `n${index + 1}`);
-    // The codec of whole nodes, so that shape definitions meet the faults too.
+    // Use the codec of complete nodes, so that its shape definitions are exposed to the faults too.
     const made = { links: { silentMs: 600 }, codec: createMsgpackCodec() };
     this.#cluster = new MemoryRpc(this.#simulator, this.#simulator.random, made);
   }

@@ -16,47 +16,57 @@ import {
   tieMs,
 } from './rule-history.js';
 
-/** The key as one half of the cluster knows it. */
+/** The state of the key on one side of a partition, or in the whole cluster if there is none. */
 interface Half {
   readonly state: KeyState;
-  /** Its outputs start in their order, so the next one is behind this run. */
+  /**
+   * Index in `runs` of the last run matched on this side. Outputs start in order, so the next one must come after it.
+   */
   readonly lastRun: number;
-  /** The events that it has counted, as places in `sent`. */
+  /** The events that this side has processed, as indexes in `sent`. */
   readonly counted: readonly number[];
-  /** It began without the state of the key. */
+  /** True if this side started without the key's earlier state. */
   readonly isPartial?: boolean;
 }
 
-/** One explanation of the beginning of a history. */
+/** A node of the search: one possible explanation of a prefix of the history. */
 interface Replay {
-  /** The next place in `taken`. */
+  /** Index of the next event in `taken`. */
   readonly next: number;
   readonly main: Half;
-  /** Exists during a partition. */
+  /** The isolated side, which exists only during a partition. */
   readonly apart: Half | undefined;
-  /** When the halves became one again. */
+  /** Set once the sides have merged: the earliest time for the merge's outputs, which is the start of the partition. */
   readonly mergedMs: number | undefined;
-  /** Places in `runs`. */
+  /** Indexes in `runs` of the runs matched so far. */
   readonly explained: readonly number[];
 }
 
 type Side = 'main' | 'apart';
 
 /**
- * Gives the events of one key to a perfect node, and searches for a way in which it has exactly the outputs of the cluster. It has only the
- * choices that the guide names: a dead node loses its last events, an event that waited comes after a timer, and each half of a partition
- * goes on until one state stays: the whole one, or else that with the newest event.
+ * Checks the history of one key against a reference model: a `RuleMachine` on a single node that never fails.
+ *
+ * A depth-first search feeds the key's events and timers to the model, and looks for an execution whose outputs are
+ * exactly those of the cluster. The search may deviate from a fault-free execution only as the rules guide allows:
+ * - A dead node loses its last events (`#lose`).
+ * - An event that was delayed is processed after a timer (`#fire`).
+ * - In a partition, both sides continue (`#split`) until one state wins (`#merge`): the complete one, or else the one
+ *   with the newest event.
+ *
+ * Each step returns the possible successors of an immutable `Replay`. An empty list is a dead end.
  */
 export class KeyReplay {
   readonly #key: string;
   readonly #history: RuleHistory;
   readonly #machine: RuleMachine;
   readonly #partition: Outage | undefined;
+  /** Outputs of the model's last step, until `#match` consumes them. */
   readonly #outputs: unknown[] = [];
-  /** Why the explanation that got furthest ended. */
+  /** The reason why the search path that got furthest failed. */
   #fault = { progress: -1, text: 'the halves of the partition do not become one again' };
 
-  /** `history` has only this key, and no repetitions of actions. */
+  /** `history` must contain only this key, and no repeated action runs. */
   constructor(plan: RulePlan, key: string, history: RuleHistory) {
     this.#key = key;
     this.#history = history;
@@ -73,7 +83,7 @@ export class KeyReplay {
     });
   }
 
-  /** Says why no way explains the history. */
+  /** Returns `undefined` if some execution explains the history, and otherwise the reason why none does. */
   findFault(): string | undefined {
     const state = new KeyState(this.#key);
     if (this.#machine.plan.nextAt !== undefined) this.#machine.watch(state, this.#history.startMs);
@@ -106,7 +116,7 @@ export class KeyReplay {
     return lost === undefined && extra === undefined;
   }
 
-  /** The next event died with its owner. */
+  /** Skips the next event, if its owner died before replicating it. */
   #lose(replay: Replay): Replay[] {
     const taken = this.#history.taken[replay.next];
     const isLost = this.#history.outages.some(
@@ -119,6 +129,7 @@ export class KeyReplay {
     return isLost ? [{ ...replay, next: replay.next + 1 }] : [];
   }
 
+  /** Feeds the next event to one side, if it may be processed there now. */
   #take(replay: Replay, side: Side): Replay[] {
     const taken = this.#history.taken[replay.next];
     const half = replay[side];
@@ -135,17 +146,18 @@ export class KeyReplay {
     const state = copyState(half.state);
     const event = { topic: '', value, headers: {}, source: '', captures: {}, variables: undefined };
     this.#machine.take(state, event, Math.min(eventMs, dueMs - 1));
-    // A key with nothing to remember is not stored, so the time of its last event is forgotten too.
+    // A blank key with no timer is not stored, so the time of its last event is forgotten too.
     if (state.isBlank && this.#machine.dueMs(state) === Infinity) state.usedMs = 0;
     const counted = [...half.counted, index];
     return this.#match({ ...replay, next: replay.next + 1, [side]: { ...half, state, counted } }, side, sentMs);
   }
 
-  /** The next timer ends. */
+  /** Fires the next timer of one side, if it may come before the next event. */
   #fire(replay: Replay, side: Side): Replay[] {
     const half = replay[side];
     if (half === undefined) return [];
-    // An old event can open a window that is due at once. So is what a merge has to announce.
+    // An old event can open a window that is due immediately. The alarms that a merge has ended are also announced
+    // immediately.
     const { usedMs, ended } = half.state;
     const dueMs = Math.max(this.#machine.dueMs(half.state), usedMs, ended === undefined ? 0 : (replay.mergedMs ?? 0));
     const waiting = this.#history.taken
@@ -158,12 +170,15 @@ export class KeyReplay {
     return this.#match({ ...replay, [side]: { ...half, state } }, side, dueMs);
   }
 
-  /** Timers up to this time may end before an event. */
+  /** Returns the time up to which timers may fire before this event. */
   #timersUntilMs(taken: TakenEvent, { usedMs }: KeyState): number {
     return Math.max(hasWaited(this.#history.outages, taken) ? taken.takenMs : taken.arrivedMs, usedMs) + tieMs;
   }
 
-  /** The node that is partitioned goes on with what it had of the key: the state from just before the cut, or nothing. */
+  /**
+   * Starts the partition. The isolated node continues with what it had of the key: the state from just before the cut,
+   * or nothing.
+   */
   #split(replay: Replay): Replay[] {
     const { taken } = this.#history;
     const fromMs = this.#partition?.fromMs;
@@ -171,17 +186,18 @@ export class KeyReplay {
     const [beforeMs, afterMs] = [taken[replay.next - 1]?.takenMs ?? 0, taken[replay.next]?.takenMs ?? Infinity];
     if (beforeMs > fromMs + tieMs || afterMs < fromMs - copiedMs) return [];
     if (this.#machine.dueMs(replay.main.state) < fromMs - copiedMs) return [];
-    // Each half keeps a schedule. A blank state has none, and would end it if it stayed after the merge.
+    // Both sides continue a schedule. A blank state has no schedule, and would end it by winning the merge.
     if (this.#machine.plan.nextAt !== undefined) return [{ ...replay, apart: replay.main }];
     const blank = { state: new KeyState(this.#key), lastRun: -1, counted: [], isPartial: true };
     return [blank, replay.main].map((apart) => Object.assign({}, replay, { apart }));
   }
 
+  /** Ends the partition, with each side whose state may win. */
   #merge(replay: Replay): Replay[] {
     const { main, apart } = replay;
     if (apart === undefined) return [];
     const { sent, outages } = this.#history;
-    // If all events went to the main half, nothing excuses a state that lacks one of them.
+    // If all events went to the main side, the merged state must include every one of them.
     const hasBothSent = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
     const mergedMs = this.#partition?.fromMs;
     const merge = (newest: Half, other: Half): Replay[] => {
@@ -195,7 +211,9 @@ export class KeyReplay {
     return [...merge(main, apart), ...merge(apart, main)];
   }
 
-  /** True if the state of `half` must stay, whichever has the newest event. */
+  /**
+   * True if the first side must win the merge, whichever has the newest event, because only it has the complete state.
+   */
   #isOnlyWhole({ state }: Half, other: Half): boolean {
     const isStored = !state.isBlank || this.#machine.dueMs(state) < Infinity;
     return isStored && other.isPartial === true && needsPast(this.#machine.plan);
@@ -205,7 +223,7 @@ export class KeyReplay {
     return apart !== undefined && atMs > (this.#partition?.untilMs ?? 0);
   }
 
-  /** Finds a run for each output of the last step. */
+  /** Matches each output of the last step with a run of the cluster. */
   #match(stepped: Replay, side: Side, dueMs: number): Replay[] {
     let replays = [stepped];
     for (const output of this.#outputs.splice(0)) {
@@ -242,7 +260,7 @@ export class KeyReplay {
   }
 }
 
-/** The id of an alarm depends on the clock of its owner, and a merge compares ids. */
+/** Adopts the alarm id that the cluster used. The id depends on the owner's clock, and a merge compares ids. */
 function withAlarmId(state: KeyState, { output }: ActionRun): KeyState {
   if (state.alarm === undefined || readField(output, 'change') !== 'raised') return state;
   return Object.assign(copyState(state), { alarm: { ...state.alarm, id: String(readField(output, 'id')) } });
@@ -252,7 +270,7 @@ function copyState(state: KeyState): KeyState {
   return Object.assign(new KeyState(state.key), structuredClone(state));
 }
 
-/** Without what depends on the clock of the owner. */
+/** Serializes an output without the fields that depend on the owner's clock. */
 function meaningOf(output: unknown): string {
   return JSON.stringify(output, (name, value: unknown) =>
     ['id', 'atMs', 'raisedMs'].includes(name) ? undefined : value,

@@ -1,4 +1,4 @@
-/** One run of an action. All times of a history are by the wall clock of the simulator. */
+/** One run of an action. All times in a history are on the simulator's wall clock. */
 export interface ActionRun {
   readonly id: string;
   readonly key: string;
@@ -15,28 +15,31 @@ export interface SentEvent {
   readonly to: string | undefined;
 }
 
-/** An owner of the key took an event. */
+/** An event that an owner of its key has processed. */
 export interface TakenEvent {
   readonly event: SentEvent;
   readonly owner: string;
-  /** When the event reached the rule on the first node. It keeps this time. */
+  /** When the event first reached the rule on any node. The event retains this time when it is forwarded. */
   readonly arrivedMs: number;
   readonly takenMs: number;
 }
 
-/** A time in which something was wrong. Outputs that are due in it may wait until its end. */
+/** A period with an injected fault. Outputs that are due during it may be delayed until its end. */
 export interface Outage {
   readonly fromMs: number;
   readonly untilMs: number;
-  /** Nodes that died, or counted as dead. */
+  /** Nodes that died, or were declared dead. */
   readonly dead: readonly string[];
-  /** Nodes at which events wait, as in a stall. An event that was sent to one of them may come after a timer. */
+  /**
+   * Nodes at which events are delayed, as in a stall. An event sent to one of them may be processed after a later
+   * timer.
+   */
   readonly slow: readonly string[];
-  /** The node that went on alone, as one half of a partition. */
+  /** The node that continued alone, as one side of a partition. */
   readonly apart: string | undefined;
 }
 
-/** All that happened to a rule in a cluster. Each list is in the order of time. */
+/** Everything that happened to a rule in a cluster. Each list is in chronological order. */
 export interface RuleHistory {
   readonly startMs: number;
   readonly endMs: number;
@@ -46,30 +49,39 @@ export interface RuleHistory {
   readonly outages: readonly Outage[];
 }
 
-/** The accuracy of timers, their rest after a move, and the confirmation. */
+/**
+ * Tolerated delay of an output. It covers timer accuracy, the pause of timers after a key moves, and the confirmation
+ * of the change.
+ */
 export const slackMs = 300;
 
-/** The order of a timer and an event is open if they are this close: nodes know each other's clocks no better. */
+/**
+ * A timer and an event that are this close may come in either order, because nodes know each other's clocks no more
+ * precisely.
+ */
 export const tieMs = 30;
 
-/** The follower gets each change within this time. */
+/** Longest time for a change to reach the follower. */
 export const copiedMs = 200;
 
-/** True if a node lost what it got at this time: it was dead, or died before its follower had the change. */
+/**
+ * True if `node` may have lost an event that it received at `atMs`: it was dead, or died before its follower had the
+ * change.
+ */
 export function isLostWith(outages: readonly Outage[], node: string | undefined, atMs: number): boolean {
   return outages.some(
     ({ fromMs, untilMs, dead }) => dead.includes(node ?? '') && atMs >= fromMs - copiedMs && atMs <= untilMs,
   );
 }
 
-/** True if the event was on its way while the node that it was sent to was slow. */
+/** True if the event was in flight while the node to which it was sent was slow. */
 export function hasWaited(outages: readonly Outage[], { event, takenMs }: TakenEvent): boolean {
   return outages.some(
     ({ slow, fromMs, untilMs }) => slow.includes(event.to ?? '') && takenMs >= fromMs && event.sentMs <= untilMs,
   );
 }
 
-/** The latest time for something that is due at `dueMs`. */
+/** Returns the latest acceptable time for something that is due at `dueMs`, given the outages. */
 export function latestMs(outages: readonly Outage[], dueMs: number): number {
   const ends = outages.filter(({ fromMs }) => dueMs >= fromMs - slackMs).map(({ untilMs }) => untilMs);
   return Math.max(dueMs, ...ends) + slackMs;

@@ -11,11 +11,14 @@ import {
   tieMs,
 } from './rule-history.js';
 
-/** Compares the actions of a cluster with those of one perfect node that gets the same events, for every key. */
+/**
+ * For every key, compares the actions of a cluster with those of a single node that receives the same events and never
+ * fails.
+ */
 export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
   const { sent, taken, outages } = history;
   const runs = withoutRepetitions(history.runs);
-  // Both halves of a partition report a round window, each with its own events.
+  // Ids may repeat after a partition: both sides report the same clock-aligned window, each with its own events.
   const faults = outages.some(({ apart }) => apart !== undefined) ? [] : findSharedIds(runs);
   const keys = new Set([...sent, ...runs].map(({ key }) => key));
   if (plan.nextAt !== undefined) keys.add(singleKey);
@@ -32,15 +35,18 @@ export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
   return faults;
 }
 
-/** What the cluster says of a rule when all is calm again. */
+/** The state that the cluster reports for a rule after it has recovered. */
 export interface RuleEnd {
-  /** The ids in the list of alarms. */
+  /** The ids in the cluster's list of alarms. */
   readonly listed: readonly string[];
-  /** Of each node that runs. */
+  /** The number of pending outputs and the last error of each running node. */
   readonly nodes: readonly { readonly pending: number | undefined; readonly error: string | undefined }[];
 }
 
-/** In the end, the list has the alarms that the actions have told of, no output waits, and no action has failed. */
+/**
+ * Checks the final state: the alarm list matches the alarms that the actions announced, no output is pending, and no
+ * action has failed.
+ */
 export function findEndFaults(runs: readonly ActionRun[], { listed, nodes }: RuleEnd): string[] {
   const open = openAlarms(runs).join();
   const faults = nodes
@@ -50,7 +56,7 @@ export function findEndFaults(runs: readonly ActionRun[], { listed, nodes }: Rul
   return faults;
 }
 
-/** The ids of alarms that were raised and not cleared, as a receiver of all messages knows them. */
+/** Returns the ids of the alarms that were raised and not cleared, according to the outputs. */
 function openAlarms(runs: readonly ActionRun[]): string[] {
   const idsOf = (active: boolean): Set<string> =>
     new Set(
@@ -73,12 +79,12 @@ function findSharedIds(runs: readonly ActionRun[]): string[] {
     .map(({ id }) => `two outputs have the id ${id}`);
 }
 
-/** Only an outage delays an event. Events that went to the same node keep their order. */
+/** Checks that only an outage delays an event, and that events sent to the same node stay in order. */
 function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undefined {
   const describe = ({ event }: TakenEvent): string => `the event of ${Math.round(event.sentMs - startMs)} ms`;
   const late = taken.find(({ event, takenMs }) => takenMs > latestMs(outages, event.sentMs));
   if (late !== undefined) return `${describe(late)} came too late`;
-  // Timers and windows count from the arrival, so a late one would move all that the replay expects.
+  // Timers and windows count from an event's arrival, so a late arrival would shift everything that the replay expects.
   const held = taken.find(
     (one) =>
       one.arrivedMs > one.event.sentMs + tieMs &&

@@ -16,7 +16,9 @@ import type { ActionRun, Outage, SentEvent, TakenEvent } from './rule-history.js
 import { findEndFaults, findRuleFaults } from './rules-checker.js';
 import { SimRules, textToRules } from './sim-rules.js';
 
-/** A rule with state on three nodes that fail, compared with the same rule on one perfect node. */
+/**
+ * Runs a stateful rule on three nodes that fail, and compares it with the same rule on a single node that never fails.
+ */
 export const rulesScenario: SimScenario = {
   name: 'rules',
   summary:
@@ -40,7 +42,10 @@ const failures = [
 const devices = ['d1', 'd2', 'd3', 'd4', 'd5', 'd6'];
 const keyed = 'from: /in/{device}\neach: device\n';
 const sums = 'aggregate: { sum: { sum: value.t }, all: { collect: value.n } }';
-/** Events come at half seconds and timers end at whole ones, so the delay of the network never decides their order. */
+/**
+ * The rules under test. Events come at half seconds and timers fire at whole seconds, so network delay never decides
+ * their order.
+ */
 const ruleTexts = {
   hysteresis: `${keyed}alarm: { raise: value.t > 6, clear: value.t < 3, severity: { major: value.t > 8 } }`,
   hold: `${keyed}alarm: { raise: value.t > 2, for: 2500ms }`,
@@ -53,6 +58,14 @@ const ruleTexts = {
   'round-at': "at: '*/2 * * * * *'",
 };
 
+/**
+ * One run of the rules scenario. The seed selects one rule from `ruleTexts` and one failure from `failures`.
+ *
+ * Six devices publish through node `c` once a second. After a fault-free start, the run injects the failure, waits for
+ * recovery, and lets the devices continue briefly. It records every event when it is sent, when it arrives and when an
+ * owner processes it, every action run, and the duration and permitted effects of each outage. `findRuleFaults` then
+ * checks this `RuleHistory` against a reference model, and `findEndFaults` checks the final alarm list.
+ */
 class RulesRun {
   readonly #failure: (typeof failures)[number];
   readonly #kind: string;
@@ -65,8 +78,12 @@ class RulesRun {
   readonly #taken: TakenEvent[] = [];
   readonly #runs: ActionRun[] = [];
   readonly #outages: Outage[] = [];
-  /** The devices that send while events can be lost. In some seeds most are silent, so that only timers move their keys. */
+  /**
+   * The devices that send while events can be lost. In some seeds most devices are silent then, so that only timers
+   * change their keys.
+   */
   readonly #sendingAtRisk: readonly string[];
+  /** The devices that currently send events. */
   #sending: readonly string[] = devices;
 
   constructor(seed: number) {
@@ -84,7 +101,7 @@ class RulesRun {
     this.#cluster = this.#rules.cluster;
     const { simulator, network } = this.#cluster;
     this.#random = simulator.random.fork('rules');
-    // Another name puts the slots on other nodes.
+    // The rule's name includes the seed, because a different name places the slots on different nodes.
     this.#compiled = textToRules(`name: r${seed}\n${text}\nrecord: all`, simulator, { record: this.#recordStep() });
     const hasWrongClocks = !kind.startsWith('round') && this.#failure !== 'power' && this.#random.below(2) === 0;
     for (const [index, name] of hasWrongClocks ? names.entries() : []) {
@@ -140,7 +157,7 @@ class RulesRun {
     return must(this.#compiled[0], 'a rule');
   }
 
-  /** An action outside the cluster, which takes a moment. */
+  /** Creates an action that records its runs and takes 20 ms, like a call to an external system. */
   #recordStep(): RuleStep {
     const { simulator } = this.#cluster;
     return {
@@ -173,8 +190,9 @@ class RulesRun {
     const cluster = this.#cluster;
     const links = names.flatMap((name) => cluster.node(name).parts.links().links());
     const forMs = 200 + this.#random.below(7000);
-    // A node that is partitioned takes over only after half a minute. Then both halves change keys, and a merge follows. Events that it passes
-    // on would not wait so long, so this is for a node that takes none.
+    // An isolated node takes over only after half a minute. Both sides then change keys, and a merge follows. Events
+    // that the node forwards would not wait that long, so a long partition is used only for a node that receives no
+    // events.
     const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findSink();
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
@@ -185,27 +203,30 @@ class RulesRun {
     } else {
       if (this.#failure === 'stall') cluster.network.machine(victim).loop.pause(forMs);
       else cluster.network.faults.isolate(victim);
-      // A cut may end before anybody notices. A partition lasts until the others have taken over.
+      // A cut may end before any node notices it. A partition lasts until the other nodes have taken over.
       if (this.#failure === 'partition') await cluster.until(() => cluster.node('c').members().length < names.length);
       if (isLong) await cluster.until(() => cluster.node(victim).members().length === 1);
       await cluster.pass(this.#failure === 'partition' ? 1500 + forMs / 4 : forMs);
       cluster.network.faults.heal();
     }
-    // Connections need a while after a cut.
+    // Connections take a while to recover after a cut. Repeat until all nodes list alarms promptly.
     const lists = (): Promise<unknown> => Promise.all(names.map((name) => clusterAlarms(cluster.node(name)).list()));
     for (let sinceMs = -Infinity; cluster.simulator.now() - sinceMs > 100;) {
       await this.#rules.calm();
       sinceMs = cluster.simulator.now();
       await cluster.settle(lists());
     }
-    // Calls on a link that was cut wait for its end, also when a new link has replaced it.
+    // Calls on a link that was cut wait until that link ends, even if a new link has replaced it.
     if (this.#failure === 'cut' || this.#failure === 'partition') {
       await cluster.until(() => links.every((link) => link.up || (link instanceof RsocketLink && link.isEnded)));
     }
     return undefined;
   }
 
-  /** Most failures come within milliseconds of events or timers. `c` publishes, and the oldest node takes the events. */
+  /**
+   * Runs `fail`, waits for recovery, and records the `Outage`. Most failures are timed within milliseconds of events or
+   * timers. Node `c` publishes, and the oldest node receives the events.
+   */
   async #during(victim: string, fail: () => Promise<void>): Promise<void> {
     const cluster = this.#cluster;
     const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findSink();
@@ -219,7 +240,8 @@ class RulesRun {
     const wasRemoved = this.#watchRemoval();
     await fail();
     while (!this.#rules.isAgreed && cluster.simulator.now() < fromMs + 60_000) await cluster.pass(50);
-    // The lease of a dead owner may outlast its detection. A node that is left alone waits a second for others.
+    // The lease of a dead owner may outlast the detection of its failure. A node that is left alone waits a second for
+    // others.
     const aloneMs = cluster.running.length === 1 ? 1000 : 0;
     const untilMs = Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseBackMs());
     this.#outages.push({ fromMs: wallMs, untilMs: wallMs + untilMs - fromMs, ...this.#harmOf(victim, wasRemoved()) });
@@ -227,7 +249,7 @@ class RulesRun {
     this.#sending = devices;
   }
 
-  /** The line of this failure in the table of the guide. */
+  /** Returns the effects that this kind of failure may have, according to the table in the rules guide. */
   #harmOf(victim: string, wasRemoved: boolean): Omit<Outage, 'fromMs' | 'untilMs'> {
     const failure = this.#failure;
     const isCut = failure === 'cut' || failure === 'partition';
@@ -235,13 +257,13 @@ class RulesRun {
     const slowAlone = isCut || failure === 'stall' ? [victim] : [];
     return {
       dead: failure === 'power' ? names : dead,
-      // In a short cut nobody takes over, so events wait at the healthy nodes too.
+      // No node takes over during a short cut, so events are delayed at the healthy nodes too.
       slow: failure === 'cut' ? names : slowAlone,
       apart: isCut && wasRemoved ? victim : undefined,
     };
   }
 
-  /** The function says whether any node has counted another one as dead. */
+  /** Returns a function that reports whether any node has since declared another one failed. */
   #watchRemoval(): () => boolean {
     let wasRemoved = false;
     for (const name of this.#cluster.running) {
@@ -250,12 +272,15 @@ class RulesRun {
     return () => wasRemoved;
   }
 
-  /** The node that gets the next event. */
+  /** Returns the node that will receive the next event. */
   #findSink(): string | undefined {
     return this.#cluster.node('c').bus.explain('/in/d1').groups[0]?.winner;
   }
 
-  /** A node that is back before the others have taken its slots keeps them, but gets no lease for 2 s. The function says when that ends. */
+  /**
+   * Returns a function that gives the end of a returning node's wait for a lease. A node that rejoins before the others
+   * have taken its slots keeps them, but gets no lease for 2 s.
+   */
   #watchReturn(): () => number {
     const { simulator } = this.#cluster;
     let [removedMs, untilMs] = [-Infinity, 0];
@@ -266,7 +291,7 @@ class RulesRun {
     return () => untilMs;
   }
 
-  /** Up to this millisecond of a second. */
+  /** Advances simulated time to the next occurrence of this millisecond within a second. */
   #passUntil(partMs: number): Promise<void> {
     return this.#cluster.pass((1000 + partMs - (this.#cluster.simulator.now() % 1000)) % 1000);
   }

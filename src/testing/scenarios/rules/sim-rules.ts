@@ -11,24 +11,24 @@ import type { Placement } from '../../../state/placement/api.js';
 import type { RuleSteps } from '../../../features/rules/api.js';
 import { SimCluster } from '../../sim-cluster.js';
 
-/** Compiles rules, or throws their faults. */
+/** Compiles rules from YAML. Throws if they are invalid. */
 export function textToRules(text: string, clock: Clock, steps: RuleSteps = {}): readonly CompiledRule[] {
   const compiled = compileRules([{ file: 'rules.yaml', text }], clock, { steps });
   if (compiled.kind === 'faulty') throw faultsToError(compiled.faults);
   return compiled.rules;
 }
 
-/** What each node runs. */
+/** The rules and options of each node. */
 export interface SimRulesOptions {
   rules(clock: Clock): readonly CompiledRule[];
   readonly node?: NodeOptions;
   readonly host?: Partial<RuleHost>;
   readonly keysMax?: number | undefined;
-  /** The rules of a node have started, and own no key yet. */
+  /** Called when a node's rules have started, before they own any key. */
   started?(name: string, runner: RuleRunner): void;
 }
 
-/** Whole nodes on simulated machines that run the same rules, with four slots each. */
+/** A simulated cluster of complete nodes that run the same rules, with four slots per rule. */
 export class SimRules {
   readonly cluster: SimCluster;
   readonly #options: SimRulesOptions;
@@ -39,7 +39,7 @@ export class SimRules {
     this.#options = options;
   }
 
-  /** Every node sees the running nodes, and no others. */
+  /** True if every node sees exactly the running nodes. */
   get isAgreed(): boolean {
     const { running } = this.cluster;
     return running.every((name) => {
@@ -52,7 +52,7 @@ export class SimRules {
     return must(this.#started.get(name), `rules on ${name}`).runner;
   }
 
-  /** The owner of a key of the first rule; `undefined` for a rule without state. */
+  /** Returns the owner of a key of the first rule, or `undefined` for a stateless rule. */
   ownerOf(key: string): string | undefined {
     const { runner, placement } = must(
       this.#started.get(this.cluster.running.find((name) => this.#started.has(name)) ?? ''),
@@ -68,7 +68,7 @@ export class SimRules {
     await cluster.settle(Promise.all(names.map((name) => this.startRules(name))));
   }
 
-  /** Lets time pass until each slot has one owner and a complete follower. */
+  /** Advances simulated time until each slot has one owner and an up-to-date follower. */
   async calm(): Promise<void> {
     for (let step = 0; step === 0 || !this.#isCalm(); step += 1) {
       assert(step < 1200, 'rules that are calm within two minutes');
@@ -86,7 +86,7 @@ export class SimRules {
     );
   }
 
-  /** Starts the rules of a running node, also after they were stopped. */
+  /** Starts or restarts the rules of a running node. */
   async startRules(name: string): Promise<void> {
     const node = this.cluster.node(name);
     const cluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };

@@ -1,12 +1,15 @@
-/** The reports of one device in their order; `true` is too hot. */
+/** The reports of one device, in order. `true` means too hot. */
 export interface DeviceReports {
   readonly name: string;
   readonly acknowledged: readonly boolean[];
-  /** The reports behind them. Each may have counted or not. */
+  /** Number of unacknowledged reports after the acknowledged ones. Each may or may not have taken effect. */
   readonly openCount: number;
 }
 
-/** An alarm changes exactly when the acknowledged reports of its device do. `changes` has the device of each change. */
+/**
+ * Checks that each alarm changes exactly when the acknowledged reports of its device do. `changes` has the device name
+ * of each alarm change.
+ */
 export function findAlarmFaults(devices: readonly DeviceReports[], changes: readonly string[]): string[] {
   return devices.flatMap(({ name, acknowledged, openCount }) => {
     const due = acknowledged.filter((isHot, at) => isHot !== (acknowledged[at - 1] ?? false)).length;

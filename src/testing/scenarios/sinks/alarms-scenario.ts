@@ -14,7 +14,7 @@ import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-o
 import { findAlarmFaults } from './alarms-checker.js';
 import { boilerRule, SimBoilers } from './sim-boilers.js';
 
-/** Reports that mostly change nothing, to an alarm rule on three nodes with replication. */
+/** Sends reports, most of which change nothing, to an alarm rule on three nodes with replication. */
 export const alarmsScenario: SimScenario = {
   name: 'alarms',
   weight: 25,
@@ -31,7 +31,7 @@ const patienceMs = 8000;
 
 interface Report {
   readonly isHot: boolean;
-  /** As at QoS 2. Such a report may come again at any time. */
+  /** Message id, as at QoS 2. A report with an id may be repeated at any time. */
   readonly id: string | undefined;
 }
 
@@ -49,7 +49,7 @@ class AlarmsRun {
   readonly #random: Random;
   readonly #devices: Device[] = [];
   readonly #counts: Record<string, number> = {};
-  /** The nodes that take reports. */
+  /** The nodes that accept reports. */
   readonly #ready = new Set(names);
   #isSending = true;
 
@@ -93,7 +93,10 @@ class AlarmsRun {
     await cluster.settle(Promise.all(missing.map((name) => this.#fleet.open(cluster.node(name)))));
   }
 
-  /** A report without an acknowledgement may count at any later time, so another device takes the place of its sender. */
+  /**
+   * Sends reports until the run ends. An unacknowledged report may take effect at any later time, so a new device then
+   * replaces its sender.
+   */
   async #sendAll(): Promise<void> {
     let device: Device | undefined;
     while (this.#isSending) {
@@ -106,7 +109,10 @@ class AlarmsRun {
     }
   }
 
-  /** The reports follow each other so closely that each can meet the one before it at any point of its way. */
+  /**
+   * Sends a short burst of reports, so close together that each can catch up with the previous one at any stage of
+   * processing.
+   */
   async #sendSome(device: Device): Promise<void> {
     const random = this.#random;
     const node = pickRandom(random, [...this.#ready]);
@@ -141,7 +147,7 @@ class AlarmsRun {
     const awayMs = pickRandom(this.#random, [1000, 7000]);
     addCount(this.#counts, kind);
     let repair: (() => void) | undefined;
-    // Devices still reach a node that is partitioned or has no working disk.
+    // Devices can still reach a node that is partitioned or has no working disk.
     if (kind === 'cut') cluster.network.faults.isolate(name);
     else if (kind === 'clock') repair = jumpClock(cluster, name, this.#random);
     else if (kind === 'full' || kind === 'hanging' || kind === 'noFiles') {

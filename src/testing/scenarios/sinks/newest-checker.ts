@@ -1,16 +1,16 @@
-/** What the cluster says of a boiler in the end. */
+/** The state that the cluster reports for a boiler at the end of a run. */
 export interface BoilerEnd {
   readonly name: string;
-  /** The temperature of its newest report, which was acknowledged. */
+  /** The temperature in the boiler's newest report, which was acknowledged. */
   readonly newest: number;
   readonly latest: unknown;
   readonly hasAlarm: boolean;
 }
 
-/** Above it a boiler has an alarm. */
+/** Temperature above which a boiler has an alarm. */
 export const hotAbove = 80;
 
-/** Each latest value and each alarm agrees with the newest acknowledged report of its device. */
+/** Checks that each latest value and each alarm agrees with the newest acknowledged report of its device. */
 export function findNewestFaults(boilers: readonly BoilerEnd[]): string[] {
   return boilers.flatMap(({ name, newest, latest, hasAlarm }) => [
     ...(latest === newest ? [] : [`the latest value of ${name} is ${String(latest)}, and its newest report ${newest}`]),

@@ -1,22 +1,28 @@
-/** What a device knows of its report. */
+/** A report, as seen by the device that sent it. */
 export interface SentReport {
   readonly name: string;
   readonly isAcknowledged: boolean;
-  /** How often the broker may have got it as a new message: more than once only after a reconnect, and never at QoS 2. */
+  /**
+   * How often the broker may have received the report as a new message. It exceeds 1 only after a reconnect, and never
+   * at QoS 2.
+   */
   readonly sendsMax: number;
 }
 
-/** The names of the reports that each sink has, with all repetitions. */
+/** The names of the reports at each sink, including duplicates. */
 export interface TakenReports {
   readonly records: readonly string[];
   readonly alarms: readonly string[];
-  /** What a second rule has made of the alarms. */
+  /** The outputs of a second rule, which consumes the alarms. */
   readonly tickets: readonly string[];
-  /** The different ids under which the server of the bridge got them. */
+  /** The reports that the bridge's server received, once for each distinct message id. */
   readonly bridged: readonly string[];
 }
 
-/** Each acknowledged report is at every sink. None is there more often than its device has sent it, and each has at most one alarm. */
+/**
+ * Checks that each acknowledged report is at every sink, that none is there more often than its device sent it, and
+ * that each has at most one alarm.
+ */
 export function findReportFaults(sent: readonly SentReport[], taken: TakenReports): string[] {
   const faults: string[] = [];
   const names = new Set(sent.map(({ name }) => name));

@@ -14,7 +14,7 @@ import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../si
 import { findReportFaults, type TakenReports } from './reports-checker.js';
 import { boilerRule, SimBoilers } from './sim-boilers.js';
 
-/** Reports through the brokers of three nodes with replication, to a stream, three rules and a bridge. */
+/** Sends reports through the brokers of three nodes with replication, to a stream, three rules and a bridge. */
 export const reportsScenario: SimScenario = {
   name: 'reports',
   weight: 25,
@@ -25,7 +25,10 @@ export const reportsScenario: SimScenario = {
 
 const names = ['a', 'b', 'c'];
 const tickMs = 400;
-/** In every third run, enough slow clients send for their reports to linger. The longest linger lets most faults meet an open batch. */
+/**
+ * Extra clients in every third run, enough for their reports to linger. With the longest linger, most faults hit an
+ * open batch.
+ */
 const slowClients = { count: 24, periodTicks: 11, lingerMaxMs: 1000 };
 const faultKinds = [
   'reset',
@@ -55,11 +58,20 @@ interface Report {
   readonly name: string;
   readonly payload: string;
   readonly client: SimMqttClient;
-  /** Only a message at QoS 2 has an id. */
+  /** True at QoS 1, where a resent report may count again. Only a QoS 2 message has an id. */
   readonly mayRepeat: boolean;
   sendsMax: number;
 }
 
+/**
+ * One run of the reports scenario, which checks that an acknowledged report reaches every sink.
+ *
+ * MQTT clients publish uniquely named reports at QoS 1 and 2, on raw topics and through the device gateway, and
+ * reconnect to a random node when they make no progress. Each node in turn suffers one fault, selected by the seed, and
+ * is repaired. With an odd seed, all nodes then lose power. At the end, `findReportFaults` compares the acknowledged
+ * reports with the streams and the bridge's server, and `SimBoilers` checks latest values and alarms against the newest
+ * reports.
+ */
 class ReportsRun {
   readonly #seed: number;
   readonly #brokers: SimBrokers;
@@ -101,7 +113,7 @@ class ReportsRun {
     for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
     this.#isSending = false;
     await boilers.stop();
-    // Right after the last reports, whose values no record has yet.
+    // Cut the power right after the last reports, whose values are not in any device record yet.
     if (this.#seed % 2 === 1) await this.#cutPower();
     const ofBoilers = await boilers.check();
     await cluster.pass(2000);
@@ -183,14 +195,14 @@ class ReportsRun {
     }
   }
 
-  /** The next fault comes 6 s after the repair. */
+  /** Injects one fault at a node, repairs it, and waits 6 s. */
   async #disturb(name: string, number: number): Promise<void> {
     const { cluster } = this.#brokers;
     const random = cluster.simulator.random.fork(`fault ${name}`);
     const kind = faultKinds[number % faultKinds.length] ?? 'reset';
     const awayMs = pickRandom(random, [2000, 10_000]);
     addCount(this.#counts, kind);
-    // The fault comes while reports are on their way.
+    // Inject the fault while reports are in flight.
     const { length } = this.#reports;
     await cluster.until(() => this.#reports.length > length);
     await cluster.pass(random.below(100) / 10);
@@ -227,14 +239,17 @@ class ReportsRun {
     else cluster.kill(name, how);
   }
 
-  /** Devices still reach the node. */
+  /** Cuts two nodes off from each other. Devices can still reach both. */
   #cut(left: string, right: string): void {
     const { faults } = this.#brokers.cluster.network;
     faults.cut(left, right);
     faults.cut(right, left);
   }
 
-  /** Gossip still passes, but no connection of the node works. */
+  /**
+   * Cuts one direction to each of the other two nodes. Gossip still gets through, but none of the node's connections
+   * work.
+   */
   #skew(name: string): void {
     const { faults } = this.#brokers.cluster.network;
     const [next = '', last = ''] = names.filter((one) => one !== name);
@@ -261,14 +276,15 @@ class ReportsRun {
 }
 
 /**
- * A bridge may repeat a message under its id. A queue forgets the ids of delivered messages when its leader changes, so the repetition can come from
- * a report that the device has sent again. Only its time of arrival may differ then.
+ * Returns the deduplication key of a bridged message. A bridge may repeat a message under the same id. A queue forgets
+ * the ids of delivered messages when its leader changes, so the duplicate can also come from a report that the device
+ * resent. Only the arrival time may differ then.
  */
 function identify({ id, text }: Arrival): string {
   return `${id} ${text.replace(/"timeMs":\d+/, '')}`;
 }
 
-/** The name of the report in a topic or a payload. */
+/** Extracts the name of the report from a topic or a payload. */
 function findName(text: string): string {
   return /\bd\d+\b/.exec(text)?.[0] ?? text;
 }

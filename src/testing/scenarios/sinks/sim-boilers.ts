@@ -25,8 +25,11 @@ interface Boiler {
 }
 
 /**
- * Boilers that give up a report which is not acknowledged in time, and send a newer one through another connection. They are silent after that, so
- * nothing repairs what a late report does. Each second one has a clock, and also repeats old reports. The fleet needs `createTimedProtocol`.
+ * Simulated devices that check that a late report never overwrites a newer one.
+ *
+ * If a report is not acknowledged in time, a boiler abandons it and sends a newer one over another connection. It then
+ * stays silent, so that no further report can hide the effect of the late one. Every second boiler has a clock, and
+ * also repeats an old report. The fleet must use `createTimedProtocol`.
  */
 export class SimBoilers {
   readonly #fleet: SimFleet;
@@ -37,7 +40,7 @@ export class SimBoilers {
   readonly #sending: Promise<unknown>;
   #isSending = true;
 
-  /** It begins at once. `findNodes` gives the nodes with a gateway. */
+  /** Starts sending immediately. `findNodes` returns the nodes that have a gateway. */
   constructor(fleet: SimFleet, findNodes: () => readonly string[]) {
     this.#fleet = fleet;
     this.#findNodes = findNodes;
@@ -46,13 +49,13 @@ export class SimBoilers {
     this.#sending = Promise.all(Array.from({ length: senders }, () => this.#sendAll()));
   }
 
-  /** Ends the reports. All faults MUST have ended. */
+  /** Stops sending. All faults must have ended before this call. */
   async stop(): Promise<void> {
     this.#isSending = false;
     await this.#fleet.cluster.settle(this.#sending);
   }
 
-  /** Compares, after `stop`. */
+  /** Compares the latest values and alarms with the newest reports. Call it after `stop`. */
   async check(): Promise<string[]> {
     const { cluster } = this.#fleet;
     await cluster.pass(3000);
@@ -97,7 +100,7 @@ export class SimBoilers {
     const sent = runAt(connection.node.parts.clock, () => connection.report(report));
     if ((await endsInTime(this.#clock, patienceMs, sent)) && (await sent)) return true;
     boiler.connection = undefined;
-    // A node may not notice for long that a device has gone.
+    // Close only half of the time, because a node may take long to notice that a device has gone.
     if (this.#random.below(2) === 0) void runAt(connection.node.parts.clock, () => connection.close('lost'));
     return false;
   }
@@ -114,7 +117,10 @@ export class SimBoilers {
   }
 }
 
-/** Like bytes in a socket, the work waits for a node that is paused, and never runs on one that has died. */
+/**
+ * Runs `work` on a node's clock. Like bytes in a socket, the work waits while the node is paused, and never runs if it
+ * has died.
+ */
 function runAt<T>(clock: Clock, work: () => T | Promise<T>): Promise<T> {
   return new Promise((resolve) => void clock.setTimer(after(clock.now(), 1), () => resolve(work())));
 }

@@ -1,13 +1,15 @@
 import type { Random } from '../../../base/random.js';
 import type { SimDisk } from '../../sim-disk.js';
 
-/** Faults of a disk that last until their repair, while its process goes on. */
+/** Disk faults that last until they are repaired, while the process keeps running. */
 export const diskOutages = ['full', 'hanging', 'noFiles'] as const;
 
-/** One of `diskOutages`. */
 export type DiskOutage = (typeof diskOutages)[number];
 
-/** Fills a disk, lets it hang or takes all open files from its process, and returns the repair. A full disk may still have space for a few writes. */
+/**
+ * Fills a disk, makes it hang, or exhausts the file descriptors of its process. Returns a function that repairs it. A
+ * full disk may still have space for a few writes.
+ */
 export function beginDiskOutage(disk: SimDisk, outage: DiskOutage, random: Random): () => void {
   if (outage === 'hanging') return disk.hang();
   const { faults, names } = disk;

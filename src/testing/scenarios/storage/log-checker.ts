@@ -1,53 +1,61 @@
 import type { Durability } from '../../../io/storage/log.js';
 
-/** What the checker was told of one record. */
+/** The checker's model of one record. */
 interface KnownRecord {
   readonly number: number;
   sequence: number;
   /**
-   * `open`: on its way; may be there after a crash or not. `refused`: the same, and it will never be acknowledged. `kept`: must survive the end of the process. `safe`: must survive a power failure
-   * too. `gone`: must never be seen again. `free`: was deleted, and may come back with the rest of its file.
+   * The guarantee for the record:
+   * - `open`: in flight. It may or may not survive a crash.
+   * - `refused`: like `open`, but it will never be acknowledged.
+   * - `kept`: must survive the end of the process.
+   * - `safe`: must also survive a power failure.
+   * - `gone`: must never be seen again.
+   * - `free`: may have been deleted, and may reappear with the rest of its file.
    */
   state: 'open' | 'refused' | 'kept' | 'safe' | 'gone' | 'free';
   storedMs: number;
 }
 
-/** What was seen when a log was read from its beginning to its end. */
+/** The result of reading a log from beginning to end. */
 export interface LogSight {
   readonly first: number;
   readonly next: number;
   readonly records: readonly SeenRecord[];
   readonly gaps: readonly { readonly first: number; readonly next: number }[];
-  /** Where the end was cut off, if it was. */
+  /** The sequence from which the log's tail was truncated, if it was. */
   readonly lostFrom: number | undefined;
 }
 
-/** A record as a reader got it. */
+/** A record as a reader received it. */
 export interface SeenRecord {
   readonly sequence: number;
   readonly life: number;
   readonly number: number;
 }
 
-/** What a run allows, by the faults that it draws. */
+/** The guarantees that a run relaxes, depending on the faults that it injects. */
 export interface CheckerRules {
-  /** Stored bytes were changed: records may be missing where the log says so. */
+  /** True if stored bytes are corrupted. Records may then be missing where the log reports a loss. */
   readonly isCorrupt: boolean;
-  /** The disk says that it synced and did not: lives may be used twice. */
+  /** True if the disk reports syncs that it did not perform. A log generation (`life`) may then be reused. */
   readonly isLying: boolean;
-  /** False when nothing is safe from a power failure: on a lying disk, and after failed syncs of a log that does not keep its records until then. */
+  /**
+   * False if no record is safe from a power failure: on a disk that fakes syncs, or after failed syncs of a log that
+   * does not retain its records until they are synced.
+   */
   readonly keepsSafe: boolean;
 }
 
 /**
- * Knows each record that was appended to one log and what was promised of it, and compares that with what can be read. It shares no code with
- * the log.
+ * Tracks each record appended to one log and the durability promised for it, and compares that with what can be read
+ * back. It shares no code with the log.
  */
 export class LogChecker {
   readonly #name: string;
   readonly #rules: CheckerRules;
   readonly #records: KnownRecord[] = [];
-  /** Which record was seen under an identity, by anybody, at any time. */
+  /** The number of the record that any reader has ever seen at each generation and sequence. */
   readonly #identities = new Map<string, number>();
   readonly faults: string[] = [];
 
@@ -60,13 +68,13 @@ export class LogChecker {
     return this.#records.length;
   }
 
-  /** A record was handed over; returns its number. */
+  /** Appends a record through the callback, which takes the record's number and returns its sequence. */
   append(append: (number: number) => number): void {
     const number = this.#records.length;
     this.#records.push({ number, sequence: append(number), state: 'open', storedMs: 0 });
   }
 
-  /** Everything before this record number was acknowledged. */
+  /** Marks all records with a number below `before` as acknowledged. */
   stored(before: number, durability: Durability, nowMs: number): void {
     for (const record of this.#records.slice(0, before)) {
       if (record.state !== 'open' && record.state !== 'kept') continue;
@@ -75,26 +83,31 @@ export class LogChecker {
     }
   }
 
-  /** Those before this record number that are still on their way were refused. */
+  /** Marks the records with a number below `before` that are still in flight as refused. */
   refused(before: number): void {
     for (const record of this.#records.slice(0, before)) if (record.state === 'open') record.state = 'refused';
   }
 
-  /** This record may be deleted from now on. */
+  /** Allows the record with this sequence to be deleted from now on. */
   unneeded(sequence: number): void {
     for (const record of this.#records) {
       if (record.state !== 'gone' && record.sequence === sequence) record.state = 'free';
     }
   }
 
-  /** The end was cut: these records are taken back. While it was not confirmed, they may still be there. */
+  /**
+   * Records a truncation from the sequence `from`. Until it is confirmed (`isDone`), the records may still be present.
+   */
   cut(from: number, isDone: boolean): void {
     for (const record of this.#records) {
       if (record.sequence >= from && record.state !== 'gone') record.state = isDone ? 'gone' : 'open';
     }
   }
 
-  /** The power failed: what was not synced may be gone. `safeBeforeMs`: what was stored earlier must have been synced. */
+  /**
+   * Records a power failure, which may lose unsynced records. Records stored before `safeBeforeMs` must have been
+   * synced.
+   */
   powerFailed(safeBeforeMs: number): void {
     for (const record of this.#records) {
       if (record.state === 'kept' && record.storedMs >= safeBeforeMs) record.state = 'open';
@@ -102,7 +115,7 @@ export class LogChecker {
     }
   }
 
-  /** A reader saw a record while the log was in use. */
+  /** Checks a record that a reader received. */
   saw({ sequence, life, number }: SeenRecord): void {
     const record = this.#records[number];
     if (record === undefined || record.sequence !== sequence || record.state === 'gone') {
@@ -116,7 +129,10 @@ export class LogChecker {
     this.#identities.set(identity, number);
   }
 
-  /** The log was opened and read as a whole. What is there now must stay; what is not must not come back. */
+  /**
+   * Checks the full contents of a log after it was opened. Records that are present must stay from now on, and missing
+   * ones must not reappear.
+   */
   opened(sight: LogSight, durability: Durability): void {
     const seen = new Set<number>();
     let last = -1;
@@ -134,7 +150,7 @@ export class LogChecker {
 
   #keep(record: KnownRecord, durability: Durability): void {
     if (record.state === 'gone' || record.state === 'free') return;
-    // A log that promises to survive a power failure makes safe what it found, before anybody reads it.
+    // A log with the durability `synced` syncs the records that it finds on opening, before any reader sees them.
     if (durability === 'synced') record.state = 'safe';
     else if (record.state !== 'safe') record.state = 'kept';
   }

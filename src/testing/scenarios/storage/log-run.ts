@@ -15,10 +15,10 @@ import { StateChecker } from './state-checker.js';
 import { SimDisk } from '../../sim-disk.js';
 import { SimFiles } from '../../sim-files.js';
 
-/** What a seed draws besides ordinary crashes. */
+/** The kind of disk fault that a seed injects in addition to ordinary crashes. */
 type Weather = 'crashes' | 'disk-errors' | 'full-disk' | 'lying-disk' | 'damage';
 
-/** One log of a run. */
+/** One log of a run, with its checker. */
 interface RunLog {
   readonly name: string;
   readonly options: LogOptions;
@@ -27,7 +27,17 @@ interface RunLog {
   isCleaning: boolean;
 }
 
-/** One process after the other writes to the same data folder; each ends in the middle of its work. */
+/**
+ * One run of the log scenario: a series of processes write to the same data directory, and most are killed in the
+ * middle of their work.
+ *
+ * Each process opens the directory, with one log for each of `logKinds` and the state store. It appends, cleans and
+ * changes state under the seed's disk faults, and then closes, is killed or loses power. Some processes are killed
+ * while still opening. Disk faults are turned off during opening and closing.
+ *
+ * After each opening, the run reads everything back. A `LogChecker` for each log and a `StateChecker` verify that all
+ * acknowledged data survived, as far as its durability promises.
+ */
 export class LogRun {
   readonly #simulator: Simulator;
   readonly #host: SimHost;
@@ -50,8 +60,9 @@ export class LogRun {
     refused: 0,
     flips: 0,
   };
+  /** Number of processes started so far. */
   #life = 0;
-  /** When the last process that was ready ended; infinity while it runs. */
+  /** The time at which the last fully opened process ended, or infinity while it runs. */
   #endedMs = Number.POSITIVE_INFINITY;
 
   constructor(seed: number) {
@@ -90,7 +101,7 @@ export class LogRun {
     return toOutcome(this.#simulator, faults, counts);
   }
 
-  /** One process, from opening the folder to its end. */
+  /** Runs one process, from opening the data directory until it ends. */
   async #live(): Promise<void> {
     this.#setFaults(false);
     for (let failures = this.#random.below(6); failures > 3; failures -= 1) await this.#failToOpen();
@@ -108,7 +119,7 @@ export class LogRun {
     await this.#end(folder);
   }
 
-  /** The process ends before it is ready: what it does to logs that were not closed must not harm them. */
+  /** Kills a process while it is opening. An interrupted recovery must not harm logs that were not closed. */
   async #failToOpen(): Promise<void> {
     const opened = this.#open();
     opened.catch((error: unknown) => this.#faults.push(`opening: ${String(error)}`));
@@ -154,7 +165,7 @@ export class LogRun {
     return folder;
   }
 
-  /** Reads a log from its beginning to its end. */
+  /** Reads a log from beginning to end. */
   async #look(log: Log): Promise<LogSight> {
     const reader = log.read(1);
     const records: SeenRecord[] = [];
@@ -200,7 +211,7 @@ export class LogRun {
     void this.#watch(checker, log.stored(durability), durability);
   }
 
-  /** Deletes the records of one topic from the middle of a log, while everything else goes on. */
+  /** Deletes the records of one topic from the middle of a log, concurrently with the other work. */
   async #clean(one: RunLog | undefined): Promise<void> {
     if (one?.log?.clean === undefined || one.isCleaning) return;
     const { log, checker } = one;
@@ -222,7 +233,7 @@ export class LogRun {
     if (life === this.#life) one.isCleaning = false;
   }
 
-  /** Changes some of a few keys. */
+  /** Writes a random batch of changes to a small set of keys. */
   #change(state: StateStore): void {
     const checker = this.#stateChecker;
     const changes = Array.from({ length: 1 + this.#random.below(4) }, () => {
@@ -252,7 +263,10 @@ export class LogRun {
     }
   }
 
-  /** Tells the checker what becomes of the records up to here. A killed process hears nothing. */
+  /**
+   * Reports to the checker whether the records appended so far were stored. In a killed process, `stored` never
+   * settles.
+   */
   async #watch(checker: LogChecker, stored: Promise<void>, durability: Durability): Promise<void> {
     const before = checker.count;
     try {
@@ -276,8 +290,9 @@ export class LogRun {
   }
 
   /**
-   * A log with intervals loses what came since the last sync, which may have taken its time. A process that ended does not sync any more; the
-   * next one does when it opens the log.
+   * Returns the time before which a log with interval syncs must have synced its records. It may lose those since the
+   * last sync, which itself takes time. A process that has ended no longer syncs; the next one does when it opens the
+   * log.
    */
   #safeBeforeMs({ durability, syncIntervalMs = 1000 }: LogOptions): number {
     if (durability !== 'interval' || this.#weather !== 'crashes') return 0;
@@ -314,14 +329,20 @@ export class LogRun {
   }
 }
 
-/** Closing a log whose last records could not be stored says so. */
+/**
+ * Rethrows all but disk errors, which are expected: closing a log whose last records could not be stored fails with
+ * one.
+ */
 function ignoreDiskFault(error: unknown): void {
   if (!(error instanceof ClusterError && error.code.startsWith('disk-'))) throw error;
 }
 
 const weathers: readonly Weather[] = ['crashes', 'disk-errors', 'crashes', 'full-disk', 'lying-disk', 'damage'];
 
-/** Small files, so that a short run has several. A log with a limit holds everything, so nothing may be deleted from it. */
+/**
+ * Small files, so that a short run creates several. The log with a retention limit has a hold on all its records, so
+ * none may be deleted.
+ */
 const small = { fileBytes: 0x4000 };
 const logKinds: readonly LogOptions[] = [
   { durability: 'synced', ...small },
@@ -330,7 +351,7 @@ const logKinds: readonly LogOptions[] = [
   { durability: 'written', ...small },
 ];
 
-/** A value that says which record it is and can be checked as a whole. */
+/** Creates a value that encodes its record number, and whose every byte can be verified. */
 function makeValue(number: number, random: Random): Uint8Array {
   const length = 4 + (random.below(50) === 0 ? random.below(20_000) : random.below(100));
   const value = new Uint8Array(length);

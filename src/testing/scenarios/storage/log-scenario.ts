@@ -1,7 +1,7 @@
 import type { SimScenario } from '../../sim-scenario.js';
 import { LogRun } from './log-run.js';
 
-/** Logs on a disk that fails in every way, under processes that are killed, see log-run. */
+/** Tests logs under all kinds of disk faults, with processes that are killed. See `LogRun`. */
 export const logScenario: SimScenario = {
   name: 'log',
   summary:

@@ -1,29 +1,29 @@
 import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
 
-/** What the checker reads of a state store. */
+/** The part of a state store that the checker reads. */
 export interface CheckedStore {
   tables(): Iterable<string>;
   table(name: string): Pick<StateTable, 'entries'>;
 }
 
-/** What was promised of the changes of one process. */
+/** The durability that the store has promised so far. */
 interface Promised {
-  /** Changes that must survive the end of the process, by number. */
+  /** Number of batches that must survive the end of the process. */
   written: number;
-  /** Changes that must survive a power failure. */
+  /** Number of batches that must survive a power failure. */
   synced: number;
 }
 
 /**
- * Knows every batch of changes that a state store was given. After a restart the store must hold what it held after one of them: not before the last one
- * that was promised, and never a part of a batch.
+ * Tracks every batch of changes written to a state store. After a restart, the store must equal the result of a prefix
+ * of the batches. The prefix must include every promised batch, and no batch may be applied in part.
  */
 export class StateChecker {
   readonly faults: string[] = [];
   #batches: (readonly StateChange[])[] = [];
   readonly #promised: Promised = { written: 0, synced: 0 };
 
-  /** How many batches there were. */
+  /** The number of batches so far. */
   get count(): number {
     return this.#batches.length;
   }
@@ -32,7 +32,7 @@ export class StateChecker {
     this.#batches.push(changes);
   }
 
-  /** The first `count` batches are stored. */
+  /** Records that the first `count` batches are stored. */
   stored(count: number, durability: 'written' | 'synced'): void {
     this.#promised.written = Math.max(this.#promised.written, count);
     if (durability === 'synced') this.#promised.synced = Math.max(this.#promised.synced, count);
@@ -42,13 +42,16 @@ export class StateChecker {
     this.#promised.written = this.#promised.synced;
   }
 
-  /** The disk lied or was damaged: anything may be missing. What is there is where the count begins again. */
+  /**
+   * Accepts the store's current contents as the new baseline. Used after a faked sync or corruption, when anything may
+   * be missing.
+   */
   forgive(store: CheckedStore): void {
     this.#batches = [Array.from(contentOf(store), ([name, value]) => toChange(name, value))];
     this.#promise(1);
   }
 
-  /** The store was opened: finds out how many of the batches it holds. */
+  /** Checks a store that was just opened, and determines how many of the batches it holds. */
   opened(store: CheckedStore): void {
     const seen = contentOf(store);
     const expected = new Map<string, string>();
@@ -66,7 +69,7 @@ export class StateChecker {
     this.forgive(store);
   }
 
-  /** What can be seen after an opening must stay. */
+  /** Marks the first `count` batches as durable, because whatever is visible after opening must stay. */
   #promise(count: number): void {
     this.#promised.written = count;
     this.#promised.synced = count;
