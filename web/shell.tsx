@@ -12,7 +12,7 @@ import { useWork } from './ui/forms.js';
 import { type View, views } from './view-list.js';
 import { switchTheme } from './ui/theme.js';
 
-/** The navigation with the chosen view. */
+/** The page layout: the navigation, the header and the selected view. */
 export function Shell({ session }: { session: SessionInfo }): VNode {
   const [place, setPlace] = useState(location.hash);
   const heading = useRef<HTMLHeadingElement>(null);
@@ -35,7 +35,8 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
   }, []);
   useEffect(() => {
     document.title = `${title} · ${session.node} · scalebus`;
-    // After a link, a screen reader begins at the new view. A filter keeps the focus.
+    // After navigation, move the focus to the heading, so that a screen reader starts at the new view. A filter inside
+    // the view keeps the focus.
     if (!document.activeElement?.closest('main')) heading.current?.focus();
   }, [place]);
   return (
@@ -69,7 +70,7 @@ function Content({ view, ...props }: ViewProps & { view: View }): VNode {
   const [error] = useErrorBoundary(reportError);
   if (error !== undefined) return <Notice text={`This view has failed: ${messageOf(error)}`} />;
   if (view.needs !== undefined && !props.session.modules.includes(view.needs[0])) {
-    // A tenant cannot start a node.
+    // A tenant cannot start a node, so do not suggest it.
     if (props.session.tenant !== undefined) {
       return <NextStep text="The cluster does not offer this yet. Ask its operator." />;
     }
@@ -99,7 +100,7 @@ function AlarmCount(): VNode | null {
   );
 }
 
-/** Sign and name of the product. */
+/** The logo and name of the product. */
 export function Brand(): VNode {
   return (
     <div class="brand">

@@ -4,23 +4,26 @@ import type { ViewProps } from './data/cluster.js';
 import { lazy } from './ui/lazy.js';
 import { Overview } from './views/overview/overview.js';
 
-/** An entry of the navigation. */
+/** A view of the console and its entry in the navigation. */
 export interface View {
   readonly group: 'Fleet' | 'Automation' | 'Cluster' | 'Administration';
   readonly name: string;
   readonly title: string;
-  /** Of a list, one area is enough. Without it, the view needs a right to subscribe. */
+  /**
+   * The area that the session must be allowed to view. For a list, any one area is enough. If undefined, the view
+   * requires permission to subscribe.
+   */
   readonly area?: AdminArea | readonly AdminArea[];
-  /** A tenant does not get the view, whatever its rights are. */
+  /** Hides the view from tenants, whatever their permissions. */
   readonly isForOperator?: true;
-  /** Only a tenant gets the view. */
+  /** Shows the view only to tenants. */
   readonly isForTenant?: true;
   readonly about: string;
-  /** The command that shows the same. */
+  /** The CLI command that shows the same information. */
   readonly command?: string;
-  /** An SVG path in a square of 24. */
+  /** SVG path data for a 24 × 24 view box. */
   readonly icon: string;
-  /** What the view says while no node runs its module. */
+  /** The module that the view requires, with the message and the command to show while no node runs it. */
   readonly needs?: readonly [module: string, ifMissing: string, command?: string];
   readonly Content: (props: ViewProps) => VNode;
 }

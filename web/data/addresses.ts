@@ -14,22 +14,22 @@ type Declared<Method extends string> = {
     : never;
 };
 
-/** The addresses below `api/` that are read, with their types. Those of the session need no login, and so are no operations. */
+/** The GET addresses under `api/`, with their types. `session` and `oidc` need no login, and so are not operations. */
 export type Reads = Declared<'GET'> & {
   session: { input: unknown; answer: SessionInfo | null };
   oidc: { input: unknown; answer: boolean };
 };
 
-/** The addresses below `api/` that change something, with their types. */
+/** The POST addresses under `api/`, with their types. */
 export type Changes = Declared<'POST'> & {
   login: { input: { name: string; password: string }; answer: null };
   logout: { input: object; answer: null };
 };
 
-/** What each operation answers. `npm run operations` makes the schemas of OpenAPI from it. */
+/** The response type of each operation. `npm run operations` generates the OpenAPI schemas from it. */
 export type Answers = { [Path in keyof Declared<string>]: Declared<string>[Path]['answer'] };
 
-/** A value as it arrives in JSON. */
+/** The type of a value after it was sent as JSON. */
 type AsJson<Value> = Value extends Uint8Array
   ? { readonly base64: string }
   : Value extends number | string
@@ -38,20 +38,20 @@ type AsJson<Value> = Value extends Uint8Array
       ? { [Name in keyof Value]: AsJson<Value[Name]> }
       : Value;
 
-/** An address with its parameters. */
+/** An API path with its parameters, branded with the type of its response. */
 export type Address<Answer> = string & { readonly answer?: Answer; readonly isAddress: true };
 
-/** Parameters of an address. Empty ones are left out. */
+/** Query parameters. Empty ones are omitted. */
 export type Query = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>;
 
-/** A path with its parameters. */
+/** Appends query parameters to a path. */
 export function withQuery(path: string, query: Query = {}): string {
   const given = Object.entries(query).flatMap(([name, value = '']) => [value].flat().map((one) => [name, String(one)]));
   const text = new URLSearchParams(given.filter(([, value]) => value !== '')).toString();
   return text === '' ? path : `${path}?${text.replaceAll('%2F', '/')}`;
 }
 
-/** Puts the inputs that a path names in braces into it, and returns the others. */
+/** Substitutes inputs for the `{name}` placeholders of a path. Returns the path and the remaining inputs. */
 export function fillPath<Value>(
   path: string,
   input: Readonly<Record<string, Value>>,
@@ -62,10 +62,10 @@ export function fillPath<Value>(
   ];
 }
 
-/** A parameter may also be a text from the address bar. */
+/** The parameters of an operation. Each may also be a string from the address bar. */
 type QueryOf<Input> = { readonly [Name in keyof Input]: Input[Name] | string };
 
-/** The address at which an operation is read. */
+/** Builds the address of a GET operation. */
 export function address<Path extends keyof Reads>(
   path: Path,
   query?: QueryOf<Reads[Path]['input']>,

@@ -1,15 +1,15 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Address, address, type Changes, fillPath } from './addresses.js';
 
-/** What an error says. */
+/** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Aborted during a logout, which ends all reading. */
+/** Aborted on logout, which cancels all GET requests and stops polling. */
 let reading = new AbortController();
 
-/** Ends the session. Loading the page again drops all that the user has seen. */
+/** Ends the session, and reloads the page to discard all data that the user has seen. */
 export async function logOut(): Promise<void> {
   reading.abort();
   await post('logout', {}).catch((error: unknown) => {
@@ -32,12 +32,12 @@ async function send(path: string, init: RequestInit): Promise<Response> {
   throw new Error(body.error?.message ?? `The server answers with status ${response.status}.`);
 }
 
-/** Reads an address below `api/`. */
+/** Fetches JSON from an address under `api/`. */
 export async function get<T>(path: Address<T>): Promise<T> {
   return (await send(path, { signal: AbortSignal.any([reading.signal, AbortSignal.timeout(15_000)]) })).json();
 }
 
-/** Sends JSON to an address below `api/`. Without a signal it waits 40 s. */
+/** Posts JSON to an address under `api/`. Without a signal, it times out after 40 s. */
 export function post<Path extends keyof Changes>(
   to: Path,
   input: Changes[Path]['input'],
@@ -52,7 +52,10 @@ export async function post(
   return (await send(path, { method: 'POST', body: JSON.stringify(body), signal })).json();
 }
 
-/** Reads server-sent events until the signal aborts. Unlike `EventSource`, it says why a request was refused. The first event is `open`. */
+/**
+ * Reads server-sent events until the signal aborts. Unlike `EventSource`, it reports why a request was refused. The
+ * first event is `open`.
+ */
 export async function follow(
   path: Address<unknown>,
   signal: AbortSignal,
@@ -72,14 +75,15 @@ export async function follow(
   }
 }
 
+/** The refetch function of each active `useApi` hook, mapped to its address. */
 const readers = new Map<() => void, string>();
 
-/** Reads one address again now, or all that are shown. */
+/** Refetches one address now, or all addresses that are in use. */
 export function refresh(only?: Address<unknown>): void {
   for (const [read, path] of readers) if (only === undefined || only === path) read();
 }
 
-/** False while the tab is hidden. The page then asks for nothing. */
+/** Returns false while the tab is hidden, so that the page can stop making requests. */
 export function useVisible(): boolean {
   const [isVisible, setVisible] = useState(!document.hidden);
   useEffect(() => {
@@ -90,13 +94,16 @@ export function useVisible(): boolean {
   return isVisible;
 }
 
-/** The last answer, and the error if a later request has failed. */
+/** The last response, and the error if a later request has failed. */
 export interface Loaded<T> {
   readonly data?: T | undefined;
   readonly error?: string;
 }
 
-/** Reads an address again and again. A slow answer makes the pause longer. With 0 it reads only after changes and errors. */
+/**
+ * Polls an address every `everyMs`. A slow response lengthens the interval. With 0, it refetches only on `refresh` and
+ * after errors.
+ */
 export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<T> {
   const [state, setState] = useState<Loaded<T> & { readonly path?: string }>({});
   const newest = useRef(0);
@@ -128,7 +135,10 @@ export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<
   return state.path === path ? state : {};
 }
 
-/** Addresses that are read rarely may scan much, such as the count of all devices. They get about 3 % of the time. */
+/**
+ * Returns the delay before the next poll. Rarely polled addresses may be expensive, such as the count of all devices,
+ * so they are limited to about 3% of the time.
+ */
 function pauseAfter(tookMs: number, everyMs: number): number {
   return everyMs < 5000 ? everyMs : Math.max(everyMs, 30 * tookMs);
 }

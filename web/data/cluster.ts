@@ -7,49 +7,49 @@ import { type Loaded, useApi } from './api.js';
 import { bytesToText, sumOf } from './format.js';
 import type { Problem } from './list-problems.js';
 
-/** A value at a time. */
+/** A point of a time series. */
 export type Point = readonly [atMs: number, value: number];
 
-/** The newest sample, with what the samples before it add. */
+/** The latest sample of the cluster, with the rates and time series computed from earlier samples. */
 export interface Cluster extends ClusterSampleData {
-  /** How fast a counter of a node grows, per second. */
+  /** Returns the increase per second of one of a node's counters. */
   readonly rate: (node: SampledNode, read: (stats: NodeSummary) => number | undefined) => number | undefined;
   readonly published: readonly Point[];
   readonly sent: readonly Point[];
   readonly problems: readonly Problem[];
 }
 
-/** What every view gets. */
+/** The props of every view. */
 export interface ViewProps {
   readonly session: SessionInfo;
   readonly cluster: Loaded<Cluster>;
-  /** What needs a look in all that the session may see, the worst first. */
+  /** The problems in all areas that the session may view, most severe first. */
   readonly problems: readonly Problem[];
 }
 
-/** A metric of a node, named without `scalebus_`. */
+/** Reads a metric of a node by its name without the prefix `scalebus_`. */
 export function metricOf(stats: NodeSummary | undefined, name: string): number | undefined {
   return stats?.totals?.metrics[`scalebus_${name}`];
 }
 
-/** Events that a node has dropped, or of which it cannot know whether they arrived. */
+/** Number of events that a node has dropped, or whose delivery is unknown. */
 export function lostOf(stats: NodeSummary | undefined): number {
   return sumOf(['events_refused', 'events_unsent', 'events_dropped', 'delivery_unknown'], (name) =>
     metricOf(stats, `bus_${name}_total`),
   );
 }
 
-/** The nodes that answer, and all that should, as a text. */
+/** Formats the number of responding nodes and of expected nodes, such as `2 of 3`. */
 export function countNodes({ nodes, gone }: Cluster): string {
   const failed = gone.filter(({ status }) => status === 'failed');
   return `${nodes.filter(({ stats }) => stats).length} of ${nodes.length + failed.length}`;
 }
 
-/** A lane that holds more than this does not keep up. */
+/** A lane that buffers more than this is considered too slow. */
 export const slowBytes: number = 1024 * 1024;
 const historyMs = 300_000;
 
-/** Follows the state of all nodes. Its rates begin when the page opens. */
+/** Polls the state of all nodes. Rates and time series start when the page opens. */
 export function useCluster(session: SessionInfo): Loaded<Cluster> {
   const loaded = useApi(session.view.includes('cluster') ? address('overview') : undefined, 900);
   const recent = useRef<readonly Cluster[]>([]);
@@ -65,7 +65,7 @@ export function useCluster(session: SessionInfo): Loaded<Cluster> {
 function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], last: Cluster | undefined): Cluster {
   const { nodes, atMs } = sample;
   const rate = createRate(earlier);
-  // The first answer of a node only starts the counting.
+  // A rate needs two samples, so the first response of a node adds no point.
   const hasRates = nodes.every((node) => node.stats?.totals === undefined || rate(node, lostOf) !== undefined);
   const add = (points: readonly Point[] | undefined, value: number): readonly Point[] =>
     points === undefined || !hasRates
@@ -98,7 +98,7 @@ function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], l
 
 function findRegistryProblems(nodes: readonly SampledNode[]): readonly Problem[] {
   const voters = nodes.flatMap(({ stats }) => metricOf(stats, 'registry_leader') ?? []);
-  // A node that is yet to answer may be the leader.
+  // A node that has not responded yet may be the leader.
   const isKnown = nodes.every(({ stats, error }) => (stats ?? error) !== undefined);
   return isKnown && voters.length > 0 && !voters.includes(1)
     ? [{ tone: 'bad', text: 'No voter of the registry leads.', view: 'registry' }]

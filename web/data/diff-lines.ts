@@ -1,13 +1,13 @@
-/** A line of a comparison. */
+/** One line of a diff. */
 export interface DiffLine {
   readonly mark: ' ' | '+' | '-';
   readonly text: string;
 }
 
-/** Further away, an equal line does not count as the same one. */
+/** Largest number of lines to search ahead for a matching pair. */
 const reachMax = 50;
 
-/** Compares two texts. After a difference it goes on at the nearest pair of equal lines. */
+/** Computes a line diff. After a difference, it resumes at the nearest pair of equal lines. */
 export function diffLines(before: string, after: string): readonly DiffLine[] {
   const [left, right] = [toLines(before), toLines(after)];
   const lines: DiffLine[] = [];

@@ -1,7 +1,7 @@
 import type { BridgeInfo } from '../../src/features/bridges/api.js';
 import type { Concern, HealthFinding, Notice } from '../../src/host/concerns.js';
 
-/** Something that needs a look, and the view that shows more. */
+/** A problem that needs attention, and the view that shows its details. */
 export interface Problem {
   readonly tone: 'bad' | 'warn';
   readonly text: string;
@@ -21,10 +21,12 @@ interface Report {
   readonly parts?: readonly { readonly name: string; readonly state: string; readonly reason?: string }[];
 }
 
-/** `bridge` is set if the problem is that this bridge cannot write. */
+/** A problem, with the name of a bridge if the problem is that this bridge cannot write. */
 type Found = readonly [problem: Problem, bridge: string | undefined];
 
-/** Resources that have failed, warnings, notices, and bridges without a server. A bridge that cannot write is one problem. */
+/**
+ * Lists failed resources, warnings, notices and disconnected bridges. A bridge that cannot write is listed only once.
+ */
 export function listProblems(
   reports: readonly Report[],
   bridges: readonly Pick<BridgeInfo, 'name' | 'state' | 'parts'>[],
@@ -57,7 +59,7 @@ export function listProblems(
       kind === 'stopped' ? /^bridge (.+), part /.exec(subject)?.[1] : undefined,
     ]),
     ...bridges
-      // A bridge that makes its first attempt has no problem yet.
+      // A bridge on its first connection attempt is not a problem yet.
       .filter(
         ({ state, parts }) =>
           state === 'away' ||
@@ -73,7 +75,7 @@ export function listProblems(
     .map(([problem]) => problem);
 }
 
-/** Several nodes can have the same warning, such as a rule that fails on all of them. */
+/** Merges identical warnings of several nodes, such as a rule that fails on all of them. */
 function mergeConcerns(reports: readonly Report[]): readonly { nodes: string[]; concern: HealthFinding }[] {
   const merged = new Map<string, { nodes: string[]; concern: HealthFinding }>();
   for (const { node, concerns = [], notices = [] } of reports) {

@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { address } from './addresses.js';
 import { follow, messageOf, useVisible } from './api.js';
 
-/** An event as the console sends it. `id` counts the events of this page. */
+/** An event as the console's server sends it. `id` is a counter local to this page. */
 export interface LiveEvent {
   readonly id: number;
   readonly atMs: number;
@@ -13,8 +13,9 @@ export interface LiveEvent {
 }
 
 interface Feed {
-  /** The newest first. */
+  /** The received events, newest first. */
   readonly events: readonly LiveEvent[];
+  /** Number of events that the server has skipped. */
   readonly leftOut: number;
   readonly state: 'connecting' | 'connected' | 'paused';
   readonly error?: string;
@@ -23,7 +24,10 @@ interface Feed {
 const eventsMax = 200;
 let lastId = 0;
 
-/** The newest events of some patterns. They stay during a pause, and a lost connection is opened again. */
+/**
+ * Streams the latest events that match the patterns. The events stay while the feed is paused, and a lost connection is
+ * reopened.
+ */
 export function useLiveEvents(patterns: readonly string[], isWanted: boolean, search = ''): Feed {
   const [feed, setFeed] = useState<Feed>({ events: [], leftOut: 0, state: 'connecting' });
   const [attempt, setAttempt] = useState(0);
@@ -56,7 +60,7 @@ export function useLiveEvents(patterns: readonly string[], isWanted: boolean, se
   return isOn ? feed : { ...feed, state: 'paused' };
 }
 
-/** Events as JSON lines, as a dry run of a rule reads them. */
+/** Formats events as JSON lines, the input format of a rule's dry run. */
 export function eventsToLines(events: readonly Omit<LiveEvent, 'id' | 'source'>[]): string {
   return events.map(({ atMs, topic, value, headers }) => JSON.stringify({ atMs, topic, value, headers })).join('\n');
 }

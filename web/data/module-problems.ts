@@ -6,7 +6,10 @@ import { canRead } from './session.js';
 
 const everyMs = 10_000;
 
-/** What is wrong although all nodes answer: resources that have failed, warnings about stored data, and bridges without a server. */
+/**
+ * Polls for problems that can exist while all nodes respond: failed resources, warnings about stored data, and
+ * disconnected bridges.
+ */
 export function useModuleProblems(session: SessionInfo): readonly Problem[] {
   const reports = useApi(
     canRead(session, 'resources') ? address('resources/status', { revision: 0 }) : undefined,

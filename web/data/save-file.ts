@@ -1,7 +1,7 @@
-/** Lets the browser save some texts as one file. */
+/** Makes the browser download the concatenated strings as one file. */
 export function saveFile(name: string, parts: string[]): void {
   const href = URL.createObjectURL(new Blob(parts, { type: 'application/octet-stream' }));
   Object.assign(document.createElement('a'), { href, download: name }).click();
-  // Some browsers begin to read only after the user has chosen a folder.
+  // Revoke the URL late, because some browsers start reading only after the user has chosen a directory.
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }

@@ -1,4 +1,6 @@
-/** What the browser keeps between visits. `undefined` if it blocks the data of sites; a choice then lasts for this visit. */
+/**
+ * Returns `localStorage`, or `undefined` if the browser blocks site data. Preferences then last only for this visit.
+ */
 export function findStorage(): Storage | undefined {
   try {
     return localStorage;

@@ -1,12 +1,13 @@
 import { useEffect, useState } from 'preact/hooks';
 import { type Loaded, messageOf, useVisible } from './api.js';
 
-/** Keys that follow each other faster than this, as with typing, cause one load. */
+/** Debounce delay. Changes of `key` in quicker succession, as from typing, cause only one load. */
 const settleMs = 150;
 
 /**
- * Like `useApi`, for an answer that takes several requests. `key` names all that `load` depends on. The earlier answer stays until the new one
- * is there, so that nothing jumps and the focus stays. With 0 for `everyMs` it loads again only after an error.
+ * Like `useApi`, for a result that takes several requests. `key` must cover everything that `load` depends on. The
+ * previous result stays until the new one arrives, so that the layout and the focus are preserved. If `everyMs` is 0,
+ * it reloads only after an error.
  */
 export function useLoad<T>(
   key: string,

@@ -11,23 +11,22 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { FormSchema } from './form-schema.js';
 import { completeYaml } from './yaml-completion.js';
 
-/** A mistake in a text. Lines and columns begin at 1. */
+/** An error at a position in the text. Lines and columns start at 1. */
 export interface TextFault {
   readonly line: number;
   readonly column?: number;
   readonly message: string;
 }
 
-/** What an editor shows. */
 export interface EditorProps {
   readonly label: string;
   readonly text: string;
-  /** Without it the text can only be read. */
+  /** Called with the new text on each edit. If undefined, the editor is read-only. */
   readonly onInput?: ((text: string) => void) | undefined;
   readonly wrongLines?: readonly number[];
-  /** Like `wrongLines`, with the words that the editor shows at each place. */
+  /** Like `wrongLines`, but with a position and a message for each error. */
   readonly faults?: readonly TextFault[];
-  /** With it, the editor completes names and words. */
+  /** If set, the editor autocompletes field names and values from this schema. */
   readonly schema?: FormSchema | undefined;
 }
 
@@ -50,7 +49,7 @@ const theme = EditorView.theme({
   '.cm-tooltip-lint': { maxWidth: '32rem' },
 });
 
-/** Marks a change that the page has made, so that it is not reported back. */
+/** Marks a change that came from the props, so that it is not reported back through `onInput`. */
 const fromOutside = Annotation.define<true>();
 const access = new Compartment();
 
@@ -70,10 +69,13 @@ function complete(
   return { from: pos - found.typedLength, options: found.options };
 }
 
-/** The browser would keep the colour of the replaced text by an inline style, which the policy of the page forbids. */
+/**
+ * Handles typing over a selection. The browser would preserve the colour of the replaced text with an inline style,
+ * which the page's Content Security Policy forbids.
+ */
 function replaceSelection({ inputType, data }: InputEvent, view: EditorView): boolean {
   if (inputType !== 'insertText' || data === null || view.state.readOnly) return false;
-  // The browser announces a new selection later, so the editor may not know it yet.
+  // The browser fires `selectionchange` asynchronously, so the editor may not know the selection yet.
   document.dispatchEvent(new Event('selectionchange'));
   if (view.state.selection.main.empty) return false;
   view.dispatch(view.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
@@ -100,7 +102,7 @@ function createView(root: ShadowRoot, newest: () => EditorProps): EditorView {
   });
 }
 
-/** Replaces only the part that differs, so that the cursor and the scrolled place stay. */
+/** Sets the editor's text. Replaces only the part that differs, to preserve the cursor and the scroll position. */
 function showText(view: EditorView, given: string): void {
   const [old, text] = [view.state.doc.toString(), given.replaceAll('\r\n', '\n')];
   if (old === text) return;
@@ -121,7 +123,10 @@ function toDiagnostic(doc: Text, { line, column = 1, message }: TextFault): Diag
   return { from: Math.min(from + column - 1, to), to, severity: 'error', message };
 }
 
-/** CodeMirror. In a shadow root it needs no inline styles, which the policy of the page forbids. */
+/**
+ * A YAML editor based on CodeMirror. It runs in a shadow root, where it needs no inline styles, which the page's
+ * Content Security Policy forbids.
+ */
 export function CodeEditor(props: EditorProps): VNode {
   const { label, text, onInput, wrongLines = [], faults = [] } = props;
   const host = useRef<HTMLDivElement>(null);

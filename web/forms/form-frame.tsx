@@ -4,38 +4,38 @@ import { Text } from '../ui/basics.js';
 import type { FormSchema } from './form-schema.js';
 import type { Path } from './yaml-edit.js';
 
-/** What all inputs of a form share. */
+/** Callbacks and options that all inputs of a form share. */
 export interface FormTools {
-  /** Words to offer for the text at a path. */
+  /** Returns suggestions for the text input at a path. */
   readonly suggest?: ((path: Path) => readonly string[]) | undefined;
-  /** What is wrong with the value at a path. */
+  /** Returns the validation error of the value at a path. */
   readonly findFault?: ((path: Path) => string | undefined) | undefined;
-  /** Gives an entry of a map another name. Without it, the whole map is written again. */
+  /** Renames an entry of a map. If undefined, the whole map is rewritten instead. */
   readonly onRename?: ((path: Path, name: string) => void) | undefined;
-  /** Names the fields that the schema does not have, and offers to remove them. */
+  /** If true, the form lists the fields that are not in the schema, and offers to remove them. */
   readonly showsUnknown?: boolean;
 }
 
-/** The tools of the form around an input. */
+/** Provides the `FormTools` of the enclosing form to an input. */
 export const formTools = createContext<FormTools>({});
 
-/** One value of a form. */
+/** One value of a form, with everything that its input needs. */
 export interface Slot {
   readonly schema: FormSchema;
   readonly value: unknown;
-  /** From the top of the form. */
+  /** Path of the value from the root of the form. */
   readonly path: Path;
   readonly label: string;
   readonly isRequired?: boolean;
-  /** It is an item of a list or map, which shows the label and the help. */
+  /** True for an item of a list or map. The container then shows the label and the help. */
   readonly isBare?: boolean;
-  /** Stands beside the label. */
+  /** Controls to show beside the label. */
   readonly tools?: ComponentChildren;
-  /** Sets the value, or with a path a part of it. `undefined` removes. */
+  /** Sets the value, or the part of it at the path `below`. `undefined` removes it. */
   readonly change: (below: Path, value: unknown) => void;
 }
 
-/** The description of a field, with `code` as in Markdown. */
+/** Shows the description of a field, rendering backticks as code, as in Markdown. */
 export function Help({ id, text = '' }: { id?: string; text: string | undefined }): VNode | null {
   if (text === '') return null;
   return (
@@ -45,7 +45,7 @@ export function Help({ id, text = '' }: { id?: string; text: string | undefined 
   );
 }
 
-/** What the node has said about the value at a path. */
+/** Shows the error that the node has reported for the value at a path. */
 export function Fault({ id, path }: { id?: string; path: Path }): VNode | null {
   const text = useContext(formTools).findFault?.(path);
   if (text === undefined) return null;
@@ -56,7 +56,7 @@ export function Fault({ id, path }: { id?: string; path: Path }): VNode | null {
   );
 }
 
-/** A list or a map with its name and its help. With `hasNoFault`, its first item shows what is wrong. */
+/** Shows a list or a map with its label and help. With `hasNoFault`, it leaves the error to its first item. */
 export function Section(props: { slot: Slot; hasNoFault?: boolean; children: ComponentChildren }): VNode {
   const { slot, hasNoFault = false, children } = props;
   const { label, schema, path, tools, isBare } = slot;

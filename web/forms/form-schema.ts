@@ -1,4 +1,7 @@
-/** A JSON Schema as forms read it. The keywords after `anyOf` are our own, and only decide about the look. */
+/**
+ * The subset of JSON Schema that forms use. The keywords after `anyOf` are our own extensions, and affect only the
+ * presentation.
+ */
 export type FormSchema = {
   readonly type?: 'string' | 'number' | 'integer' | 'boolean' | 'object' | 'array';
   readonly title?: string;
@@ -7,7 +10,7 @@ export type FormSchema = {
   readonly examples?: readonly string[];
   readonly deprecated?: boolean;
   readonly enum?: readonly (string | number | boolean)[];
-  /** `address` is a secret that people must be able to read while they type it. */
+  /** The format of a string. `address` is a secret that must stay readable while the user types it. */
   readonly format?: 'duration' | 'size' | 'secret' | 'address' | 'pem' | 'expression';
   readonly minimum?: number;
   readonly maximum?: number;
@@ -17,36 +20,38 @@ export type FormSchema = {
   readonly items?: FormSchema;
   readonly $ref?: string;
   readonly anyOf?: readonly FormSchema[];
-  /** The fields that are shown first, in this order. The others are folded, unless they are required or have a value. */
+  /**
+   * The fields that are shown first, in this order. The others are collapsed, unless they are required or have a value.
+   */
   readonly main?: readonly string[];
-  /** The field that a plain value in place of this group stands for. */
+  /** The field that is set when a scalar is written as shorthand for this group. */
   readonly short?: string;
-  /** The field that tells this group from the other choices. It has one word. */
+  /** The discriminator field that distinguishes this group from the other choices. Its `enum` has one value. */
   readonly tag?: string;
-  /** Further names of this field. */
+  /** Alternative names of this field. */
   readonly aliases?: readonly string[];
-  /** The field is offered only while another field of its group has one of these words. */
+  /** Offers the field only while another field of its group has one of these values. */
   readonly onlyIf?: readonly [field: string, words: readonly string[]];
-  /** One item counts as a list of one. */
+  /** If true, a single item is accepted as a list of one. */
   readonly isSingle?: boolean;
-  /** This choice of `anyOf` is offered only if the value has it. */
+  /** If true, this choice of `anyOf` is offered only if the value already uses it. */
   readonly isRare?: boolean;
-  /** What one item of a list or map is called. */
+  /** The noun for one item of a list or map. */
   readonly noun?: string;
   /** The value of a new item. */
   readonly initial?: unknown;
-  /** Names for people of the words in `enum`. */
+  /** Display names of the values in `enum`. */
   readonly titles?: Readonly<Record<string, string>>;
-  /** Words that are offered while the user types. */
+  /** Suggestions that are offered while the user types. */
   readonly offers?: readonly string[];
-  /** For a bridge: its fields with each type of server. */
+  /** For a bridge, its schema for each type of server. */
   readonly variants?: readonly Variant[];
 };
 
-/** The fields of a bridge whose `type`, or the scheme of whose server, is one of these. */
+/** The schema of a bridge that has this `type`, or whose server URL has one of these schemes. */
 export type Variant = { readonly type: string; readonly schemes: readonly string[]; readonly schema: FormSchema };
 
-/** The schemas of all kinds. A `$ref` is a name in `parts`. */
+/** The schemas of all resource kinds. A `$ref` is a key of `parts`. */
 export interface DeclaredKinds {
   readonly kinds: readonly string[];
   /** The kinds that a tenant can have. */
@@ -54,10 +59,10 @@ export interface DeclaredKinds {
   readonly parts: Readonly<Record<string, FormSchema>>;
 }
 
-/** How a value is entered. */
+/** The kind of input that edits a value. */
 export type InputKind = 'either' | 'choice' | 'group' | 'map' | 'list' | 'number' | 'text';
 
-/** The input for a schema; `undefined` if it says nothing about its value. */
+/** Returns the kind of input for a schema, or `undefined` if the schema does not constrain its value. */
 export function findInputKind(schema: FormSchema): InputKind | undefined {
   if (schema.anyOf !== undefined) return 'either';
   if (schema.enum !== undefined || schema.type === 'boolean') return 'choice';
@@ -68,7 +73,7 @@ export function findInputKind(schema: FormSchema): InputKind | undefined {
   return schema.type === 'string' ? 'text' : undefined;
 }
 
-/** Whether a value of this schema consists of other values. */
+/** True if a value of this schema is a group, map or list. */
 export function hasParts(schema: FormSchema): boolean {
   return ['group', 'map', 'list'].includes(findInputKind(schema) ?? '');
 }
@@ -78,7 +83,10 @@ export function itemOf({ items, additionalProperties }: FormSchema): FormSchema 
   return items ?? (typeof additionalProperties === 'object' ? additionalProperties : {});
 }
 
-/** Puts each part in the place of its `$ref`, so that the schema of any field is complete by itself. The result has cycles. */
+/**
+ * Replaces each `$ref` with the part that it names, so that the schema of any field is self-contained. The result has
+ * cycles.
+ */
 export function linkParts(given: DeclaredKinds['parts']): DeclaredKinds['parts'] {
   const parts = structuredClone(given);
   const link = (schema: FormSchema): void => {
@@ -100,7 +108,7 @@ function listWithInner(schema: FormSchema): readonly FormSchema[] {
 
 const fixedWords = /\b(?:tls|url|id|mqtt|qos|acl|sasl|rtu|crl|ca|http|ttl|jwks|sha256|p2p)\b/g;
 
-/** The label of a field: `onlineFor` becomes `Online for`. */
+/** Converts a field name to its label: `onlineFor` becomes `Online for`. */
 export function nameToLabel(name: string): string {
   const words = name.replaceAll(/(?<=[a-z\d])[A-Z]/g, ' $&').toLowerCase();
   return words.replaceAll(fixedWords, (word) => word.toUpperCase()).replace(/^./, (first) => first.toUpperCase());

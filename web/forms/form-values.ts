@@ -2,41 +2,41 @@ import { simplify } from '../../src/config/similar-names.js';
 import { findInputKind, type FormSchema, hasParts, itemOf } from './form-schema.js';
 import { type Path, valueAt } from './yaml-edit.js';
 
-/** Whether a value has named fields. */
+/** True if the value is an object and not an array. */
 export function isFields(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Whether nothing is entered. */
+/** True if no value is entered. */
 export function isBlank(value: unknown): boolean {
   return value === undefined || value === null || value === '';
 }
 
-/** The name under which a value has a field, in any spelling that a node reads. */
+/** Finds the key under which a value has a field, in any spelling or alias that a node accepts. */
 export function findKey(value: unknown, name: string, { aliases = [] }: FormSchema = {}): string | undefined {
   const names = new Set([name, ...aliases].map(simplify));
   return isFields(value) ? Object.keys(value).find((key) => names.has(simplify(key))) : undefined;
 }
 
-/** The value of a field, in any spelling. */
+/** Returns the value of a field, in any spelling. */
 export function fieldOf(value: unknown, name: string, schema?: FormSchema): unknown {
   const key = findKey(value, name, schema);
   return isFields(value) && key !== undefined ? value[key] : undefined;
 }
 
-/** The fields of a group, also if it is written as one plain value. */
+/** Returns the fields of a group, expanding the scalar shorthand. */
 export function toFields({ short }: FormSchema, value: unknown): Readonly<Record<string, unknown>> {
   if (isFields(value)) return value;
   return short === undefined || isBlank(value) ? {} : { [short]: value };
 }
 
-/** The items of a list, also if it is written as one item. */
+/** Returns the items of a list, even if it is written as a single item. */
 export function toItems(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value;
   return isBlank(value) ? [] : [value];
 }
 
-/** A copy of `whole` with another value at a path. `undefined` removes. */
+/** Returns a copy of `whole` with the value at a path replaced. `undefined` removes it. */
 export function withValue(whole: unknown, [step, ...rest]: Path, value: unknown): unknown {
   if (step === undefined) return value;
   if (typeof step === 'number') {
@@ -51,12 +51,12 @@ export function withValue(whole: unknown, [step, ...rest]: Path, value: unknown)
   return Object.fromEntries(fields);
 }
 
-/** The choices that a form offers for a schema, besides the one that the value has. */
+/** Lists the choices of `anyOf` that a form always offers: those that are neither rare nor deprecated. */
 export function listUsual({ anyOf = [] }: FormSchema): readonly FormSchema[] {
   return anyOf.filter(({ isRare, deprecated }) => isRare !== true && deprecated !== true);
 }
 
-/** What stands in a list or map for an item of which nothing is entered. */
+/** Returns the value of a new, empty item of a list or map. */
 export function blankOf(schema: FormSchema): unknown {
   const { initial, anyOf, tag, properties, short } = schema;
   if (initial !== undefined) return initial;
@@ -66,7 +66,7 @@ export function blankOf(schema: FormSchema): unknown {
   return hasParts(schema) && short === undefined ? {} : '';
 }
 
-/** Whether an input of this schema can show the value. */
+/** True if the input for this schema can show the value. */
 export function fits(schema: FormSchema, value: unknown): boolean {
   const kind = findInputKind(schema);
   if (kind === 'either') return (schema.anyOf ?? []).some((choice) => fits(choice, value));
@@ -87,18 +87,20 @@ function fitsGroup({ properties = {}, required = [], tag, short }: FormSchema, v
   return hasKnown || Object.keys(value).length === 0;
 }
 
-/** Whether a value is given and has no parts. */
+/** True if the value is defined and is a scalar. */
 export function isPlain(value: unknown): boolean {
   return value !== undefined && typeof value !== 'object';
 }
 
-/** Files may write a word in any letter case, and a number in quotes. */
+/** Compares a value with an enum value. Files may use any letter case, and may quote numbers. */
 export function isSameWord(word: string | number | boolean, value: unknown): boolean {
   const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
   return isScalar && String(word).toLowerCase() === String(value).toLowerCase();
 }
 
-/** Says where a value is kept that the document does not show. */
+/**
+ * Describes where a value comes from if the document does not contain it, such as a file or an environment variable.
+ */
 export function findSource({ format }: FormSchema, value: unknown): string | undefined {
   const [, tag, name] = (typeof value === 'string' && /^!(hidden|file) (.+)$/.exec(value)) || [];
   if (tag !== undefined) return tag === 'hidden' ? 'Stored, and hidden' : `The file ${name}`;
@@ -108,7 +110,10 @@ export function findSource({ format }: FormSchema, value: unknown): string | und
   return typeof file === 'string' ? `The file ${file}` : undefined;
 }
 
-/** The choice of `anyOf` that shows a value. `wanted` wins if it can. A map takes any fields, so a group that knows them goes first. */
+/**
+ * Chooses the choice of `anyOf` that shows a value. `wanted` wins if it fits. A map accepts any fields, so a group that
+ * knows them takes precedence.
+ */
 export function chooseForm(schema: FormSchema, value: unknown, wanted?: FormSchema): FormSchema {
   const usual = wanted ?? listUsual(schema)[0] ?? {};
   if (isBlank(value)) return usual;
@@ -118,7 +123,10 @@ export function chooseForm(schema: FormSchema, value: unknown, wanted?: FormSche
   return needsFields ?? (fitting.includes(usual) ? usual : (fitting[0] ?? usual));
 }
 
-/** A value whose text fields are those of `typed`. A node reads `version: 2.10` as this text, and not as the number 2.1. */
+/**
+ * Returns `value` with its string fields taken from `typed`, which has the scalars as they were written. A node reads
+ * `version: 2.10` as the string `2.10`, and not as the number 2.1.
+ */
 export function withTypedTexts(schema: FormSchema, value: unknown, typed: unknown): unknown {
   const { anyOf, items, properties = {} } = schema;
   if (anyOf !== undefined) return withTypedTexts(chooseForm(schema, value), value, typed);
@@ -136,20 +144,20 @@ export function withTypedTexts(schema: FormSchema, value: unknown, typed: unknow
   );
 }
 
-/** The value for a typed text. What is no number stays a text, so that the node says what is wrong with it. */
+/** Converts typed input to a value. An invalid number stays a string, so that the node reports the error. */
 export function textToValue(schema: FormSchema, text: string): unknown {
   if (text === '') return undefined;
   const isAmount = findInputKind(schema) === 'number' || schema.format === 'duration' || schema.format === 'size';
   return isAmount && /^-?\d+(?:\.\d+)?$/.test(text.trim()) ? Number(text) : text;
 }
 
-/** The text that an input shows for a value. */
+/** Converts a value to the text that an input shows. */
 export function valueToText(value: unknown): string {
   if (isBlank(value)) return '';
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-/** The schema of a document: for a bridge, that of its type of server. */
+/** Returns the schema of a document. For a bridge, that is the variant for its type of server. */
 export function chooseVariant(schema: FormSchema, value: unknown): FormSchema {
   const [first] = toItems(fieldOf(value, 'server'));
   const address = fieldOf(first, 'server') ?? first;
@@ -162,7 +170,7 @@ export function chooseVariant(schema: FormSchema, value: unknown): FormSchema {
   return variant?.schema ?? schema;
 }
 
-/** The fields that a group offers for a value, the required and the main ones first. */
+/** Lists the fields that a group offers for a value, the main and the required ones first. */
 export function listFields(schema: FormSchema, value: unknown): readonly (readonly [string, FormSchema])[] {
   const { properties = {}, main = [], required = [], tag } = schema;
   const names = new Set([...main, ...required, ...Object.keys(properties)]);

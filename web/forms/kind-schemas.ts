@@ -8,7 +8,10 @@ async function load(): Promise<DeclaredKinds> {
   return (known ??= { ...declaredKinds, parts: linkParts(declaredKinds.parts) });
 }
 
-/** The kinds of resources; `undefined` while they load. They are a file of the page, so they need no right. */
+/**
+ * Returns the schemas of the resource kinds, or `undefined` while they load. They are a static file of the page, so
+ * they need no permission.
+ */
 export function useDeclaredKinds(): DeclaredKinds | undefined {
   const [state, setState] = useState<{ readonly error?: unknown }>({});
   useEffect(() => {
@@ -23,8 +26,8 @@ export function useDeclaredKinds(): DeclaredKinds | undefined {
 }
 
 /**
- * The schema of a kind of resource; `undefined` while it loads, and for a kind that a program has defined. It has no `$ref`, so the schema of each
- * field can be given to a form. It has cycles instead.
+ * Returns the schema of a resource kind, or `undefined` while it loads and for a kind that a program has defined. The
+ * schema has cycles instead of `$ref`, so the schema of any field can be passed to a form.
  */
 export function useKindSchema(kind: string): FormSchema | undefined {
   const declared = useDeclaredKinds();

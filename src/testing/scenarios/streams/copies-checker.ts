@@ -1,8 +1,11 @@
 import type { StreamEvent } from '../../../state/streams/api.js';
 
-/** Knows each receipt of a replicated stream and what its consumer got, and judges what a reader finds. */
+/**
+ * Tracks the receipts of a replicated stream and the events that its consumer handled, and checks the stream's contents
+ * against them.
+ */
 export class CopiesChecker {
-  /** The sequence of each value that got a receipt or was handled. */
+  /** The sequence of each value that was acknowledged or handled. */
   readonly #promised = new Map<unknown, number | undefined>();
   readonly #handled = new Set<unknown>();
 
@@ -10,7 +13,7 @@ export class CopiesChecker {
     return this.#promised.size;
   }
 
-  /** A receipt of an edge names no sequence of the stream. */
+  /** Records a receipt. A receipt from an edge has no `sequence` in the replicated stream. */
   acknowledge(value: unknown, sequence?: number): void {
     this.#promised.set(value, this.#promised.get(value) ?? sequence);
   }
@@ -20,7 +23,10 @@ export class CopiesChecker {
     this.acknowledge(value, sequence);
   }
 
-  /** Returns what is wrong. With `keepsSequences`, no merge may have moved a record. */
+  /**
+   * Checks the stream's events, and returns up to 10 violations. With `keepsSequences`, no merge may have changed the
+   * sequence of a record.
+   */
   judge(events: readonly StreamEvent[], keepsSequences: boolean): readonly string[] {
     const faults: string[] = [];
     const found = new Map<unknown, number>();

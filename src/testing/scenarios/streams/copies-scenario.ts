@@ -11,8 +11,8 @@ import { ChaosRun } from '../../chaos-run.js';
 import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.js';
 
 /**
- * Nodes and an edge write to a replicated stream, and faults come while records are on their way. Seeds take turns between the kinds of runs in
- * `plans`.
+ * Nodes and an edge write to a replicated stream, and faults are injected while records are in flight. Consecutive
+ * seeds cycle through `plans`.
  */
 export const copiesScenario: SimScenario = {
   name: 'copies',
@@ -26,13 +26,16 @@ export const copiesScenario: SimScenario = {
 interface Plan {
   readonly name: string;
   readonly nodes: 3 | 5;
-  /** Without it, the stream follows the option `copies: 3` of the nodes. */
+  /** Settings of the stream. If undefined, the stream follows the nodes' option `copies: 3`. */
   readonly settings?: StreamSettings;
-  /** So many nodes at a time are lost, also with their disks, and at last one replica has a wrong bit. Without it, faults overlap, partitions included. */
+  /**
+   * How many nodes are lost at a time, possibly with their disks. The run then ends by flipping a bit in one replica.
+   * If undefined, random faults overlap, including partitions.
+   */
   readonly losses?: 1 | 2;
-  /** Before each fault the stream gets one of these settings. */
+  /** Before each fault, the stream is updated to one of these settings. */
   readonly changes?: readonly StreamSettings[];
-  /** No merge may move a record. */
+  /** True if no merge may change the sequence of a record. */
   readonly keepsSequences: boolean;
 }
 
@@ -51,11 +54,25 @@ const plans: readonly Plan[] = [
 ];
 const key = 'the secret key of the edge';
 const sources = [{ edge: '*', stream: 'jobs' }];
-/** With `drop-oldest`, a leader whose disk is full may delete confirmed records while its follower is away. So only plans with `losses` have it. */
+/**
+ * With `drop-oldest`, a leader whose disk is full may delete acknowledged records while its follower is down. So only
+ * plans with `losses` use that policy.
+ */
 const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const calmMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
 
+/**
+ * One run of the replication scenario. All nodes and an edge append to the stream `jobs`, and the nodes share one
+ * consumer.
+ *
+ * A plan with `losses` runs three rounds. Each waits for complete replicas, and then kills that many of them, sometimes
+ * wiping or restoring their disks. Other plans inject six random faults that may overlap.
+ *
+ * After all faults are repaired, the nodes must agree on one leader with all its replicas, and no other node may still
+ * have records. The stream must contain every acknowledged record exactly once, and the consumer must have handled
+ * each.
+ */
 class CopiesRun {
   readonly #plan: Plan;
   readonly #names: readonly string[];
@@ -64,6 +81,7 @@ class CopiesRun {
   readonly #checker = new CopiesChecker();
   readonly #consuming = new WeakSet<EventStream>();
   #appended = 0;
+  /** Ends the most recent gray failure. */
   #endGrayFailure: (() => void) | undefined;
 
   constructor(seed: number) {
@@ -153,7 +171,8 @@ class CopiesRun {
       return replicas.length === info.definition.copies ? [] : ['the replicas are not complete'];
     });
     const backups = new Map(replicas.map((name) => [name, cluster.disk(name).backUp()]));
-    // A node that flaps has failed at times. It would be the third of five, and a stream that is not strict would merge.
+    // A flapping node counts as failed at times. With two losses it would be the third of five, and a non-strict stream
+    // would merge.
     const grayKinds = count === 1 && this.#plan.settings === undefined ? grayFailures : (['slowDisk'] as const);
     if (random.below(2) === 0) await this.#degrade(pickRandom(random, replicas), pickRandom(random, grayKinds));
     for (let lost = 0; lost < count; lost += 1) {
@@ -178,7 +197,10 @@ class CopiesRun {
     await this.#repair();
   }
 
-  /** The next faults come while this one lasts: before the node has noticed it, during its handover, or afterwards. */
+  /**
+   * Starts a gray failure. The next faults are injected while it lasts: before the node has noticed it, during its
+   * handover, or afterwards.
+   */
   async #degrade(name: string, kind: GrayFailure): Promise<void> {
     const { cluster, random } = this.#run;
     this.#run.count(kind);
@@ -190,7 +212,7 @@ class CopiesRun {
     }
   }
 
-  /** Files go under a running node. */
+  /** Deletes files of a running node. */
   async #removeFiles(name: string): Promise<void> {
     const { cluster, random } = this.#run;
     this.#run.count('removals');
@@ -201,7 +223,10 @@ class CopiesRun {
     }
   }
 
-  /** The disk of a running node is full, hangs or opens no file, often for longer than the other replicas wait. */
+  /**
+   * Makes the disk of a running node fill up, hang or fail to open files, often for longer than the other replicas
+   * wait.
+   */
   async #blockDisk(name: string): Promise<void> {
     const { cluster, random } = this.#run;
     const outage = pickRandom(random, diskOutages);
@@ -215,7 +240,7 @@ class CopiesRun {
     repair();
   }
 
-  /** The power fails or the nodes stop in turn, and they come back one after the other. */
+  /** Takes all nodes down, by a power failure or by graceful stops in turn, and restarts them one at a time. */
   async #restartSlowly(): Promise<void> {
     const { cluster, random } = this.#run;
     await this.#load();
@@ -233,7 +258,7 @@ class CopiesRun {
     }
   }
 
-  /** Returns while the change is on its way. */
+  /** Updates the settings of the stream. Returns while the update may still be in progress. */
   async #change(settings: StreamSettings): Promise<void> {
     const { cluster, random } = this.#run;
     const name = pickRandom(random, this.#names);
@@ -248,7 +273,7 @@ class CopiesRun {
     await cluster.pass(random.below(3) === 0 ? 1000 : random.below(20));
   }
 
-  /** One replica has a wrong bit, and the other one is away until a third node has a replica. */
+  /** Flips a bit in one replica, and stops the intact one for long enough that a third node gets a replica. */
   async #flipBit(): Promise<void> {
     const { cluster, random } = this.#run;
     const { home: leader, copy = leader } = await cluster.settle(this.#info());
@@ -289,7 +314,7 @@ class CopiesRun {
       this.#run.count('linkless');
       cluster.network.faults.cutStreams(name);
     } else {
-      // The edge reaches both halves.
+      // The edge can reach both sides.
       cluster.network.faults.partition(
         [name],
         names.filter((other) => other !== name),
@@ -299,7 +324,7 @@ class CopiesRun {
     await cluster.pass(random.below(fault > 4 ? 25_000 : 4000));
   }
 
-  /** Lets every node append, and returns while the last records are on their way. */
+  /** Makes every node append, and returns while the last records are in flight. */
   async #load(): Promise<void> {
     for (let round = 0; round < 2; round += 1) {
       for (const name of this.#run.cluster.running) void this.#append(name);
@@ -355,7 +380,9 @@ class CopiesRun {
     return this.#checker.judge(events, this.#plan.keepsSequences);
   }
 
-  /** Lets time pass until `look` finds no fault. Throws with the faults that stay. */
+  /**
+   * Advances simulated time until `look` finds no violation. Throws with the remaining violations after `calmMaxMs`.
+   */
   async #until(look: () => Promise<readonly string[]>): Promise<void> {
     const settled = (): Promise<readonly string[]> =>
       this.#run.cluster.settle(look().catch((error: unknown) => [String(error)]));
@@ -364,7 +391,7 @@ class CopiesRun {
   }
 }
 
-/** The leader comes first. */
+/** Returns the names of a stream's replicas, with the leader (`home`) first. */
 function replicasOf({
   home: leader,
   copy,

@@ -1,6 +1,9 @@
-/** Knows every record that was appended to a stream by any node, and judges what the stream and its consumer have of them. */
+/**
+ * Tracks every record that any node appended to a stream, and checks that the stream has it and that the consumer
+ * handled it.
+ */
 export class StreamChecker {
-  /** Records whose receipt came. */
+  /** Records whose append was acknowledged. */
   readonly #acknowledged = new Set<number>();
   readonly #handled = new Set<unknown>();
   #last = -1;
@@ -25,7 +28,7 @@ export class StreamChecker {
     this.#handled.add(value);
   }
 
-  /** Returns what is wrong, given the values that the stream has. */
+  /** Checks the values in the stream, and returns up to 10 violations. */
   judge(values: readonly unknown[]): readonly string[] {
     const kept = new Set(values);
     const faults = kept.size === values.length ? [] : [`${values.length - kept.size} records are there twice`];

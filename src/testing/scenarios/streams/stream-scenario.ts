@@ -6,8 +6,9 @@ import { ChaosRun } from '../../chaos-run.js';
 import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
 
 /**
- * Nodes that define the same stream, append to it and share the work of a consumer, while nodes and network fail. Both halves of a partition may have
- * a leader of the stream. In the end there is one, with every acknowledged record once, and each was handled.
+ * Nodes define the same stream, append to it and share a consumer, while nodes and the network fail. Each side of a
+ * partition may have its own leader of the stream. At the end there must be one leader, with every acknowledged record
+ * exactly once, and each record must have been handled.
  */
 export const streamScenario: SimScenario = {
   name: 'streams',
@@ -20,7 +21,7 @@ const names = ['a', 'b', 'c'] as const;
 const twoLeaders = 'two nodes defined the same stream';
 const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'stalls'] as const;
 const chaosSteps = 14;
-/** Longest time after the faults until everything was handled: pauses between deliveries grow. */
+/** Longest time after the last fault until all records are handled. It allows for the backoff between deliveries. */
 const calmMaxMs = 300_000;
 const consumerOptions = { ackWaitMs: 5000, retryMs: 100, retryMaxMs: 2000, attemptsMax: 1000 } as const;
 
@@ -35,7 +36,7 @@ class StreamRun {
 
   async run(): Promise<SimOutcome> {
     for (const name of names) await this.#start(name);
-    // In some runs the stream is defined in both halves of a cluster.
+    // In some runs, the stream is defined on both sides of a partition.
     if (this.#run.random.below(2) === 0) this.#run.strike('partitions', 'b');
     await this.#run.cluster.pass(this.#run.random.below(30_000));
     for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
@@ -72,7 +73,9 @@ class StreamRun {
     repair?.();
   }
 
-  /** Appends without waiting, and takes part in the consumer: what happens meanwhile decides which receipts come. */
+  /**
+   * Joins the consumer and appends without waiting, so that concurrent faults decide which appends are acknowledged.
+   */
   #use(name: string, count: number): void {
     if (!this.#run.cluster.running.includes(name)) return;
     const { streams } = this.#run.cluster.node(name);
@@ -81,7 +84,7 @@ class StreamRun {
       this.#consume(stream);
       for (let index = 0; index < count; index += 1) {
         const number = this.#checker.next();
-        // A refused record is one that the stream need not have.
+        // The stream is not required to have a refused record.
         void stream.append(number, { key: `${number % 5}` }).then(
           () => this.#checker.acknowledge(number),
           () => undefined,
@@ -92,7 +95,7 @@ class StreamRun {
   }
 
   #consume(stream: EventStream): void {
-    // A node has the same object each time.
+    // A node returns the same stream object each time, so this starts one consumer per process.
     if (this.#consuming.has(stream)) return;
     this.#consuming.add(stream);
     stream.consumer('worker', consumerOptions).handle(({ value }) => {
@@ -109,7 +112,7 @@ class StreamRun {
     return (await this.#run.attempt('reading the stream', looks))?.flat() ?? ['the stream cannot be read'];
   }
 
-  /** What a node sees of the stream. */
+  /** Reads the stream through one node, and checks its contents. */
   async #look(name: string): Promise<readonly string[]> {
     const values: unknown[] = [];
     try {
