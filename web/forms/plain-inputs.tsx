@@ -46,14 +46,15 @@ function toPlaceholder(schema: FormSchema): string {
   return minimum !== undefined && maximum !== undefined ? `${minimum} to ${maximum}` : '';
 }
 
-/** A text, a number, a time or a secret. */
+/** Input for a string, number, duration, size or secret. */
 export function TextInput(slot: Slot): VNode {
   const { schema, value, path, change } = slot;
   const { suggest } = useContext(formTools);
   const [typed, setTyped] = useState('');
   const source = findSource(schema, value);
   const given = source === undefined ? valueToText(value) : '';
-  // `1.0` on the way to `1.05` must not turn into `1`.
+  // Show the text as typed while it still means the same value, so that `1.0` does not turn into `1` while the user
+  // types `1.05`.
   const text = valueToText(textToValue(schema, typed)) === given ? typed : given;
   const offers = [...(suggest?.(path) ?? []), ...(schema.offers ?? [])].slice(0, 500);
   const shared = {
@@ -93,7 +94,10 @@ function wordToTitle({ titles }: FormSchema, word: unknown): string {
   return titles !== undefined && Object.hasOwn(titles, text) ? (titles[text] ?? text) : text;
 }
 
-/** One of some words, or yes or no. A word that the schema does not have stays, so that the form changes nothing by itself. */
+/**
+ * Drop-down for an enum or a boolean. A value that is not in the schema stays selectable, so that the form changes
+ * nothing by itself.
+ */
 export function ChoiceInput(slot: Slot): VNode {
   const { schema, value, isRequired, change } = slot;
   const known = schema.enum ?? [true, false];
@@ -129,7 +133,7 @@ export function ChoiceInput(slot: Slot): VNode {
   );
 }
 
-/** Any number of some words. */
+/** Checkboxes for a list of enum values. */
 export function ChoicesInput(slot: Slot): VNode {
   const item = itemOf(slot.schema);
   const given = toItems(slot.value);

@@ -22,13 +22,24 @@ import type { Path } from './yaml-edit.js';
 interface SchemaFormProps extends FormTools {
   readonly schema: JsonSchema;
   readonly value: unknown;
-  /** `undefined` removes. The path is empty if the whole value changes. */
+  /** Called for each edit. A value of `undefined` removes the entry. The path is empty if the whole value changes. */
   readonly onChange: (path: Path, value: unknown) => void;
-  /** For a schema that is no group of fields. @defaultValue its title */
+  /**
+   * Label of the input, if the schema is not a group of fields.
+   * @defaultValue the title of the schema
+   */
   readonly label?: string;
 }
 
-/** The inputs for a value. It keeps no copy of the value, so an editor beside it can change the same one. */
+/**
+ * A form that is generated from a JSON Schema. It is fully controlled and stores no copy of the value, so a text editor
+ * beside it can change the same value.
+ *
+ * `Input` selects a component for the kind of each schema: `Either` for `anyOf`, `Group` for an object with known
+ * fields, `Entries` for a map, `List` for an array, and the plain inputs for scalars. The containers call `Input`
+ * recursively. Each component receives a `Slot`, and reports edits with a path relative to its own value, so that
+ * `onChange` receives a narrow change wherever possible.
+ */
 export function SchemaForm({ schema: given, value, onChange, label, ...tools }: SchemaFormProps): VNode {
   const schema = toFormSchema(given);
   const slot = { schema, value, path: [], label: label ?? schema.title ?? 'Value', change: onChange };
@@ -63,13 +74,14 @@ function formToTitle(schema: FormSchema): string {
   return kind === 'text' || kind === 'number' ? nameToLabel(schema.format ?? kind) : formTitles[kind];
 }
 
+/** Input for `anyOf`: the input of the current choice, with a drop-down to switch to another. */
 function Either(slot: Slot): VNode {
   const { schema, value, label, change } = slot;
   const { anyOf = [], description, examples } = schema;
   const [wanted, setWanted] = useState(-1);
   const chosen = chooseForm(schema, value, anyOf[wanted]);
   const index = anyOf.indexOf(chosen);
-  // An input that the user has emptied keeps its form.
+  // Remember the current choice, so that it stays selected when the user empties the input.
   useLayoutEffect(() => setWanted(index), [index]);
   const offered = new Set([...listUsual(schema), chosen]);
   const choose = (next: number): void => {
@@ -97,7 +109,7 @@ function Either(slot: Slot): VNode {
   return <Input {...slot} schema={{ ...chosen, ...own }} tools={tools || slot.tools} />;
 }
 
-/** An optional group is folded until it has a value. */
+/** A nested group of fields. An optional group starts collapsed unless it has a value. */
 function Group(slot: Slot): VNode {
   const { value, isRequired, isBare, tools, label, schema, path } = slot;
   const [isOpen, setOpen] = useState(!isBlank(value));
@@ -133,9 +145,13 @@ function Fold(props: {
   );
 }
 
-/** A group of this size has no fold, unless it names its main fields. */
+/** Largest number of fields that a group shows without collapsing any, unless its schema lists the `main` fields. */
 const unfoldedMax = 6;
 
+/**
+ * Reports a change of one field of a group. Preserves the scalar shorthand where possible, and removes a nested group
+ * when its last field is removed.
+ */
 function changeField({ schema, value, path, change }: Slot, key: string, below: Path, next: unknown): void {
   const isWhole = below.length === 0;
   if (isFields(value)) {
@@ -152,7 +168,8 @@ function Fields(slot: Slot): VNode {
   const value = toFields(schema, slot.value);
   const fields = listFields(schema, value);
   const [isOpen, setOpen] = useState(false);
-  // A field must not move to another place while the user types in it.
+  // Fields that are shown above the collapsed section because they have had a value. None is added while that section
+  // is open, so that a field does not move while the user types in it.
   const lifted = useRef(new Set<string>()).current;
   if (!isOpen) for (const [name, field] of fields) if (findKey(value, name, field) !== undefined) lifted.add(name);
   const isShown = ([name]: (typeof fields)[number]): boolean =>
@@ -208,7 +225,10 @@ function Unknown({ schema: { properties = {} }, value, change }: Slot): VNode | 
   );
 }
 
-/** More items would make each key slow. The text has all of them. */
+/**
+ * Number of items that a list or map shows at first, and adds for each "Show more". More would slow down each
+ * keystroke. The YAML text has all of them.
+ */
 const itemsStep = 50;
 
 interface Row {
@@ -217,7 +237,10 @@ interface Row {
   readonly remove: (() => void) | undefined;
 }
 
-/** After "Add" the keyboard is in the new item, and after "Remove" on "Add". */
+/**
+ * Moves the focus to the new item after "Add", and to the "Add" button after "Remove". Call the returned function
+ * before the change.
+ */
 function useRowFocus(count: number): readonly [RefObject<HTMLDivElement | null>, () => void] {
   const box = useRef<HTMLDivElement>(null);
   const before = useRef<number | undefined>(undefined);
@@ -283,7 +306,7 @@ function nounOf({ schema }: Slot): string {
   return schema.noun ?? (schema.items === undefined ? 'entry' : 'item');
 }
 
-/** A list of plain values always shows one input, so that the first value needs no click. */
+/** Input for a list. A list of scalars always shows at least one input, so that the first value needs no click. */
 function List(slot: Slot): VNode {
   const { schema, value, path, label, change } = slot;
   const item = { ...itemOf(schema), ...(schema.examples && { examples: schema.examples }) };
@@ -318,7 +341,7 @@ function List(slot: Slot): VNode {
   return <Rows slot={slot} count={count} toRow={toRow} add={add} />;
 }
 
-/** Values under names that the user chooses. */
+/** Input for a map, whose keys the user chooses. */
 function Entries(slot: Slot): VNode {
   const { schema, value, path, change } = slot;
   const { onRename } = useContext(formTools);
@@ -356,7 +379,10 @@ function Entries(slot: Slot): VNode {
   return <Rows slot={slot} count={entries.length} toRow={toRow} add={add} />;
 }
 
-/** A name counts when the user leaves it, because a part of it may be the name of another entry. */
+/**
+ * Input for the key of a map entry. It renames only when the edit is committed, because a partly typed name may be that
+ * of another entry.
+ */
 function EntryName(props: {
   name: string;
   label: string;

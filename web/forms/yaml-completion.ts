@@ -1,14 +1,17 @@
 import { simplify } from '../../src/config/similar-names.js';
 import { type FormSchema, itemOf } from './form-schema.js';
 
-/** What an editor offers at the cursor. */
+/** The completions that the editor offers at the cursor. */
 export interface Completion {
   /** The number of characters before the cursor that an option replaces. */
   readonly typedLength: number;
   readonly options: readonly { readonly label: string; readonly apply: string; readonly info: string }[];
 }
 
-/** The names or words that can follow a text. It goes by the indentation, because a text in the middle of a word is often no YAML. */
+/**
+ * Lists the field names or values that can follow `textBefore`. It uses the indentation instead of a parser, because a
+ * half-typed document is often not valid YAML.
+ */
 export function completeYaml(schema: FormSchema, textBefore: string): Completion | undefined {
   const lines = textBefore.split('\n');
   const [, indent = '', key, typed] = /^([ -]*?(?:- +)?)(?:([\w-]+): +)?(?!-)([\w.*-]*)$/.exec(lines.pop() ?? '') ?? [];
@@ -21,7 +24,7 @@ export function completeYaml(schema: FormSchema, textBefore: string): Completion
   return { typedLength: typed.length, options: [...unique.values()] };
 }
 
-/** The names of the maps around a line, and those that its own map has above it. */
+/** Returns the keys of the maps that enclose a line, and the keys above it in its own map. */
 function findPlace(lines: readonly string[], indent: string): { names: string[]; siblings: Set<string> } {
   const [names, siblings] = [[] as string[], new Set<string>()];
   let depth = indent.length;
@@ -39,7 +42,7 @@ function findPlace(lines: readonly string[], indent: string): { names: string[];
   return { names, siblings };
 }
 
-/** Lists and choices stand for all that they can contain. */
+/** Flattens lists and `anyOf` into all the schemas that they can contain. */
 function listForms(schema: FormSchema, seen = new Set<object>()): readonly FormSchema[] {
   const inner = schema.anyOf ?? schema.items;
   if (inner === undefined) return [schema];

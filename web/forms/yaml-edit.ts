@@ -1,6 +1,11 @@
 /**
- * Changes YAML by cutting into its text, so that all other lines stay as they are. No edit loses a comment: one from a removed line gets a
- * line of its own. A value with the tag `!hidden` or `!file` is read and written as a text that begins with its tag.
+ * Edits YAML by splicing its source text, so that all other lines stay unchanged. The console's forms use it to change
+ * documents that people also edit by hand.
+ *
+ * An edit parses the text, walks to the deepest existing node of the path, and adds, replaces or removes one span. The
+ * result is parsed again, and the edit throws if it is invalid. No edit loses a comment: a comment from a removed span
+ * moves to a line of its own. A value with the tag `!hidden` or `!file` is read and written as a string that begins
+ * with its tag.
  */
 import {
   type CST,
@@ -17,15 +22,15 @@ import {
   type visitor,
 } from 'yaml';
 
-/** The way to a value: names in maps, and indexes in lists. */
+/** The path to a value: keys in maps, and indexes in lists. */
 export type Path = readonly (string | number)[];
 
-/** The value of a text with one document. An empty text is an empty map. */
+/** Parses a text with one document. An empty text gives an empty map. */
 export function readYaml(text: string): { value: unknown } | { error: string } {
   return readWith(text, {});
 }
 
-/** The same, but a number that would lose its spelling, such as `007` or `2.10`, is that text. */
+/** Like `readYaml`, but a number that would lose its spelling, such as `007` or `2.10`, stays a string. */
 export function readTypedYaml(text: string): ReturnType<typeof readYaml> {
   return readWith(text, {
     Scalar(key, node) {
@@ -57,8 +62,9 @@ export function valueAt(value: unknown, path: Path): unknown {
 }
 
 /**
- * Sets a value, and makes the maps and lists on its way. `undefined` removes it, and the index after the last appends. A new name goes before
- * the first of `before` that its map has, or else to the end. Throws if the text has a mistake, or if an alias would lose its anchor.
+ * Sets a value, creating the maps and lists on its path. `undefined` removes the value, and the index after the last
+ * item appends. A new key goes before the first key of its map that is in `before`, or else at the end. Throws if the
+ * text is invalid, or if an alias would lose its anchor.
  */
 export function setInYaml(text: string, path: Path, value: unknown, before: readonly string[] = []): string {
   return edit(text, (plain) => set(plain, path, value, before));
@@ -79,7 +85,7 @@ export function moveInYaml(text: string, listPath: Path, from: number, to: numbe
   });
 }
 
-/** The path of the innermost entry at a line and column, which begin at 1. Throws if the text has a mistake. */
+/** Returns the path of the innermost entry at a line and column, which start at 1. Throws if the text is invalid. */
 export function pathInYaml(text: string, line: number, column: number): Path {
   const offset = text.split('\n', line - 1).reduce((sum, one) => sum + one.length + 1, column - 1);
   const find = (node: ParsedNode | null): Path => {
@@ -97,19 +103,21 @@ interface Span {
 /** A pair of a map, or an item of a list. */
 interface Entry extends Span {
   readonly name: string | number;
-  /** After its colon or dash. */
+  /** Offset just after the entry's colon or dash. */
   readonly head: number;
   readonly node: ParsedNode | null;
 }
 
-/** The deepest node on a path that the text has. */
+/** The deepest node of a path that exists in the text. `rest` is the remainder of the path. */
 interface Place {
   readonly node: ParsedNode | null;
   readonly rest: Path;
   readonly entry?: Entry;
   readonly siblings: readonly Entry[];
   readonly isInFlow: boolean;
-  /** The nearest entry outside of brackets. Comments that lose their line go above it. */
+  /**
+   * Start of the nearest enclosing entry that is not inside a flow collection. Displaced comments are moved above it.
+   */
   readonly blockStart: number;
 }
 
@@ -154,7 +162,7 @@ function set(text: string, path: Path, value: unknown, before: readonly string[]
   return canMerge ? merge(text, path, old, value) : replace(text, place, value);
 }
 
-/** Changes only the parts that differ. It removes last, and from the end, so that indexes stay right. */
+/** Changes only the parts that differ. Removals come last and in reverse order, so that list indexes stay valid. */
 function merge(text: string, path: Path, old: Values, value: Values): string {
   const gone = Object.keys(old).filter((name) => valueAt(value, [name]) === undefined);
   return [...Object.keys(value).filter((name) => value[name] !== undefined), ...gone.toReversed()].reduce(
@@ -200,7 +208,7 @@ function findToken(tokens: readonly CST.SourceToken[] | undefined, ...types: str
   return tokens?.find(({ type }) => types.includes(type))?.offset;
 }
 
-/** The range of a node may include the spaces and comments after it. */
+/** Returns the offset at which a node's content ends. The parser's range may include trailing spaces and comments. */
 function endOf(text: string, node: ParsedNode | null): number {
   if (node === null) return 0;
   if (isCollection(node) && !isFlow(node)) return entriesOf(text, node).at(-1)?.end ?? 0;
@@ -223,7 +231,7 @@ function replace(text: string, { node, entry, isInFlow, blockStart }: Place, val
   return cut(text, span, indent(written, columnOf(text, entry.start)), blockStart);
 }
 
-/** `added` is a map or a list with the new entry. */
+/** Adds an entry to a map or a list. `added` is a map or a list that contains only the new entry. */
 function add(text: string, { node }: Place, added: unknown, before: readonly string[]): string {
   const entries = entriesOf(text, node);
   const next = entries.findIndex(({ name }) => before.includes(String(name)));
@@ -253,7 +261,7 @@ function remove(text: string, { entry, siblings, isInFlow, blockStart }: Place, 
   return cut(text, span, '', blockStart);
 }
 
-/** Replaces a span, and writes its comments above the line of `above`. */
+/** Replaces a span, and moves the comments in it above the line that contains the offset `above`. */
 function cut(text: string, { start, end }: Span, written: string, above: number): string {
   const lineStart = above - columnOf(text, above);
   const spaces = /^ */.exec(text.slice(lineStart))?.[0] ?? '';
@@ -276,7 +284,10 @@ function withComments(text: string, { start, end }: Span): Span {
   return { start: above === null ? start : above.index + column, end: lineEnd(text, end) };
 }
 
-/** With `isInside` it gives what stands between the brackets. A text takes one line, because a block would swallow the comments after it. */
+/**
+ * Serializes a value. With `isInside`, returns flow style without the outer brackets. A string always takes one line,
+ * because a block scalar would swallow the comments after it.
+ */
 function write(value: unknown, isInside: boolean): string {
   const document = new Document(value, { flow: isInside, aliasDuplicateObjects: false });
   visit(document, {

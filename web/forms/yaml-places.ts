@@ -2,20 +2,20 @@ import { isMap, isNode, isScalar, isSeq, parseDocument, stringify } from 'yaml';
 import { simplify } from '../../src/config/similar-names.js';
 import type { Path } from './yaml-edit.js';
 
-/** A mistake as a node reports it. */
+/** A validation error as a node reports it. */
 interface Fault {
   readonly line: number;
   readonly column: number;
   readonly message: string;
 }
 
-/** Gives an entry of a map another name, and leaves its place, its value and its comments. */
+/** Renames an entry of a map, preserving its position, value and comments. */
 export function renameInYaml(text: string, path: Path, name: string): string {
   let node: unknown = parseDocument(text, { logLevel: 'error' }).contents;
   let key: unknown;
   for (const step of path) {
     const pair = isMap(node) ? node.items.find((one) => String(one.key) === String(step)) : undefined;
-    // A list of one item may be written as that item.
+    // A list with one item may be written as just that item.
     const item = isSeq(node) ? node.items[Number(step)] : node;
     [key, node] = [pair?.key, typeof step === 'number' ? item : pair?.value];
   }
@@ -25,12 +25,15 @@ export function renameInYaml(text: string, path: Path, name: string): string {
   return text.slice(0, start) + (isBare ? name : JSON.stringify(name)) + text.slice(end);
 }
 
-/** The same for all spellings of a path, and for a list of one item and that item. */
+/**
+ * Returns a normalized key for a path. It is the same for all spellings of the path, and for a one-item list and its
+ * item.
+ */
 export function pathToKey(path: Path): string {
   return JSON.stringify(path.filter((step) => step !== 0).map((step) => simplify(String(step))));
 }
 
-/** The messages of mistakes by `pathToKey` of their fields. */
+/** Maps each error to its field. Returns the messages, keyed by `pathToKey`. */
 export function placeFaults(text: string, faults: readonly Fault[]): ReadonlyMap<string, string> {
   const { contents } = parseDocument(text, { logLevel: 'error' });
   const lines = text.split('\n');
@@ -39,7 +42,7 @@ export function placeFaults(text: string, faults: readonly Fault[]): ReadonlyMap
     const found = findPath(contents, offset);
     const [, start, rest = message] = /^([\w.[\]-]+): (.*)$/s.exec(message) ?? [];
     const named = start?.split(/[.[\]]+/).flatMap((step) => (/^\d+$/.test(step) ? Number(step) : step || []));
-    // A missing field has no place, so the node gives that of its group.
+    // A missing field has no position, so the node reports the position of its group.
     const isAtField = named === undefined || pathToKey(named.slice(-1)) === pathToKey(found.slice(-1));
     return [pathToKey(isAtField ? found : named), rest] as const;
   });

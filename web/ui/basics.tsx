@@ -3,12 +3,15 @@ import { useState } from 'preact/hooks';
 import type { Loaded } from '../data/api.js';
 import { numberToText, toVisible } from '../data/format.js';
 
-/** A text from outside. It cannot change the direction or the size of what surrounds it. */
+/**
+ * Shows an untrusted string, truncated and isolated so that it cannot change the direction or size of the surrounding
+ * content.
+ */
 export function Text({ of, max }: { of: string; max?: number }): VNode {
   return <bdi>{toVisible(of, max)}</bdi>;
 }
 
-/** A topic, a path or another text for machines. */
+/** Shows a topic, path or other identifier as code, optionally as a link. */
 export function Code({ of, href }: { of: string; href?: string | undefined }): VNode {
   const code = (
     <code>
@@ -18,7 +21,7 @@ export function Code({ of, href }: { of: string; href?: string | undefined }): V
   return href === undefined ? code : <a href={href}>{code}</a>;
 }
 
-/** A name that leads to its details. */
+/** A name that links to its details. */
 export function Link({ of, href }: { of: string; href: string }): VNode {
   return (
     <a href={href}>
@@ -27,13 +30,16 @@ export function Link({ of, href }: { of: string; href: string }): VNode {
   );
 }
 
-/** Any value as one line, which opens if it is long. With `isText`, a text has no quotes. */
+/**
+ * Shows any value as one line of JSON, which can be expanded if it is long. With `isText`, a string is shown without
+ * quotes.
+ */
 export function Value({ of, isText = false, onOpen }: { of: unknown; isText?: boolean; onOpen?: () => void }): VNode {
   const [isOpen, setOpen] = useState(false);
   const write = (indent: number): string => (isText ? String(of) : JSON.stringify(of, undefined, indent));
   const line = of === undefined ? '' : write(0);
   if (line.length <= 60) return <Code of={line} />;
-  // The report of a device begins with what its topic says already.
+  // Summarize a device report by its properties, because it begins with fields that its topic already shows.
   const isReport = typeof of === 'object' && of !== null && 'device' in of && 'properties' in of;
   return (
     <details
@@ -57,17 +63,17 @@ const tones: Readonly<Record<string, RegExp>> = {
   bad: /^(failed|failing|not ready|no answer|missing|down|away|unreachable|critical|major|unauthorized|refused|deleted|disabled|stopped)$/,
 };
 
-/** A state as a word. Its colour only repeats the word. */
+/** Shows a state as a coloured word. The colour adds no information beyond the word. */
 export function Badge({ of }: { of: string }): VNode {
   return <span class={`badge ${Object.keys(tones).find((tone) => tones[tone]?.test(of)) ?? ''}`}>{of}</span>;
 }
 
-/** A count that should be 0. */
+/** Shows a count that should be 0, highlighted if it is not. */
 export function Losses({ of }: { of: number | undefined }): VNode {
   return <span class={(of ?? 0) > 0 ? 'losses' : 'muted'}>{numberToText(of)}</span>;
 }
 
-/** A value in comparison with the largest of its column. */
+/** A bar that shows a value relative to the largest in its column. */
 export function Bar({ share, text }: { share: number; text: string }): VNode {
   return (
     <span class="bar">
@@ -79,7 +85,7 @@ export function Bar({ share, text }: { share: number; text: string }): VNode {
   );
 }
 
-/** A part of a view. */
+/** A titled section of a view. */
 export function Card({
   title,
   note,
@@ -107,10 +113,10 @@ export function Card({
   );
 }
 
-/** One large figure. With `href`, its card leads to the details. */
+/** One headline figure. With `href`, its card links to the details. */
 export type FigureCard = readonly [name: string, value: ComponentChildren, note?: string, href?: string];
 
-/** Some large figures side by side. */
+/** A row of headline figures. */
 export function Figures({ of }: { of: readonly (FigureCard | false)[] }): VNode {
   return (
     <dl class="figures">
@@ -149,7 +155,7 @@ export function Notice({
   );
 }
 
-/** Names the nodes whose rows are not in a list. */
+/** Warns that a list lacks the rows of these nodes, because they did not respond. */
 export function Missing({ nodes }: { nodes: readonly string[] }): VNode {
   return (
     <Notice
@@ -159,7 +165,7 @@ export function Missing({ nodes }: { nodes: readonly string[] }): VNode {
   );
 }
 
-/** Shows an answer, its error, or that it is on its way. */
+/** Renders loaded data, its error, or a loading indicator. */
 export function Show<T>({
   of: { data, error },
   children,
@@ -181,7 +187,7 @@ export function Show<T>({
   );
 }
 
-/** What an empty page shows: why it is empty, and what to do. Give `action` only if the session may use it. */
+/** An empty state, which says why the page is empty and what to do. Pass `action` only if the session may use it. */
 export function NextStep({
   text,
   action,
@@ -189,7 +195,7 @@ export function NextStep({
 }: {
   text: string;
   action?: { readonly label: string; readonly href: string } | undefined;
-  /** A whole line for a terminal. */
+  /** A complete command line to suggest. */
   command?: string | undefined;
 }): VNode {
   return (

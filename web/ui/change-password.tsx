@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { post } from '../data/api.js';
 import { Action, type FormValues } from './forms.js';
 
-/** The button by which a user changes their own password. */
+/** A button with which users change their own password. */
 export function ChangePassword(): VNode {
   return (
     <Action
@@ -35,7 +35,7 @@ function Secret({ name, label, kind }: { name: string; label: string; kind: stri
   );
 }
 
-/** Rejects if the two new passwords differ, or if the console refuses. */
+/** Changes the user's password. Rejects if the two new passwords differ, or if the server refuses. */
 export async function changePassword({ old = '', password = '', again }: FormValues): Promise<void> {
   if (password !== again) throw new Error('The two new passwords differ.');
   await post('password', { old, password });

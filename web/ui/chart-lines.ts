@@ -1,45 +1,54 @@
-/** A range of time. */
+/** A time range. */
 export interface Span {
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** An active alarm in the chart of its property. */
+/** An active alarm, to be marked in the chart of its property. */
 export interface AlarmMark {
   readonly rule: string;
   readonly raisedMs: number;
   readonly limit: number | undefined;
 }
 
-/** One value for each time of its chart; `null` where there is none. */
+/** One series of a chart, with a value for each of the chart's times, or `null` where it has none. */
 export interface Line {
   readonly name: string;
   readonly values: readonly (number | null)[];
-  /** One of the eight colours, so that a device has the same one in each chart. @defaultValue its place in the chart */
+  /**
+   * Index of one of the eight colours, so that a device has the same colour in each chart.
+   * @defaultValue the index of the line in the chart
+   */
   readonly colour?: number;
 }
 
-/** Lines with the same rising times. */
+/** Series that share one ascending list of times. */
 export interface Lines {
   readonly timesMs: readonly number[];
   readonly lines: readonly Line[];
 }
 
-/** Values as uPlot takes them: a line passes `undefined`, and ends at `null`. */
+/** A series in uPlot's format: the line continues across `undefined`, and breaks at `null`. */
 export type Drawn = (number | null | undefined)[];
 
-/** Periods and reports do not keep step, so twice the usual distance is no gap yet. */
+/**
+ * An interval counts as a gap if it is this many times the median interval. Periods and reports are not synchronized,
+ * so twice the median is still normal.
+ */
 const gapFactor = 2.5;
 
-/** A line across a time without values would invent them. So it ends where its next value is unusually far away. */
+/**
+ * Converts series to uPlot's format. A line breaks where its next value is unusually far away, because drawing across
+ * such a gap would invent values.
+ */
 export function toDrawn({ timesMs, lines }: Lines): { readonly timesMs: number[]; readonly drawn: Drawn[] } {
   const gaps = lines.map(({ values }) => findGaps(timesMs, values));
-  // A gap needs a time of its own for its `null`. Half a millisecond is never the time of a value.
+  // A gap needs a timestamp of its own for its `null`. It is offset by half a millisecond, which no real value has.
   const all = [...new Set([...timesMs, ...gaps.flatMap((own) => [...own])])].toSorted((left, right) => left - right);
   const places = new Map(timesMs.map((ms, index) => [ms, index]));
   const drawn = lines.map(({ values }, line) => {
     let isInGap = false;
-    // uPlot leaves out only the space of each `null`, so every time in a gap needs one.
+    // uPlot omits only the space around each `null`, so every timestamp in a gap needs one.
     return all.map((ms) => {
       const value = values[places.get(ms) ?? -1] ?? undefined;
       isInGap = value === undefined && (isInGap || gaps[line]?.has(ms) === true);
@@ -56,7 +65,7 @@ function findGaps(timesMs: readonly number[], values: Line['values']): ReadonlyS
   return new Set(own.filter((_ms, index) => (steps[index] ?? 0) > gapFactor * usualMs).map((ms) => ms + 0.5));
 }
 
-/** The places that get a dot: all of a few values, or else those that no line touches. */
+/** Returns the indexes that get a dot: all values if there are few, or else those that no line touches. */
 export function findDots(drawn: Drawn): number[] {
   const marked = drawn.flatMap((value, index) => (value === undefined ? [] : index));
   const isValue = (index: number | undefined): boolean => typeof drawn[index ?? -1] === 'number';
@@ -66,7 +75,7 @@ export function findDots(drawn: Drawn): number[] {
   );
 }
 
-/** The value that is nearest to a place on a line; `undefined` in a gap and beyond the ends of the line. */
+/** Returns the value nearest to an index, or `undefined` in a gap and beyond the ends of the line. */
 export function findValueAt(drawn: Drawn, index: number): number | undefined {
   const before = drawn.findLastIndex((value, at) => at <= index && value !== undefined);
   const after = drawn.findIndex((value, at) => at >= index && value !== undefined);
@@ -75,7 +84,7 @@ export function findValueAt(drawn: Drawn, index: number): number | undefined {
   return index - before <= after - index ? left : right;
 }
 
-/** Lines from points with times of their own. */
+/** Merges series with their own timestamps onto one time axis. */
 export function joinLines(
   given: readonly (Omit<Line, 'values'> & { readonly points: readonly (readonly [number, number])[] })[],
 ): Lines {

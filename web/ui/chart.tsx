@@ -24,7 +24,7 @@ export function Chart({ points, ...props }: ChartProps): VNode {
   return <LinesChart {...props} data={data} />;
 }
 
-/** Several values over time, as lines or as a table. `data` must be the same object until it changes. */
+/** Several values over time, as lines or as a table. `data` must keep its identity until its contents change. */
 export function LinesChart({ note, ...props }: PlotProps & { readonly note?: string | undefined }): VNode {
   const { title, data, span } = props;
   const [isTable, setTable] = useState(false);

@@ -5,12 +5,12 @@ import { changeToLossTexts } from '../../src/state/resources/api/loss-texts.js';
 import { messageOf } from '../data/api.js';
 import { Notice } from './basics.js';
 
-/** The stored data that changes delete, or an empty string. */
+/** Describes the stored data that the changes would delete. Returns an empty string if there is none. */
 export function changesToLossText(changes: readonly ResourceChange[]): string {
   return changes.flatMap((one) => changeToLossTexts(one).map((text) => `${one.id}: This ${text}.`)).join('\n');
 }
 
-/** For the dialog of a commit: shows what its dry run would delete. */
+/** Warns in a confirmation dialog about the stored data that a commit would delete, according to its dry run. */
 export function DataLosses({ dryRun }: { dryRun: () => Promise<{ changes: readonly ResourceChange[] }> }): VNode {
   const [text, setText] = useState('');
   useEffect(() => {

@@ -12,7 +12,7 @@ import { changesToLossText } from './data-losses.js';
 
 const CodeEditor = lazy(async () => (await import('../forms/code-editor.js')).CodeEditor);
 
-/** Edits YAML. The Tab key leaves it, like every other input. */
+/** The YAML editor, loaded on demand. The Tab key moves the focus out of it, as with any other input. */
 export function Editor(props: EditorProps): VNode {
   return <CodeEditor {...props} />;
 }
@@ -25,8 +25,8 @@ export function goToLine(line: number): void {
 const drafts = new Map<string, { readonly text: string; readonly began: string }>();
 
 /**
- * The text in an editor. Changes outlast a visit to another view or a new login, and the browser warns before they are lost. They may hold
- * a password, so only their user gets them. `began` is what `origin` was at the first change.
+ * Holds the unsaved text of an editor. A draft survives navigation and a new login, and the browser warns before it is
+ * lost. Drafts may contain a password, so they are stored per user. `began` is the value of `origin` at the first edit.
  */
 export function useDraft(
   user: string,
@@ -54,17 +54,20 @@ const lineClasses = { ' ': '', '+': 'good', '-': 'bad' };
 interface ApplyProps {
   readonly area: 'rules' | 'resources';
   readonly text: string;
-  /** It also follows Discard, then without an id. */
+  /**
+   * Called after the changes are applied, with the id of the first changed resource, and after "Discard changes",
+   * without an id.
+   */
   readonly onDone: (id?: string) => void;
-  /** The resource that is edited, and its text when the user began. Both are empty for a new one. */
+  /** The resource being edited, and its text when the user started. Both are empty for a new resource. */
   readonly began?: { readonly id: string; readonly text: string };
-  /** Gives a danger that the review must name, or an empty text. */
+  /** Returns a warning that the review must show, or an empty string. */
   readonly findWarning?: (changes: readonly ResourceDifference[]) => Promise<string>;
-  /** Further buttons. */
+  /** Additional buttons. */
   readonly children?: ComponentChildren;
 }
 
-/** Says what the user would replace without having seen it. */
+/** Describes the stored version that the user would overwrite without having seen it, if any. */
 function findLoss({ id, before }: ResourceDifference, began: ApplyProps['began']): string[] {
   if (began === undefined || before === (id === began.id ? began.text : '')) return [];
   if (id !== began.id) return [`${id} exists already. Your text replaces it.`];
@@ -72,7 +75,10 @@ function findLoss({ id, before }: ResourceDifference, began: ApplyProps['began']
   return [`Somebody has ${deed} ${id} since you began. Your text undoes that.`];
 }
 
-/** Shows what a text would change, and applies it after that. The cluster refuses it if a resource is no longer as it was shown. */
+/**
+ * Lets the user review what a text would change, and then apply it. The cluster refuses the change if a resource has
+ * changed since the review.
+ */
 export function Apply({ area, text, onDone, began, findWarning, children }: ApplyProps): VNode {
   const [reviewed, setReviewed] = useState<{
     text: string;
@@ -95,7 +101,7 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
   const isCopy = began !== undefined && began.id !== '' && changes.every(({ id }) => id !== began.id);
   const apply = async (): Promise<void> => {
     const before = Object.fromEntries(changes.map((change) => [change.id, change.before]));
-    // The user has confirmed the warning, so the cluster need not ask again.
+    // The user has confirmed the warning, so the cluster need not require another confirmation.
     const confirmed = (reviewed?.warning ?? '') === '' ? {} : { yes: true };
     const { revision } = await post(`${area}/apply`, { text: reviewed?.text ?? text, before, ...confirmed });
     setResult(revision === 0 ? 'Applied.' : `Applied as revision ${revision}.`);
@@ -142,7 +148,7 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
   );
 }
 
-/** The lines of two texts, with a mark at those that differ. */
+/** Shows a line diff of two texts. */
 export function Difference({ before, after }: { before: string; after: string }): VNode {
   return (
     <pre class="diff">

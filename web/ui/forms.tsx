@@ -5,18 +5,18 @@ import { linkWith, parameter } from '../data/place.js';
 import { Notice, Text } from './basics.js';
 import { toVisible } from '../data/format.js';
 
-/** An input of a form. */
+/** Describes one input of a form. */
 export interface FieldProps {
   readonly name: string;
   readonly label: string;
   readonly hint?: string;
   readonly initial?: string;
   readonly isRequired?: boolean;
-  /** Makes it a list. An empty choice shows the hint. */
+  /** If set, the input is a drop-down. An empty choice is shown as the hint. */
   readonly choices?: readonly string[];
 }
 
-/** The texts of a form by name. */
+/** The values of a form by field name. */
 export type FormValues = Readonly<Record<string, string>>;
 
 /** An input with its label. */
@@ -48,7 +48,7 @@ export function Field({ name, label, hint, initial = '', choices, isRequired }: 
   );
 }
 
-/** Handles `submit` of a form. */
+/** Creates a `submit` handler that passes the form's values to the callback. */
 export function onSubmit(
   take: (values: FormValues) => void,
 ): (event: Event & { currentTarget: HTMLFormElement }) => void {
@@ -69,7 +69,7 @@ function applyFilter(values: FormValues): void {
   refresh();
 }
 
-/** A form whose values are parameters of the address. On a phone, a search with many fields is folded. */
+/** A form whose values are stored as URL parameters. On a phone, a search with many fields is collapsed. */
 export function Filter({ fields, button = 'Search' }: { fields: readonly FieldProps[]; button?: string }): VNode {
   const [isOpen, setOpen] = useState(false);
   const used = fields.filter(({ name }) => parameter(name) !== '').length;
@@ -88,7 +88,7 @@ export function Filter({ fields, button = 'Search' }: { fields: readonly FieldPr
   );
 }
 
-/** Runs one piece of work at a time, and keeps its error. */
+/** Runs one asynchronous task at a time, and tracks its busy state and error. */
 export function useWork(): {
   readonly isBusy: boolean;
   readonly error: string;
@@ -109,7 +109,7 @@ export function useWork(): {
 
 interface ActionProps {
   readonly label: string;
-  /** Says what will happen, and to what. */
+  /** The confirmation message, which says what will happen, and to what. */
   readonly question: string;
   readonly fields?: readonly FieldProps[];
   readonly isDangerous?: boolean;
@@ -117,7 +117,7 @@ interface ActionProps {
   readonly children?: ComponentChildren;
 }
 
-/** Asks before a change. It stays open and shows the error if the change fails. */
+/** A confirmation dialog for a change. If the change fails, it stays open and shows the error. */
 export function Dialog({
   label,
   question,
@@ -135,7 +135,8 @@ export function Dialog({
       const place = location.hash;
       await run(values);
       dialog.current?.close();
-      // Another view reads its own data, and what this one has shown may be gone.
+      // Refresh only if the view is unchanged. A new view loads its own data, and the old view's data may no longer
+      // exist.
       if (location.hash === place) refresh();
     });
   return (
@@ -163,13 +164,13 @@ export function Dialog({
   );
 }
 
-/** A button that opens a `Dialog`. The dialog keeps what the user saw at the click, also if newer data arrive. */
+/** A button that opens a `Dialog`. The dialog uses the props from the time of the click, even if newer data arrives. */
 export function Action(props: ActionProps): VNode {
   const [asked, setAsked] = useState<ActionProps>();
   const button = useRef<HTMLButtonElement>(null);
   useLayoutEffect(() => {
     const own = button.current;
-    // A change often removes its button. The keyboard then stays in this card.
+    // A change often removes its own button. Keep the focus in the same card then.
     return () => {
       if (own === document.activeElement) own?.closest('section')?.querySelector('h2')?.focus({ preventScroll: true });
     };

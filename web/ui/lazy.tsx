@@ -18,7 +18,7 @@ export function lazy<Props extends object>(load: () => Promise<ComponentType<Pro
     };
     useEffect(() => void begin(), []);
     if (Loaded !== undefined) return <Loaded {...props} />;
-    // A browser does not ask again for a module that has failed, and an upgrade of the node renames the files.
+    // Only a reload helps: browsers do not retry a failed module, and an upgrade of the node renames the files.
     if (state === 'failed') return <Notice text="This part of the page did not load. Load the page again." />;
     return (
       <p class="empty" aria-busy="true">

@@ -5,22 +5,25 @@ import { readingToText, timeToText, toVisible } from '../data/format.js';
 import { Text } from './basics.js';
 import { type AlarmMark, findDots, findValueAt, type Lines, type Span, toDrawn } from './chart-lines.js';
 
-/** What a plot draws. */
+/** The data and options of a `Plot`. */
 export interface PlotProps {
   readonly title: string;
   readonly data: Lines;
   readonly unit?: string | undefined;
   readonly isFromZero?: boolean;
-  /** For counts in periods: the legend has their sums in place of the last ones. */
+  /** If true, the legend shows the sum of each series instead of its last value. Use it for counts per period. */
   readonly showsSums?: boolean;
-  /** @defaultValue from the first time to the last */
+  /**
+   * The time range to show.
+   * @defaultValue from the first time to the last
+   */
   readonly span?: Span | undefined;
-  /** The times in which values may be missing. They are shaded. */
+  /** Time ranges in which values may be missing. They are shaded. */
   readonly gaps?: readonly Span[];
   readonly alarms?: readonly AlarmMark[];
-  /** With it, the pointer can mark a range. */
+  /** If set, the user can drag across a range to zoom. */
   readonly onZoom?: (span: Span) => void;
-  /** With it, the plot takes the focus. `keys` says which keys work. */
+  /** If set, the plot is focusable and handles keys. `keys` describes them for screen readers. */
   readonly keyboard?: { readonly keys: string; readonly onKey: (event: KeyboardEvent) => void };
 }
 
@@ -28,7 +31,13 @@ type Latest = PlotProps & ReturnType<typeof toDrawn> & { readonly onCursor: (ind
 
 const colours = 8;
 
-/** Lines on a canvas. The legend is ours, so that names stay text and the keyboard reaches it. */
+/**
+ * A line chart, drawn on a canvas by uPlot. The legend is rendered here instead of by uPlot, so that names stay plain
+ * text and the keyboard can reach it.
+ *
+ * The uPlot instance is recreated only when the theme, or the number or colours of the lines, change. Other updates
+ * only set its data, and its callbacks read the current props through a ref (`Latest`).
+ */
 export function Plot(props: PlotProps): VNode {
   const { title, data, unit, keyboard, showsSums = false, gaps = [], alarms = [] } = props;
   const [cursor, onCursor] = useState<number>();
@@ -88,7 +97,7 @@ export function Plot(props: PlotProps): VNode {
   );
 }
 
-/** Keeps a uPlot in the element that it returns. */
+/** Manages a uPlot instance. Returns the ref to attach to its container. */
 function usePlot(now: Latest, hidden: readonly string[]): RefObject<HTMLDivElement | null> {
   const { data, span, timesMs, drawn } = now;
   const box = useRef<HTMLDivElement>(null);
@@ -115,7 +124,7 @@ function usePlot(now: Latest, hidden: readonly string[]): RefObject<HTMLDivEleme
   }, [theme, drawn, hidden, span?.fromMs, span?.toMs, JSON.stringify([now.gaps, now.alarms])]);
   useLayoutEffect(() => {
     const own = box.current;
-    // A key can lead to a range without values. The focus then stays near.
+    // A key press can move to a range without values, which unmounts the plot. Keep the focus nearby then.
     return () => {
       if (own === document.activeElement) own?.closest<HTMLElement>('[tabindex="-1"]')?.focus({ preventScroll: true });
     };
@@ -123,7 +132,7 @@ function usePlot(now: Latest, hidden: readonly string[]): RefObject<HTMLDivEleme
   return box;
 }
 
-/** Changes with the colours of the page, which a canvas does not follow by itself. */
+/** Returns a string that changes with the page's colour scheme, which a canvas does not follow by itself. */
 function useTheme(): string {
   const isDark = matchMedia('(prefers-color-scheme: dark)');
   const read = (): string => `${isDark.matches} ${document.documentElement.style.colorScheme}`;
@@ -145,7 +154,10 @@ function sizeOf({ clientWidth, clientHeight }: HTMLElement): { width: number; he
   return { width: clientWidth, height: clientHeight };
 }
 
-/** A variable holds both themes, so the browser must choose. */
+/**
+ * Resolves a CSS colour variable. The variable holds the colours of both themes, so the browser must compute the
+ * current one.
+ */
 function colourOf(box: HTMLElement, variable: string): string {
   box.style.color = `var(--${variable})`;
   return getComputedStyle(box).color;
@@ -197,7 +209,9 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
   return new uPlot(options, [timesMs, ...drawn], box);
 }
 
-/** Draws behind the lines. A gap of a second stays visible in a month. */
+/**
+ * Draws gaps and alarms behind the lines. Each has a minimum width, so that a gap of a second stays visible in a month.
+ */
 function drawMarks(plot: uPlot, { gaps = [], alarms = [] }: Latest, tones: Record<'gap' | 'alarm', string>): void {
   const { ctx } = plot;
   const { left, top, width, height } = plot.bbox;
@@ -230,7 +244,7 @@ function findTimeRange({ span, timesMs }: Latest): [number, number] {
   return [Math.min(first, span?.fromMs ?? first), Math.max(last, span?.toMs ?? last)];
 }
 
-/** Without a visible value, uPlot gives `null`. */
+/** Returns the range of the value axis. uPlot passes `null` if no value is visible. */
 function findValueRange(
   low: number | null,
   high: number | null,
@@ -253,14 +267,17 @@ function timesToTexts(ticks: readonly number[]): string[] {
   });
 }
 
-/** The shortest form in which the ticks still differ. */
+/** Formats ticks compactly, with more digits only if they would otherwise look equal. */
 function ticksToTexts(ticks: readonly number[]): string[] {
   const write = (maximumSignificantDigits: number): string[] =>
     ticks.map((tick) => tick.toLocaleString('en', { notation: 'compact', maximumSignificantDigits }));
   return new Set(write(5)).size === ticks.length ? write(5) : write(8);
 }
 
-/** There is no half alarm, so integers get no fractions on their axis. */
+/**
+ * Formats the ticks of the value axis. If all values are integers, such as counts of alarms, fractional ticks get no
+ * label.
+ */
 function toValueTexts({ data }: uPlot, ticks: number[]): string[] {
   const isWhole = data.slice(1).every((values) => Array.from(values).every((one) => Number.isInteger(one ?? 0)));
   return ticksToTexts(ticks).map((text, at) => (isWhole && !Number.isInteger(ticks[at]) ? '' : text));

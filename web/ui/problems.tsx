@@ -5,7 +5,7 @@ import { Text } from './basics.js';
 
 const problemsMax = 8;
 
-/** What needs a look, with the way to the view that shows more. */
+/** Lists problems, each with a link to the view that shows its details. */
 export function Problems({ of }: { of: readonly Problem[] }): VNode | null {
   if (of.length === 0) return null;
   return (

@@ -4,29 +4,35 @@ import { numberToText, toVisible } from '../data/format.js';
 import { linkWith, parameter } from '../data/place.js';
 import { Text } from './basics.js';
 
-/** `right` is for numbers and buttons. `wide` takes the space that is left. The others do not wrap while they are short. */
+/**
+ * A table column. The kind `right` is for numbers and buttons, and `wide` takes the remaining space. Other columns do
+ * not wrap while they are short.
+ */
 export type Column<T> = readonly [title: string, read: (row: T) => ComponentChildren, kind?: 'right' | 'wide'];
 
 interface TableProps<T> {
   readonly name: string;
   readonly rows: readonly T[];
   readonly columns: readonly (Column<T> | false)[];
-  /** With it, the focus and an open dialog stay with their row when rows move. */
+  /** Identifies a row, so that the focus and an open dialog stay with it when rows move. */
   readonly keyOf?: (row: T) => string | number;
-  /** Rows keep their places under the pointer and the focus, so that a click hits the row that was meant. It needs `keyOf`. */
+  /**
+   * Freezes the row order while the table is hovered or focused, so that a click hits the intended row. Requires
+   * `keyOf`.
+   */
   readonly keepsOrder?: boolean;
   readonly empty?: string;
-  /** Gives each row a checkbox. It needs `keyOf`. */
+  /** Adds a checkbox to each row. Requires `keyOf`. */
   readonly selection?: Selection;
 }
 
-/** The keys of the selected rows, also of those on other pages. */
+/** The keys of the selected rows, including those on other pages. */
 interface Selection {
   readonly keys: ReadonlySet<string>;
   readonly onChange: (keys: ReadonlySet<string>) => void;
 }
 
-/** Rows with a header. Texts in its cells are treated as texts from outside. */
+/** A table with a header. Strings in its cells are treated as untrusted. */
 export function Table<T>({
   name,
   rows: given,
@@ -45,7 +51,8 @@ export function Table<T>({
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   const keyed = withKeys(columns.filter((column) => column !== false));
   const keys = selection === undefined ? [] : rows.map((row) => String(keyOf?.(row)));
-  // On a phone, rows with controls wrap. Some browsers then forget the roles of a table, unless it names them.
+  // On a phone, rows with controls wrap. Some browsers then drop the table's implicit ARIA roles, so they are set
+  // explicitly.
   const stacks = selection !== undefined || keyed.some(([, [title]]) => title === 'Actions');
   const role = <Role,>(own: Role): Role | undefined => (stacks ? own : undefined);
   return (
@@ -86,7 +93,7 @@ export function Table<T>({
   );
 }
 
-/** Titles may come from a model, so two columns can have the same one. */
+/** Gives each column a unique key. Titles may come from a device model, so two columns can have the same title. */
 function withKeys<T>(columns: readonly Column<T>[]): readonly (readonly [key: string, column: Column<T>])[] {
   return columns.map((column, at) => {
     const earlier = columns.slice(0, at).filter(([title]) => title === column[0]);
@@ -121,7 +128,7 @@ function toCell(value: ComponentChildren): ComponentChildren {
   return typeof value === 'number' ? numberToText(value) : value;
 }
 
-/** Leads through a list by a parameter of the address. */
+/** Pagination links, which store the cursor in the URL parameter `by`. */
 export function Pages({ next, by = 'after' }: { next: string | undefined; by?: string }): VNode | null {
   if (next === undefined && parameter(by) === '') return null;
   return (

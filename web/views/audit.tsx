@@ -8,7 +8,7 @@ import { Badge, Card, Code, Missing, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
-/** The newest changes and logins at all nodes. A tenant sees those of its own logins. */
+/** Shows the latest changes and logins on all nodes. A tenant sees only those of its own logins. */
 export function Audit({ session }: ViewProps): VNode {
   const isOperator = session.tenant === undefined;
   const loaded = useApi(address(isOperator ? 'audit' : 'tenants/audit', { search: parameter('search') }), 5000);

@@ -8,7 +8,7 @@ import { Badge, Card, Code, NextStep, Notice, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
-/** Who would get an event, and why the others would not. */
+/** Shows which subscriptions would receive an event on a topic, and why the others would not. */
 export function Explain({ cluster }: ViewProps): VNode {
   const topic = parameter('topic');
   const loaded = useApi(topic === '' ? undefined : address('receivers', { topic, node: parameter('node') }), 0);

@@ -10,10 +10,13 @@ import { Badge, Card, Code, Link, NextStep, Show, Text, Value } from '../ui/basi
 import { Action, Filter, type FormValues } from '../ui/forms.js';
 import { Pages, Table } from '../ui/table.js';
 
-/** A page may take a read of all runs that its job keeps in the registry, so it is asked for less often than usual. */
+/**
+ * Poll interval of the list of runs. It is longer than the default, because one page may read all of the job's runs
+ * from the registry.
+ */
 const refreshMs = 15_000;
 
-/** The jobs, or the runs of one job. */
+/** Shows all jobs, or the runs of one job. */
 export function Jobs({ session }: ViewProps): VNode {
   const name = parameter('job');
   return name === '' ? <JobList /> : <Runs name={name} mayChange={session.manage.includes('registry')} />;
@@ -24,7 +27,7 @@ function countOf(state: keyof JobSummary['runs']): (job: JobSummary) => number |
 }
 
 function JobList(): VNode {
-  // The counts take one read of all runs in the registry, so they are not repeated.
+  // Do not poll, because counting reads all runs from the registry.
   const loaded = useApi(address('jobs', { partial: true }), 0);
   return (
     <Card title="All jobs" note="Counted when this page opened. Ended runs count for as long as they are kept.">

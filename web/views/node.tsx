@@ -7,7 +7,7 @@ import { Action } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
 
-/** The checks of one node, and the way to drain it. */
+/** Shows the health checks of one node, with a button to drain it. */
 export function NodeChecks({ node, session }: { node: string; session: SessionInfo }): VNode {
   const path = address('doctor', { node });
   const loaded = useApi(path, 0);
