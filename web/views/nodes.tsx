@@ -9,7 +9,7 @@ import { Problems } from '../ui/problems.js';
 import { Table, type Column } from '../ui/table.js';
 import { NodeChecks } from './node.js';
 
-/** The nodes, their load, and what needs a look. */
+/** The Nodes page: current problems, the load of each node, and how each node sees the membership. */
 export function Nodes({ cluster, session }: ViewProps): VNode {
   if (parameter('node') !== '') return <NodeChecks node={parameter('node')} session={session} />;
   return (
@@ -77,8 +77,10 @@ function versionOf({ version, commit }: SampledNode): string | undefined {
   return commit === undefined ? version : `${version}+${commit}`;
 }
 
+/** Largest cluster for which the full membership matrix is shown. A larger one shows only the differences. */
 const columnsMax = 10;
 
+/** Shows each node's view of the members, and marks where it differs from the view of the node `by`. */
 function Agreement({ cluster: { nodes, by } }: { cluster: Cluster }): VNode {
   const own = new Map(nodes.map(({ name, status }) => [name, status]));
   const disputed = new Set(nodes.flatMap(({ differences = [] }) => differences.map(({ name }) => name)));

@@ -5,7 +5,7 @@ import { numberToText } from '../data/format.js';
 import { Bar, Card, Losses, Missing, NextStep, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
 
-/** The types of keyed objects on each node. */
+/** The Objects page: the types of keyed objects, with their counts and slots on each node. */
 export function Objects(): VNode {
   const loaded = useApi(address('objects'));
   return (

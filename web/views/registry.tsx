@@ -8,6 +8,7 @@ import { Action, Filter } from '../ui/forms.js';
 import { Pages, Table } from '../ui/table.js';
 import { Voters } from './voters.js';
 
+/** Labels and paths of the buttons that jump to well-known keys. */
 const places = { All: '', Locks: '/locks', Elections: '/elections', Directory: '/services', Jobs: '/jobs' };
 
 /** The voters and the keys of the registry. */

@@ -5,7 +5,7 @@ import { useApi } from '../data/api.js';
 import { Card, Code, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
 
-/** The services of programs, and the built-in ones. */
+/** The Services page. It lists the services of applications separately from the built-in ones. */
 export function Services(): VNode {
   const loaded = useApi(address('services'), 10_000);
   return (

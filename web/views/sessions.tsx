@@ -9,7 +9,7 @@ import { Badge, Card, Code, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
 import { Pages, Table } from '../ui/table.js';
 
-/** What the MQTT broker keeps. */
+/** The page of the MQTT broker's state: sessions, retained messages and the deny list. */
 export function Sessions({ session }: ViewProps): VNode {
   const mayChange = session.manage.includes('clients');
   return (
@@ -181,7 +181,7 @@ function Denied({ mayChange }: { mayChange: boolean }): VNode {
   );
 }
 
-/** The row after which the next page begins. */
+/** Returns the last row as the cursor for the next page, or `undefined` if this is the last page. */
 function findLast<T>(page: Rows<T> | undefined): T | undefined {
   return page?.hasMore === true ? page.rows.at(-1) : undefined;
 }

@@ -110,7 +110,7 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
 
 function Records({ info, all }: { info: StreamInfo; all: readonly StreamInfo[] }): VNode {
   const { name, first = 1, next = 1 } = info;
-  // The right to follow names the whole stream.
+  // The `follow` permission names the whole stream, so a partition is requested by stream name and index.
   const whole = all.find(({ partitions }) => partitions?.includes(info));
   const source = { stream: whole?.name ?? name, partition: whole?.partitions?.indexOf(info) ?? '' };
   const from = parameter('from');

@@ -11,7 +11,7 @@ import { Badge, Card, Code, NextStep, Notice, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
-/** Follows the events of a pattern. */
+/** The Tap page: a live view of the events that match a pattern. */
 export function Tap({ session }: ViewProps): VNode {
   const topic = parameter('topic');
   return (

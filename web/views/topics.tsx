@@ -6,7 +6,7 @@ import { Bar, Card, Code, Losses, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
-/** Topics by rate, and the subscriptions that take their events. */
+/** The Topics page: the busiest topics, and the subscriptions with their counters. */
 export function Topics({ cluster, session }: ViewProps): VNode {
   return (
     <>

@@ -6,6 +6,7 @@ import { bytesToText, rateToText } from '../data/format.js';
 import { Badge, Card, Losses, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
 
+/** One direction of a link: the events that the node `from` sends to the node `node`. */
 interface Lane extends LaneSummary {
   readonly from: string;
   readonly state: keyof typeof tones;
@@ -16,9 +17,10 @@ interface Lane extends LaneSummary {
 type Position = readonly [x: number, y: number];
 
 const tones = { down: 'bad', slow: 'warn', suspect: 'warn', up: 'info' };
+/** Largest number of nodes for which the map is drawn. */
 const drawnMax = 16;
 
-/** The links as a drawing and as a table. */
+/** The Topology page: the links between the nodes, as a map and as a table. */
 export function Topology({ cluster }: ViewProps): VNode {
   return (
     <Show of={cluster}>
@@ -138,7 +140,7 @@ function Drawing({ nodes, lanes }: { nodes: readonly SampledNode[]; lanes: reado
   );
 }
 
-/** Bends to its right, so that both directions of a link can be seen. */
+/** Draws one direction of a link. The arrow curves to its right, so that the two directions do not overlap. */
 function Arrow({
   lane,
   from: [x1, y1],

@@ -7,7 +7,7 @@ import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
 import { Action } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
-/** The voters of the embedded registry, also those that are down. Another registry has none. */
+/** Lists the voters of the embedded registry, including those that are down. Renders nothing for other registries. */
 export function Voters({ session, cluster }: ViewProps): VNode | null {
   const loaded = useApi(addressOf('registry/voters'));
   if (loaded.data?.length === 0) return null;

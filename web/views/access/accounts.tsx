@@ -9,7 +9,7 @@ import { listToText, rightsToText } from './rights-text.js';
 const openText =
   'This console asks for no login. With the first account it does, so let that account manage all areas.';
 
-/** Accounts and roles that are resources. */
+/** The Accounts page: the accounts and roles that are stored as resources. */
 export function Accounts({ session }: ViewProps): VNode {
   const mayChange = session.manage.includes('resources');
   const warning = <Notice tone="info" text={mayChange && !session.needsLogin ? openText : ''} />;

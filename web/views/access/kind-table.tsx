@@ -8,10 +8,10 @@ import { type Column, Pages, Table } from '../../ui/table.js';
 import { findValue, splitId } from '../resources/resource-form.js';
 import { DeleteResource } from '../resources/resource-page.js';
 
-/** A resource in a table. */
+/** One resource as a row of `KindTable`. */
 export interface KindRow extends ReturnType<typeof splitId> {
   readonly id: string;
-  /** The fields of its document. */
+  /** The parsed document of the resource. */
   readonly value: unknown;
 }
 
@@ -22,12 +22,12 @@ interface KindTableProps {
   readonly empty: string;
   readonly columns: readonly Column<KindRow>[];
   readonly mayChange: boolean;
-  /** Says what its deletion does. */
+  /** Returns the confirmation message for deleting the resource. */
   readonly question: (row: KindRow) => string;
   readonly actions?: (row: KindRow) => ComponentChildren;
 }
 
-/** The resources of one kind, with the ways to add, edit and delete one. */
+/** Lists the resources of one kind, with buttons to add, edit and delete them. */
 export function KindTable({ kind, title, note, empty, columns, mayChange, question, actions }: KindTableProps): VNode {
   const by = `after-${kind}`;
   const loaded = useApi(address('resources', { filter: kind, after: parameter(by), limit: 50 }), 5000);

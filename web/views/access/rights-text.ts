@@ -20,14 +20,14 @@ const rights = [
   'speak',
 ];
 
-/** A list of a document in one line. */
+/** Formats a list field of a document on one line. `*` is shown as `all`. */
 export function listToText(list: unknown): string {
   return toItems(list)
     .map((item) => (item === '*' ? 'all' : valueToText(item)))
     .join(', ');
 }
 
-/** The rights of an account, a role or a token in one line, such as `manage: rules · view: all`. */
+/** Formats the permissions of an account, a role or a token on one line, such as `manage: rules · view: all`. */
 export function rightsToText(holder: unknown): string {
   return rights
     .map((right) => [right, listToText(fieldOf(holder, right))])

@@ -17,7 +17,7 @@ import { rightsToText } from './rights-text.js';
 const pageRows = 50;
 const lifeDays = [1, 7, 30, 90, 366];
 
-/** The API tokens of the user, or for an administrator those of all users. */
+/** Lists the user's API tokens. An administrator sees the tokens of all users. */
 export function Tokens({ session }: ViewProps): VNode {
   const loaded = useApi(address('tokens'), 10_000);
   const [isAsking, setAsking] = useState(false);

@@ -11,10 +11,10 @@ import { Bar, Card, Missing, Show } from '../../ui/basics.js';
 import { Filter } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 
-/** The file has all rows. */
+/** Maximum number of rows in the usage table. The CSV export has all rows. */
 const shownRowsMax = 200;
 
-/** The quotas and the daily usage of the own tenant. The operator chooses one, or sees the usage of all. */
+/** Shows the quotas and daily usage of the user's tenant. An operator picks a tenant, or sees the usage of all. */
 export function Usage({ session }: Pick<ViewProps, 'session'>): VNode {
   const name = session.tenant ?? parameter('of');
   return (

@@ -86,7 +86,7 @@ export function ActiveAlarms({
   );
 }
 
-/** Acknowledges the selected alarms. Those for which it fails stay selected. */
+/** Acknowledges the selected alarms. Alarms whose request fails stay selected. */
 function AcknowledgeMany({ alarms, onDone }: { alarms: readonly Alarm[]; onDone: () => void }): VNode {
   const run = async ({ note }: FormValues): Promise<void> => {
     const acknowledge = ({ rule, key, id }: Alarm): Promise<Alarm> =>
@@ -113,7 +113,7 @@ function AcknowledgeMany({ alarms, onDone }: { alarms: readonly Alarm[]; onDone:
   );
 }
 
-/** What became of the newest message at each receiver and step. */
+/** Shows the delivery state of an alarm's latest notification, for each receiver and step. */
 function Deliveries({ alarm: { deliveries = [] } }: { alarm: Alarm }): VNode {
   return (
     <>
@@ -132,6 +132,7 @@ function Deliveries({ alarm: { deliveries = [] } }: { alarm: Alarm }): VNode {
   );
 }
 
+/** Shows who acknowledged an alarm, and whether it is muted or escalated. */
 function Handling({ alarm: { seen, by = 'somebody', note = '', muted, escalation = 0 } }: { alarm: Alarm }): VNode {
   return (
     <>

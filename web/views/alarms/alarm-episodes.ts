@@ -2,26 +2,26 @@ import { readField } from '../../../src/base/errors.js';
 import type { HistoryEntry } from '../../../src/features/history/api.js';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 
-/** One alarm from its raise to its end, as far as some entries of the timeline tell. */
+/** One alarm from its raise to its end, reconstructed from the timeline entries that were loaded. */
 export interface Episode {
   readonly id: string;
   readonly rule: string;
   readonly key: string;
   readonly device: string | undefined;
-  /** The highest that it had. */
+  /** Highest severity that the alarm reached. */
   readonly severity: string;
   readonly raisedMs: number;
   readonly reason?: string;
-  /** That of its first entry, because the one at its end is the good value. */
+  /** Value of the first entry. The entry that clears the alarm has the value that is back to normal. */
   readonly value: unknown;
-  /** The entries begin with its raise. */
+  /** Whether the first loaded entry is the raise. If false, the alarm began before the loaded entries. */
   readonly hasRaise: boolean;
   readonly endedMs?: number;
-  /** What people did, and whether it was muted or escalated. */
+  /** Descriptions of what users did with the alarm, and of whether it was muted or escalated. */
   readonly handling: readonly string[];
 }
 
-/** Joins the changes of each alarm, which come by time. The newest alarm is the first. */
+/** Groups timeline entries, which must be in time order, into one episode per alarm. Returns the newest alarm first. */
 export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Episode[] {
   const episodes = new Map<string, Episode>();
   for (const { device, timeMs, name: rule, value: entry } of entries) {
@@ -56,7 +56,7 @@ function describeChange(entry: unknown, before: Episode): readonly string[] {
   if (change === 'seen') return [`acknowledged ${person}`];
   if (change === 'escalated') return ['escalated'];
   if (change === 'raised') return textOf(entry, 'muted') === '' ? [] : ['muted'];
-  // An alarm that ends by itself still names the person who has acknowledged it, perhaps before the range.
+  // When an alarm clears by itself, `by` still names the user who acknowledged it, possibly before the loaded range.
   if (change !== 'cleared' || by === '' || before.handling.includes(`acknowledged ${person}`)) return [];
   const isCertain = before.hasRaise || before.handling.some((one) => one.startsWith('acknowledged'));
   return [`${isCertain ? 'cleared' : 'handled'} ${person}`];

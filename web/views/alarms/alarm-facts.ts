@@ -10,25 +10,25 @@ import { canRead } from '../../data/session.js';
 import { useLoad } from '../../data/use-load.js';
 import { runOnEach } from '../devices/run-on-each.js';
 
-/** `product/id`, if the alarm belongs to a device. */
+/** Returns the `product/id` of the alarm's device, or `undefined` if the alarm does not belong to a device. */
 export function findDevice(alarm: Alarm): string | undefined {
   const name = alarmToDevice(alarm);
   return /^[^/]+\/./s.test(name) ? name : undefined;
 }
 
-/** Puts the highest severity first, and then the newest alarm. */
+/** Sorts by severity, highest first, and then by time, newest first. */
 export function compareUrgency(left: Alarm, right: Alarm): number {
   return (
     alarmSeverities.indexOf(left.severity) - alarmSeverities.indexOf(right.severity) || right.raisedMs - left.raisedMs
   );
 }
 
-/** As many active alarms as one page can have. It stays empty for a session that may not see them. */
+/** Polls the active alarms, up to the maximum page size. Loads nothing if the session may not read alarms. */
 export function useActiveAlarms(session: SessionInfo): Loaded<AlarmPage> {
   return useApi(canRead(session, 'alarms') ? address('alarms', { limit: 1000 }) : undefined, 5000);
 }
 
-/** Finds the model of a device, if the session may read it. */
+/** Returns a function that finds the product model of a device. It finds none if the session may not read devices. */
 export function useModels(session: SessionInfo): (device: string | undefined) => ProductModel | undefined {
   const { data } = useApi(canRead(session, 'devices') ? address('products') : undefined, 0);
   return (device) => data?.find(({ name }) => device?.startsWith(`${name}/`));
@@ -36,13 +36,17 @@ export function useModels(session: SessionInfo): (device: string | undefined) =>
 
 type Labels = Readonly<Record<string, string>>;
 
-/** What the labels of a device tell people. */
+/** The labels of a device, formatted for display. */
 export interface DeviceWords {
   readonly displayName?: string | undefined;
+  /** All labels other than the display name, on one line. */
   readonly line: string;
 }
 
-/** Finds the labels of the devices of alarms, if the session may read them. Each device is read once while it is shown. */
+/**
+ * Loads the labels of the given devices, if the session may read them, and returns a lookup function. Each device is
+ * fetched once, and stays cached as long as it is in the list.
+ */
 export function useLabels(
   session: SessionInfo,
   named: readonly (string | undefined)[],
@@ -63,7 +67,7 @@ export function useLabels(
   return (device = '') => (failed?.has(device) === true ? { line: 'Its labels were not read.' } : lines.get(device));
 }
 
-/** A line may be cut, so the labels that say where a device is come first. */
+/** Formats labels on one line. `site` comes first, because the line may be truncated. */
 function labelsToLine(labels: Labels): string {
   const { site, ...others } = Object.fromEntries(listOtherLabels(labels));
   const rest = Object.entries({ site, ...others }).flatMap(([label, text]) => (text ? `${label}=${text}` : []));

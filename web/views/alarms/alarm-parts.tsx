@@ -14,14 +14,14 @@ import { Link, Text, Value } from '../../ui/basics.js';
 import { findOwn, titleOf, valueWithUnit } from '../devices/model-values.js';
 import type { DeviceWords } from './alarm-facts.js';
 
-/** Which alarms a list shows. An empty field selects all. */
+/** Filter of an alarm list. An empty field matches all alarms. */
 export interface AlarmFilter {
   readonly rule?: string;
   readonly device?: string;
   readonly severity?: string;
 }
 
-/** The name of a rule, which leads to it if the session may see rules. */
+/** Shows the name of a rule, as a link if the session may view rules. */
 export function RuleLink({ rule, session }: { rule: string; session: SessionInfo }): VNode {
   return session.view.includes('rules') ? (
     <Link of={rule} href={linkTo('rules', { name: rule })} />
@@ -30,7 +30,9 @@ export function RuleLink({ rule, session }: { rule: string; session: SessionInfo
   );
 }
 
-/** What an alarm is about: its device with its labels, and its key if that says more. */
+/**
+ * Shows the subject of an alarm: its device with the labels, and its key if that differs from the device's name or id.
+ */
 export function Subject({
   device,
   name = '',
@@ -66,7 +68,7 @@ export function Subject({
   );
 }
 
-/** Why an alarm was raised, and its value if that says more. */
+/** Shows why an alarm was raised, and its value if that adds information. */
 export function AlarmReason({ of, product }: { of: AlarmCause; product?: ProductModel | undefined }): VNode {
   const reason = findReasonText(of);
   return (
@@ -83,7 +85,10 @@ export function AlarmReason({ of, product }: { of: AlarmCause; product?: Product
   );
 }
 
-/** The value of an alarm. Of a report or a total only the properties matter, and only they have the units of the product. */
+/**
+ * Shows the value of an alarm. For a report or an aggregate it shows only the `properties`, with the units of the
+ * product model. Other values have no units.
+ */
 function AlarmValue({ of, product }: { of: unknown; product?: ProductModel | undefined }): VNode {
   const isReport = hasFields(of) && 'properties' in of && ('device' in of || 'timeMs' in of);
   const value = isReport ? of['properties'] : of;

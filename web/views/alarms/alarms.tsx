@@ -78,7 +78,7 @@ function NoRule({ session }: { session: SessionInfo }): VNode {
 function Active({ filter, session }: { filter: AlarmFilter; session: SessionInfo }): VNode {
   const seen = { yes: 'true', no: 'false' }[parameter('acknowledged')] ?? '';
   const isFiltered = seen !== '' || Object.values(filter).some((text) => text !== '');
-  // A filter makes the node read all alarms.
+  // A filtered query makes the node scan all alarms, so it is polled less often.
   const loaded = useApi(address('alarms', { ...filter, seen, after: parameter('after') }), isFiltered ? 5000 : 2000);
   return (
     <Card

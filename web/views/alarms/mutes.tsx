@@ -17,6 +17,7 @@ const hours: Readonly<Record<string, number>> = {
   '7 days': 168,
   '30 days': 720,
 };
+/** End of a sentence about muted alarms, shared by several messages. */
 const effect = 'are still raised and listed, but run no action.';
 const lengthFields: readonly FieldProps[] = [
   {
@@ -54,7 +55,7 @@ export function MuteAlarm({ rule, device }: { rule: string; device: string | und
   );
 }
 
-/** The present and planned maintenance windows. */
+/** Lists the active and planned mutes (maintenance windows). */
 export function Mutes({ session }: { session: SessionInfo }): VNode {
   const loaded = useApi(address('alarms/mutes'));
   const mayChange = session.manage.includes('alarms');

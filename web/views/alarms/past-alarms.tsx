@@ -23,7 +23,7 @@ interface PastProps {
   readonly session: SessionInfo;
 }
 
-/** The alarms of a range of time, from the timeline. The session needs the right to view devices too. */
+/** Lists the alarms of a time range, read from the timeline. The session also needs permission to view devices. */
 export function PastAlarms(props: PastProps): VNode {
   const { device = '' } = props.filter;
   return (
@@ -99,7 +99,10 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
   );
 }
 
-/** `isKnown`: the page has all entries until now. */
+/**
+ * Shows when an alarm ended. `isKnown` means that the page has all entries up to now, so an alarm without an end is
+ * still active.
+ */
 function End({ of: { raisedMs, endedMs }, isKnown }: { of: Episode; isKnown: boolean }): VNode {
   if (endedMs === undefined) return <span>{isKnown ? 'not yet' : 'later'}</span>;
   return (
@@ -110,7 +113,7 @@ function End({ of: { raisedMs, endedMs }, isKnown }: { of: Episode; isKnown: boo
   );
 }
 
-/** Shows what led to an alarm, and what followed. */
+/** Returns a link to a chart of the device's readings, with a margin before and after the alarm. */
 function toChartLink(device: string, { raisedMs, endedMs = raisedMs }: Episode): string {
   const marginMs = Math.max(900_000, (endedMs - raisedMs) / 2);
   return linkTo('history', {

@@ -46,7 +46,7 @@ export function Bridges({ session }: ViewProps): VNode {
   );
 }
 
-/** A bridge that a program has started has no document. */
+/** The Edit button. It is hidden for a bridge that a program started, because that bridge has no resource to edit. */
 function Edit({ name }: { name: string }): VNode | null {
   const id = `bridge/${name}`;
   if (useApi(address('resources', { filter: id }), 0).data?.rows[0] === undefined) return null;

@@ -10,7 +10,10 @@ function resultToText({ server, node, isReached, note, tookMs }: Result): string
   return note === undefined ? `${what}.` : `${what}: ${note}`;
 }
 
-/** Lets a node try the servers in the text of a bridge. A result is shown only while the text is the one that was tested. */
+/**
+ * A button that makes a node test the connections of the bridge document `text`. The results are hidden once the
+ * document changes.
+ */
 export function ConnectionTest({ text }: { text: string }): VNode {
   const [tested, setTested] = useState<{ readonly text: string; readonly results?: readonly Result[] }>();
   const { isBusy, error, start } = useWork();

@@ -9,26 +9,34 @@ import { Table } from '../../ui/table.js';
 import { countToText, Modal } from './parts.js';
 import { failuresInRowMax, type Progress, runOnEach } from './run-on-each.js';
 
-/** A signal that aborts when the component goes away, and a function that aborts it before. */
+/** Returns a signal that aborts when the component unmounts or when `stop` is called. */
 export function useStop(): { readonly signal: AbortSignal; readonly stop: () => void } {
   const [abort] = useState(() => new AbortController());
   useEffect(() => () => abort.abort(), []);
   return { signal: abort.signal, stop: () => abort.abort() };
 }
 
+/** Maximum number of failures in the table. The saved file has all of them. */
 const shownMax = 100;
 
 interface BulkWorkProps<Item> {
   readonly items: readonly Item[];
   readonly work: (item: Item) => Promise<unknown>;
   readonly nameOf: (item: Item) => string;
-  /** Says what has happened to the items that did not fail. */
+  /** Returns the summary for the items that succeeded, given their number. */
   readonly describe: (done: number) => string;
-  /** False for a work that often fails for many items in a row, such as a command to devices that are offline. */
+  /**
+   * Whether to stop after `failuresInRowMax` consecutive failures. Set it to false if those are expected, as for a
+   * command to offline devices.
+   */
   readonly givesUp?: boolean;
   readonly close: () => void;
 }
 
+/**
+ * Starts the work on mount and returns its progress, updated at most every 100 ms. Until the work ends, the browser
+ * warns before the page is closed.
+ */
 function useProgress<Item>({ items, work, givesUp = true }: BulkWorkProps<Item>, signal: AbortSignal): Progress<Item> {
   const [shown, setShown] = useState<Progress<Item>>({ done: 0, failures: [], state: 'running' });
   useLayoutEffect(() => {
@@ -50,7 +58,7 @@ function useProgress<Item>({ items, work, givesUp = true }: BulkWorkProps<Item>,
   return shown;
 }
 
-/** Runs a work on each item as soon as it is shown, with its progress, a way to stop, and each failure. */
+/** Runs `work` on each item as soon as it is mounted. Shows the progress, a Stop button and the failures. */
 export function BulkWork<Item>(props: BulkWorkProps<Item>): VNode {
   const { items, nameOf, describe, close } = props;
   const { signal, stop } = useStop();
@@ -112,21 +120,21 @@ export function BulkWork<Item>(props: BulkWorkProps<Item>): VNode {
   );
 }
 
-/** What is done with each device of a selection. */
+/** An action that is applied to each selected device. */
 export interface BulkAction {
   readonly label: string;
-  /** Says what will happen. */
+  /** Confirmation message that says what will happen. */
   readonly question: string;
-  /** Follows the number of devices, such as `disabled`. */
+  /** Words that follow the number of devices in the summary, such as `disabled`. */
   readonly result: string;
   readonly isDangerous?: boolean;
   readonly givesUp?: boolean;
   readonly fields?: ComponentChildren;
-  /** Throws if the form has a mistake. */
+  /** Reads the form, and returns the function to run for each device. Throws if the form is invalid. */
   readonly prepare: (values: FormValues) => (device: string) => Promise<unknown>;
 }
 
-/** Asks, and then works on each device. `onDone` hears of each device that did not fail. */
+/** Shows a confirmation dialog, then runs the action on each device. Calls `onDone` for each device that succeeded. */
 export function BulkDialog({
   action,
   devices,

@@ -2,12 +2,15 @@ import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.
 import { address } from '../../data/addresses.js';
 import { get, post } from '../../data/api.js';
 
-/** Says whether somebody has added the device, or it has connected. */
+/** Whether the cluster knows the device: it was registered, has connected, or has queued commands (`kept`). */
 export function isKnownDevice({ registered, state, node, kept }: DeviceInfo): boolean {
   return registered || state !== 'unknown' || node !== undefined || kept !== undefined;
 }
 
-/** Changes the entry of a device. It rejects if the device was deleted since the page has shown it, because `put` would add it again. */
+/**
+ * Updates the entry of a device. Rejects if the device has been deleted in the meantime, because `put` would recreate
+ * it.
+ */
 export async function changeDevice(device: string, entry: DeviceEntry): Promise<void> {
   if (!isKnownDevice(await get(address('devices/get', { device })))) {
     throw new Error('The device was deleted meanwhile.');

@@ -19,7 +19,7 @@ const waitChoices = [
   ['sent', 'It is sent, for a device that never replies'],
 ] as const;
 
-/** The input of a command, and how it is sent. */
+/** Form fields for the input of a command and for its delivery options. */
 export function CommandFields({ command }: { command: CommandModel | undefined }): VNode {
   const input = (
     <ModelField
@@ -45,7 +45,7 @@ export function CommandFields({ command }: { command: CommandModel | undefined }
   );
 }
 
-/** What `CommandFields` holds. Throws if its JSON is wrong. */
+/** Reads the command from the values of `CommandFields`. Throws if a field has invalid JSON. */
 export function readCommand(
   values: FormValues,
   name: string,
@@ -62,7 +62,10 @@ export function readCommand(
   };
 }
 
-/** Chooses one of the parts of a model as the field `name`, and shows its inputs. Without parts, the name is typed. */
+/**
+ * A select, named `name`, for a command or property of a model, followed by the inputs of the selected one. If `parts`
+ * is undefined, the user types the name.
+ */
 function PartChoice<Part extends { readonly title?: string }>({
   label,
   parts,
@@ -97,7 +100,7 @@ function PartChoice<Part extends { readonly title?: string }>({
   );
 }
 
-/** Chooses a command of a product, and takes its input. */
+/** Form fields to select a command of a product and enter its input. */
 export function AnyCommandFields({ product }: { product: ProductModel | undefined }): VNode {
   return (
     <PartChoice label="Command" parts={product?.commands}>
@@ -106,13 +109,13 @@ export function AnyCommandFields({ product }: { product: ProductModel | undefine
   );
 }
 
-/** What `AnyCommandFields` holds. */
+/** Reads the command from the values of `AnyCommandFields`. */
 export function readAnyCommand(values: FormValues, product: ProductModel | undefined): ReturnType<typeof readCommand> {
   const { name = '' } = values;
   return readCommand(values, name, findOwn(product?.commands, name));
 }
 
-/** The properties that may be set; `undefined` if the model lists no properties, and so allows all. */
+/** Returns the writable properties, or `undefined` if the model lists no properties and therefore allows any. */
 export function findWritable(product: ProductModel | undefined): Readonly<Record<string, ValueModel>> | undefined {
   return (
     product?.properties &&
@@ -120,12 +123,12 @@ export function findWritable(product: ProductModel | undefined): Readonly<Record
   );
 }
 
-/** Says whether a model leaves something to choose of these parts. */
+/** Whether the user can choose a command or property: the model lists at least one, or has no list and allows any. */
 export function hasChoice(parts: object | undefined): boolean {
   return parts === undefined || Object.keys(parts).length > 0;
 }
 
-/** Chooses a writable property of a product, and takes its value. */
+/** Form fields to select a writable property of a product and enter its value. */
 export function AnyValueFields({ product }: { product: ProductModel | undefined }): VNode {
   return (
     <PartChoice label="Property" parts={findWritable(product)}>
@@ -136,7 +139,7 @@ export function AnyValueFields({ product }: { product: ProductModel | undefined 
   );
 }
 
-/** What `AnyValueFields` holds, as a property with its value. */
+/** Reads the values of `AnyValueFields` as an object with one property. Throws if the value is empty. */
 export function readAnyValue(values: FormValues, product: ProductModel | undefined): Readonly<Record<string, unknown>> {
   const { name = '' } = values;
   const value = readModelField(values, 'value', 'Value', findOwn(product?.properties, name) ?? anything);

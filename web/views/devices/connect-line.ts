@@ -1,3 +1,4 @@
+/** Builds the `mosquitto_pub` command line with which a user can send a test report as a device. */
 import { findTenant, toLoginName } from '../../../src/base/tenant-names.js';
 import type { ListenerLogin } from '../../../src/features/devices/api/device-listeners.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
@@ -6,20 +7,20 @@ import type { FleetListeners } from '../../../src/features/devices/fleet-operati
 /** A listener with its node. */
 export type Listener = FleetListeners['listeners'][number];
 
-/** What a line needs to know of a device. */
+/** The device for which a command line is built. */
 export interface Sender {
   readonly device: string;
   readonly userPrefix: string;
   readonly hasPassword: boolean;
   readonly hasToken: boolean;
-  /** Known only right after it was set. */
+  /** The device's password. The console knows it only right after it was set. */
   readonly password?: string | undefined;
   readonly report: unknown;
 }
 
 const unprintable = /[\p{C}\p{Zl}\p{Zp}]/u;
 
-/** One word for a shell. A character that cannot be seen is written as its bytes, which bash and zsh understand. */
+/** Quotes an argument for a shell. Unprintable characters become `$'\xNN'` escapes, which bash and zsh understand. */
 export function quoteWord(word: string): string {
   if (/^[\w@%+:,./-]+$/.test(word)) return word;
   if (!unprintable.test(word)) return `'${word.replaceAll("'", `'\\''`)}'`;
@@ -29,7 +30,10 @@ export function quoteWord(word: string): string {
   return `$'${escaped}'`;
 }
 
-/** The host for a client. For a listener on every address, the best guess is the way by which its node is reached. */
+/**
+ * Returns the host to which a client should connect. For a listener on a wildcard address, the best guess is the host
+ * at which its node is already reached.
+ */
 export function hostOf(
   { host, node, nodeHost }: Listener,
   page: { readonly node: string; readonly host: string },
@@ -38,7 +42,10 @@ export function hostOf(
   return node === page.node || nodeHost === undefined ? page.host.replaceAll(/[[\]]/g, '') : nodeHost;
 }
 
-/** How a device logs in at a listener. Without a login a client belongs to no tenant, so a tenant's device may find none. */
+/**
+ * Chooses the login method of a device at a listener. A client without a login belongs to no tenant, so `none` is never
+ * chosen for a tenant's device.
+ */
 export function findLogin(
   { logins }: Listener,
   { hasPassword, hasToken, userPrefix }: Pick<Sender, 'hasPassword' | 'hasToken' | 'userPrefix'>,
@@ -54,14 +61,17 @@ export function findLogin(
   return order.find((login) => logins.includes(login) && (login !== 'none' || userPrefix === ''));
 }
 
-/** Says whether the topics of the JSON protocol can name the device. */
+/** Whether the device's product and id are valid topic levels for the JSON protocol. */
 export function hasJsonTopic(device: string): boolean {
   return Object.values(nameToRef(device)).every(
     (level: string) => /^[^/+#\p{Cc}]+$/u.test(level) && level.length <= 64,
   );
 }
 
-/** The command that sends one report as the device. Words in capitals stand for what only the user knows. */
+/**
+ * Returns the shell command that sends one report as the device. Uppercase words are placeholders for the user to fill
+ * in.
+ */
 export function toConnectLine(listener: Listener, host: string, sender: Sender): string {
   const { product, id } = nameToRef(sender.device);
   const logins = {

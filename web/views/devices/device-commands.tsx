@@ -36,7 +36,7 @@ function Kept({
   );
 }
 
-/** The commands of the model, each with its form, and those that wait for the device. */
+/** Lists the commands of the device's model, each with a form, and the commands that are queued for the device. */
 export function Commands({ info: { device, kept = [] }, product, mayChange }: DeviceProps): VNode | null {
   const [answer, setAnswer] = useState('');
   const commands = product?.commands;
