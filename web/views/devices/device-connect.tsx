@@ -19,7 +19,7 @@ interface ConnectProps {
   readonly session: SessionInfo;
 }
 
-/** The line that sends a report as this device. */
+/** Shows the shell command that sends a sample report as this device. */
 export function Connect(props: ConnectProps): VNode {
   return (
     <Card title="Connect" note="Run this line in a terminal. It sends one sample report as this device.">
@@ -28,6 +28,10 @@ export function Connect(props: ConnectProps): VNode {
   );
 }
 
+/**
+ * Lets the user choose a listener, and shows the command for it. Listeners at which the device can already log in come
+ * first, and among them those of the page's node.
+ */
 function Ways({ info, product, session, fleet }: ConnectProps & { fleet: FleetListeners }): VNode {
   const [chosen, choose] = useState('');
   const [nowMs] = useState(Date.now);

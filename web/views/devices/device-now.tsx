@@ -9,10 +9,10 @@ import { listAlarmed, putFirst } from '../history/chart-marks.js';
 import { describeProperty } from '../history/history-series.js';
 import { findOwn, valueToText } from './model-values.js';
 
-/** Both fit the first screen of a phone. The cards below have all. */
+/** Limits that make the summary fit the first screen of a phone. The cards below it show all alarms and values. */
 const [alarmsMax, valuesMax] = [3, 6];
 
-/** What is wrong with a device, and its latest values. `alarms` has the most urgent first. */
+/** Summary of a device: its active alarms and latest values. `alarms` must be sorted with the most urgent first. */
 export function DeviceNow({
   device,
   product,

@@ -1,19 +1,25 @@
-/** The devices to which an account is limited: `*`, `product/*`, `product/id` or `label=value`. `undefined` for all. */
+/**
+ * The devices to which an account is limited, as `*`, `product/*`, `product/id` or `label=value`. `undefined` means all
+ * devices.
+ */
 export type DeviceScope = readonly string[] | undefined;
 
-/** Says whether a name is in the scope whatever its labels are. A new device has no labels yet. With `product/*` it asks for a whole product. */
+/**
+ * Whether the scope includes a device by its name alone. Labels are ignored, because a new device has none yet. Pass
+ * `product/*` to check a whole product.
+ */
 export function hasName(scope: DeviceScope, name: string): boolean {
   const covers = (one: string): boolean =>
     one === '*' || one === name || (one.endsWith('/*') && name.startsWith(one.slice(0, -1)));
   return scope?.some(covers) ?? true;
 }
 
-/** Says whether the scope allows devices that it does not name yet. */
+/** Whether the scope has a wildcard, and so allows devices that it does not list by name. */
 export function mayAddDevices(scope: DeviceScope): boolean {
   return scope?.some((one) => one === '*' || /^[^/=]+\/\*$/.test(one)) ?? true;
 }
 
-/** Throws unless the device is in the scope, or may be there by a label. */
+/** Throws unless the scope includes the device by name, or might include it by a label. A new device has no labels. */
 export function checkInScope(scope: DeviceScope, name: string, isNew: boolean): void {
   if (hasName(scope, name) || (!isNew && scope?.some((one) => /^[^/=]+=/.test(one)) === true)) return;
   throw new Error(`Your account may use only the devices ${scope?.join(', ')}.`);

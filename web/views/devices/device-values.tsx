@@ -12,7 +12,7 @@ import { ModelField } from './model-field.js';
 import { findOwn, readModelField, titleOf, valueWithUnit } from './model-values.js';
 import { Choice, Opener, Titled, WantedBadge } from './parts.js';
 
-/** What the cards of a device get. */
+/** Props shared by the cards on a device's page. */
 export interface DeviceProps {
   readonly info: DeviceInfo;
   readonly product: ProductModel | undefined;
@@ -24,7 +24,7 @@ interface LatestValues {
   readonly timesMs: Readonly<Record<string, number>>;
 }
 
-/** The properties of a device in the order of its model, reported beside wanted. */
+/** Lists the properties of a device in the order of its model, with the reported and desired values side by side. */
 export function Values({
   info: { device, wanted },
   product,
@@ -93,7 +93,7 @@ export function Values({
   );
 }
 
-/** For a device whose model lists no properties. */
+/** Button to set an arbitrary property, for a device whose model lists no properties. */
 function SetAnyValue({ device }: { device: string }): VNode {
   return (
     <Opener label="Set a value">

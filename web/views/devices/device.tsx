@@ -30,7 +30,7 @@ const DeviceHistory = lazy(async () => (await import('../history/device-history.
 const DeviceNow = lazy(async () => (await import('./device-now.js')).DeviceNow);
 const DeviceRecords = lazy(async () => (await import('../history/device-records.js')).DeviceRecords);
 
-/** One device, as its model describes it. */
+/** The page of one device. */
 export function Device({
   device,
   product,
@@ -41,7 +41,7 @@ export function Device({
   session: SessionInfo;
 }): VNode {
   const loaded = useApi(address('devices/get', { device }), 2000);
-  // A device that the session may not see causes one refusal, and not three.
+  // These two requests wait for the first, so that a forbidden device causes one refused request instead of three.
   const values = useApi(loaded.data && address('devices/read', { device }), 2000);
   const active = useApi(loaded.data && canRead(session, 'alarms') ? address('alarms', { device }) : undefined, 5000);
   const alarms = active.data?.alarms.toSorted(compareUrgency) ?? [];
@@ -53,7 +53,7 @@ export function Device({
         {(info) => {
           const isKnown = isKnownDevice(info);
           const mayChange = isKnown && session.manage.includes('devices');
-          // A device that has never connected needs the line first.
+          // For a device that has never connected or has a new password, the Connect card goes near the top.
           const isNew = info.node === undefined || freshPassword.has(device);
           const connect = <Connect key="connect" info={info} product={product} session={session} />;
           return [
@@ -93,13 +93,13 @@ export function Device({
   );
 }
 
-/** The list as the user has left it. */
+/** Returns the link back to the device list, with the filter, page and columns that the user had chosen. */
 function linkToList(): string {
   const kept = ['search', 'product', 'label', 'state', 'wanted', 'after', 'columns'];
   return linkTo('devices', Object.fromEntries(kept.map((name) => [name, parameter(name)])));
 }
 
-/** It is short, so that the charts are in view. */
+/** Header of the page. It is compact, so that the charts are visible without scrolling. */
 function Head({ info, product, mayChange, alarmCount }: DeviceProps & { alarmCount: number }): VNode {
   const name = findDisplayName(info.labels);
   return (

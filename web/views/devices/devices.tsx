@@ -29,7 +29,7 @@ interface ListProps {
   readonly filter: ListFilter;
 }
 
-/** The list of devices, or one of them. */
+/** The Devices page: the list of devices, or the device that the URL names. */
 export function Devices({ session }: ViewProps): VNode {
   const device = parameter('device');
   const filter = {
@@ -128,12 +128,12 @@ function Tools({ session, products, filter, page: { devices, scope } }: ListProp
   );
 }
 
-/** After a new device, the address is that of its page already. */
+/** Removes `new` from the URL when the dialog closes. If a device was added, the URL already points to its page. */
 function endAdding(): void {
   if (parameter('new') !== '') location.replace(linkWith({ new: '' }));
 }
 
-/** The selection stays across pages, and ends with the filter. */
+/** The device table and its selection. The selection survives paging, and is reset when the filter changes. */
 function Rows({
   session,
   products,

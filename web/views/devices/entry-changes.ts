@@ -1,17 +1,20 @@
-/** A label or a setting as a person types it. */
+/** A label or a setting as the user types it. */
 export type Pair = readonly [name: string, text: string];
 
-/** A text keeps its quotes only if it would otherwise be read as another value. */
+/** Formats a setting for an input. A string is quoted only if it would otherwise be parsed as another value. */
 export function settingToText(value: unknown): string {
   return typeof value === 'string' && readSetting(value) === value ? value : JSON.stringify(value);
 }
 
-/** The settings of a device as texts. */
+/** Converts the settings of a device to editable pairs of strings. */
 export function settingsToPairs(settings: Readonly<Record<string, unknown>> = {}): readonly Pair[] {
   return Object.entries(settings).map(([name, value]) => [name, settingToText(value)]);
 }
 
-/** JSON, or else a text. A long row of digits stays a text, because a number would lose some. */
+/**
+ * Parses an input as JSON, and falls back to the string. An integer of 16 or more digits stays a string, because a
+ * number could lose precision.
+ */
 export function readSetting(text: string): unknown {
   if (/^-?\d{16,}$/.test(text)) return text;
   try {
@@ -21,7 +24,10 @@ export function readSetting(text: string): unknown {
   }
 }
 
-/** The names whose texts differ, as `put` takes them: an empty text removes one. So what others have changed meanwhile stays. Throws for a name that is missing or repeated. */
+/**
+ * Returns the pairs that changed, in the format of `put`, where an empty value removes a name. Sending only the changes
+ * preserves concurrent edits by others. Throws if a name is missing or repeated, or if a value is empty.
+ */
 export function findChanges(what: string, before: readonly Pair[], typed: readonly Pair[]): readonly Pair[] {
   const [old, now] = [new Map(before), new Map<string, string>()];
   for (const [given, text] of typed) {
@@ -37,7 +43,7 @@ export function findChanges(what: string, before: readonly Pair[], typed: readon
     .map((name) => [name, now.get(name) ?? '']);
 }
 
-/** 120 random bits, in characters that every shell and every device takes. */
+/** Generates a secret of 120 random bits, in characters that are safe for any shell and device. */
 export function drawSecret(): string {
   const alphabet = 'abcdefghijkmnpqrstuvwxyz23456789';
   return Array.from(crypto.getRandomValues(new Uint8Array(24)), (byte) => alphabet[byte % alphabet.length]).join('');

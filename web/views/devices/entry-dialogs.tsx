@@ -15,10 +15,13 @@ import { ModelField } from './model-field.js';
 import { listTypedSettings, readModelField, toFieldKey } from './model-values.js';
 import { Choice, Labelled, Suggesting } from './parts.js';
 
-/** The password that was set last. The line that connects its device shows it, until the user leaves that page. */
+/**
+ * Passwords that were just set, by device. The connect command shows the password until the user leaves the device's
+ * page.
+ */
 export const freshPassword = new Map<string, string>();
 
-/** Adds one device, and goes to its page. */
+/** Dialog that adds one device and then navigates to its page. */
 export function AddDialog({
   products,
   product,
@@ -89,7 +92,7 @@ function withName(labels: readonly Pair[], label: string, displayName: string): 
   return displayName.trim() === '' ? labels : [...labels, [label, displayName.trim()]];
 }
 
-/** Changes display name, labels, settings and parent. It sends only what differs. */
+/** Dialog that edits the display name, labels, settings and parent of a device. It sends only the changes. */
 export function EditDialog({
   info,
   product,
@@ -175,7 +178,7 @@ const overlaps = [
   ['604800000', 'Counts for 7 more days'],
 ] as const;
 
-/** Sets a secret, at once or while the old one still counts. */
+/** Dialog that sets a secret. The old secret is revoked immediately, or stays valid for an overlap period. */
 export function SecretDialog({
   info: { device, secretNames = [] },
   onClose,

@@ -9,7 +9,7 @@ import { type FormValues, onSubmit, useWork } from '../../ui/forms.js';
 import { useStop } from './bulk-work.js';
 import { Choice, countToText, Modal } from './parts.js';
 
-/** The filter of the list, as the address has it. */
+/** The filter of the device list, as read from the URL. */
 export type ListFilter = Readonly<Record<'search' | 'product' | 'label' | 'state' | 'wanted', string>>;
 
 const formats = [
@@ -17,7 +17,7 @@ const formats = [
   ['jsonl', 'JSON lines'],
 ] as const;
 
-/** Saves the devices of a filter, or `only` some of them, as `device export` writes them. */
+/** Dialog that saves the devices matching `filter`, or just those in `only`, in the format of `device export`. */
 export function ExportDialog({
   filter,
   only,
@@ -34,7 +34,7 @@ export function ExportDialog({
     const { DeviceTable, toJsonLine } = await import('../../../src/features/devices/commands/device-table.js');
     const devices: ExportedDevice[] = [];
     const last = only && [...only].toSorted().at(-1);
-    // A selected device may have another state or label by now. Its name stays.
+    // The state or labels of a selected device may have changed since it was selected, so filter by name only.
     const wanted = only === undefined ? filter : { search: filter.search, product: filter.product };
     for (let after: string | undefined = ''; after !== undefined;) {
       setNote(`${countToText(devices.length)} so far…`);
@@ -47,7 +47,7 @@ export function ExportDialog({
     if (devices.length === 0) return setNote('None of these devices has an entry, so there is nothing to save.');
     const table = new DeviceTable();
     for (const device of devices) table.add(device);
-    // Without this mark, Excel reads a file in an older encoding.
+    // Without a byte order mark, Excel reads the file in a legacy encoding.
     const lines =
       format === 'csv'
         ? [`\uFEFF${table.header()}`, ...devices.map((one) => table.line(one))]

@@ -13,7 +13,7 @@ import { fileBytesMax, type ImportPlan, type ImportRow, readImportPlan } from '.
 import { Chips, countToText, Labelled, Modal } from './parts.js';
 import { runOnEach } from './run-on-each.js';
 
-/** A row of a preview. `note` has the fields that change, or why it is refused. */
+/** The dry-run result of one row. `note` lists the fields that would change, or says why the row is refused. */
 interface Trial extends Partial<ImportRow> {
   readonly line: number;
   readonly result: DevicePutTrial['result'] | 'refused';
@@ -24,7 +24,6 @@ interface Preview extends ImportPlan {
   readonly trials: readonly Trial[];
 }
 
-/** What an import needs to know of the cluster. */
 export interface ImportProps {
   readonly products: readonly string[];
   readonly product: string;
@@ -32,9 +31,10 @@ export interface ImportProps {
   readonly onClose: () => void;
 }
 
-/** Each dry run is a request with an audit line. */
+/** Maximum number of rows that get a dry run. Each dry run is a request, and writes an entry to the audit log. */
 const triedMax = 500;
 const shownMax = 100;
+/** Tone and label of each result. The order of the keys is the sort order of the preview. */
 const badges = {
   refused: ['bad', 'refuse'],
   changed: ['warn', 'change'],
@@ -42,7 +42,7 @@ const badges = {
   unchanged: ['', 'same'],
 };
 
-/** Reads a file of devices, shows what it would do, and imports it. */
+/** Dialog that reads a file of devices, previews the changes, and imports it. */
 export function ImportDialog({ products, product: first, scope, onClose }: ImportProps): VNode {
   const [file, setFile] = useState<File>();
   const [product, setProduct] = useState(first);

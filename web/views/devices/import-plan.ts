@@ -13,7 +13,7 @@ export interface ImportRow {
   readonly entry: DeviceEntry;
 }
 
-/** What a file of devices holds. */
+/** The parsed contents of a device file: the valid rows, and the errors (`faults`) of the others. */
 export interface ImportPlan {
   readonly columns: readonly Column[];
   readonly rows: readonly ImportRow[];
@@ -22,10 +22,13 @@ export interface ImportPlan {
   readonly warnings: readonly string[];
 }
 
-/** The largest file that a tab holds without trouble. */
+/** Maximum file size, chosen so that a browser tab can hold the file in memory. */
 export const fileBytesMax: number = 64 * 1024 * 1024;
 
-/** Reads a file as `device import` does. `product` is for rows that name none. Rejects if the file as a whole cannot be read. */
+/**
+ * Parses a file in the same way as `device import`. `product` is the default for rows without one. Rejects if the file
+ * as a whole cannot be read.
+ */
 export async function readImportPlan(
   bytes: Uint8Array,
   product: string,
@@ -41,7 +44,7 @@ export async function readImportPlan(
       rows.push(row);
       strays.add(row);
     }
-    // Lets the browser draw and take clicks.
+    // Yield to the browser, so that it can paint and handle input.
     if ((rows.length + faults.length) % 2000 === 0) await new Promise((resolve) => void setTimeout(resolve));
   }
   const products = new Set(rows.map(({ device }) => nameToRef(device).product));

@@ -21,21 +21,21 @@ function readChosen(): readonly string[] {
   return splitNames(parameter('columns')).slice(0, columnsMax);
 }
 
-/** The properties that the list may show, so that the node gives these first. */
+/** Returns the properties that the list may show. The query names them, so that the node returns them first. */
 export function listAskedProperties(products: readonly ProductModel[], product: string): readonly string[] {
   const models = products.filter(({ name }) => product === '' || name === product);
   const usual = models.flatMap(({ properties = {} }) => Object.keys(properties).slice(0, usualColumns));
   return [...new Set([...readChosen(), ...usual])].slice(0, 60);
 }
 
-/** The properties that can be columns, if all rows are of one product. */
+/** The properties that can be shown as columns when all rows belong to one product. */
 export interface Properties {
   readonly product: ProductModel | undefined;
   readonly all: readonly string[];
   readonly shown: readonly string[];
 }
 
-/** `undefined` if the rows are of several products. */
+/** Returns the available and shown property columns, or `undefined` unless all rows belong to one product. */
 export function findProperties(
   rows: readonly DeviceTableRow[],
   products: readonly ProductModel[],
@@ -49,7 +49,6 @@ export function findProperties(
   return { product, all, shown: chosen.length > 0 ? chosen : all.slice(0, usualColumns) };
 }
 
-/** The columns of a list of devices. */
 export function listColumns(
   rows: readonly DeviceTableRow[],
   products: readonly ProductModel[],
@@ -104,7 +103,10 @@ function DeviceLink({ of: { device, labels } }: { of: DeviceTableRow }): VNode {
   );
 }
 
-/** The highest severity of each device. An empty cell says that it has no alarm, so it needs all alarms. */
+/**
+ * Returns the column with the highest alarm severity of each device. An empty cell means no alarm, so if the list of
+ * alarms is incomplete, the cell says "not known" instead.
+ */
 function alarmColumn({ data, error }: Loaded<AlarmPage>): Column<DeviceTableRow> | false {
   const isComplete = error === undefined && data?.next === undefined && data?.partial !== true;
   const worstLast = data?.alarms.toSorted(compareUrgency).toReversed() ?? [];
@@ -117,7 +119,10 @@ function alarmColumn({ data, error }: Loaded<AlarmPage>): Column<DeviceTableRow>
   return (severities.size > 0 || !isComplete) && ['Alarm', read];
 }
 
-/** From the list, the address keeps the filter for the way back. */
+/**
+ * Returns the link to a device's page. On the device list, the link keeps the filter so that the back link can restore
+ * it.
+ */
 function linkOf(device: string): string {
   return viewName() === 'devices' ? linkWith({ device }) : linkTo('devices', { device });
 }
@@ -142,7 +147,7 @@ function toSummary({ device, values }: DeviceTableRow, products: readonly Produc
   );
 }
 
-/** Chooses the properties that are columns. The address keeps them. */
+/** Dialog to choose which properties are shown as columns. The choice is stored in the URL. */
 export function ColumnsDialog({
   properties: { product, all, shown },
   onClose,

@@ -6,7 +6,7 @@ import { choicesOf, findOwn, labelOf, limitsToText, sampleOf, titleOf, toFieldKe
 import { Labelled } from './parts.js';
 
 interface ModelFieldProps {
-  /** Its name in the form, for `readModelField`. */
+  /** Name of the input in the form. Pass the same key to `readModelField`. */
   readonly fieldKey: string;
   readonly name: string;
   readonly model: ValueModel;
@@ -14,7 +14,7 @@ interface ModelFieldProps {
   readonly initial?: unknown;
 }
 
-/** The inputs for a value of a model. */
+/** Renders the input for a value of the given model. An object with declared fields gets one input for each field. */
 export function ModelField(props: ModelFieldProps): VNode {
   const { fieldKey, name, model, isRequired, initial } = props;
   if (model.type !== 'object' || model.fields === undefined) {

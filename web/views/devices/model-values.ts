@@ -2,40 +2,40 @@ import type { ProductModel, ValueModel } from '../../../src/features/devices/api
 import { unitToText } from '../../../src/features/devices/api/unit-text.js';
 import { readingToText, timeToText } from '../../data/format.js';
 
-/** A field of an object whose names come from outside, such as `constructor`. */
+/** Reads an own property. The name comes from outside, so it could be an inherited one such as `constructor`. */
 export function findOwn<T>(fields: Readonly<Record<string, T>> | undefined, name: string): T | undefined {
   return fields !== undefined && Object.hasOwn(fields, name) ? fields[name] : undefined;
 }
 
-/** The title of a part of a model, or else its name. */
+/** Returns the title of a product, property, command or event, and falls back to its name. */
 export function titleOf(name: string, model: { readonly title?: string } | undefined): string {
   return model?.title ?? name;
 }
 
-/** The unit of a value as people write it. */
+/** Returns the unit of a value, formatted for display. */
 export function unitOf(model: Pick<ValueModel, 'unit'> | undefined): string | undefined {
   return model?.unit === undefined ? undefined : unitToText(model.unit);
 }
 
-/** The title of a value with its unit, for a column or a field. */
+/** Returns the title of a value with its unit, as the label of a column or a field. */
 export function labelOf(name: string, model: ValueModel | undefined): string {
   return model?.unit === undefined ? titleOf(name, model) : `${titleOf(name, model)} (${unitOf(model)})`;
 }
 
-/** A value for people, without its unit. */
+/** Formats a value for display, without its unit. */
 export function valueToText(value: unknown, model?: ValueModel): string {
   if (value === undefined) return '';
   if (typeof value === 'number') return model?.type === 'time' ? timeToText(value) : readingToText(value);
   return typeof value === 'string' && value !== '' ? value : JSON.stringify(value);
 }
 
-/** A value for people. Only a number gets the unit. */
+/** Formats a value for display, and appends the unit if it is a number. */
 export function valueWithUnit(value: unknown, model: ValueModel | undefined): string {
   const text = valueToText(value, model);
   return typeof value === 'number' && model?.unit !== undefined ? `${text} ${unitOf(model)}` : text;
 }
 
-/** What a model allows, such as `5 to 90`; empty if it allows every value of its type. */
+/** Describes the values that a model allows, such as `5 to 90`. Empty if it allows every value of its type. */
 export function limitsToText({ oneOf, min, max, lengthMax, type, fields }: ValueModel): string {
   if (oneOf !== undefined) return oneOf.join(', ');
   if (fields !== undefined) {
@@ -48,7 +48,7 @@ export function limitsToText({ oneOf, min, max, lengthMax, type, fields }: Value
   return lengthMax === undefined ? '' : `at most ${lengthMax} ${type === 'list' ? 'items' : 'characters'}`;
 }
 
-/** A value that the model accepts. */
+/** Returns a sample value that is valid for the model. */
 export function sampleOf(model: ValueModel, nowMs: number): unknown {
   const { type, oneOf, fields = {}, items, lengthMax } = model;
   if (oneOf?.[0] !== undefined) return oneOf[0];
@@ -68,19 +68,19 @@ function sampleNumber({ type, min = -Infinity, max = Infinity }: ValueModel): nu
 
 const samplesMax = 8;
 
-/** A report with the first properties of a product. */
+/** Returns a sample report with the first properties of a product. */
 export function sampleReport(product: ProductModel | undefined, nowMs: number): Readonly<Record<string, unknown>> {
   const properties = Object.entries(product?.properties ?? {}).slice(0, samplesMax);
   if (properties.length === 0) return { temperature: 21.5 };
   return Object.fromEntries(properties.map(([name, model]) => [name, sampleOf(model, nowMs)]));
 }
 
-/** The name in a form of a field of an object. */
+/** Returns the form key of the field `name` inside the object whose key is `parent`. */
 export function toFieldKey(parent: string, name: string): string {
   return `${parent}/${encodeURIComponent(name)}`;
 }
 
-/** The value that the inputs of `ModelField` hold; `undefined` if they are empty. Throws if JSON is wrong. */
+/** Reads the value from the inputs of `ModelField`, or `undefined` if they are empty. Throws on invalid JSON. */
 export function readModelField(
   texts: Readonly<Record<string, string>>,
   key: string,
@@ -99,12 +99,15 @@ export function readModelField(
   if (choices !== undefined) return choices[Number(text)];
   if (model.type === 'text') return text;
   if (model.type === 'time') return new Date(text).getTime();
-  // A number would lose digits of a 64-bit counter.
+  // An unsafe integer stays a string, so that a 64-bit counter does not lose digits.
   if (model.type === 'integer') return Number.isSafeInteger(Number(text)) ? Number(text) : text;
   return model.type === 'number' ? Number(text) : readJson(text, titleOf(name, model));
 }
 
-/** The settings of a product that its inputs can hold, each with its stored value. An input would show a value that does not fit as empty, and so remove it. */
+/**
+ * Returns the product's settings that can be edited in typed inputs, each with its stored value. A setting whose value
+ * does not fit its model is omitted: the input would show it as empty, and saving would remove it.
+ */
 export function listTypedSettings(
   product: ProductModel | undefined,
   stored: Readonly<Record<string, unknown>> | undefined,
@@ -130,12 +133,12 @@ function fitsInput(value: unknown, model: ValueModel): boolean {
 }
 
 function fitsNumberInput(value: unknown, { type, min = -Infinity, max = Infinity }: ValueModel): boolean {
-  // A text such as "90" is from before the type, and is saved as a number.
+  // A numeric string such as "90" was stored before the setting had a type. It is accepted, and saved as a number.
   const number = typeof value === 'string' && /^-?\d+(?:\.\d+)?$/.test(value) ? Number(value) : value;
   return typeof number === 'number' && number >= min && number <= max && (type === 'number' || number % 1 === 0);
 }
 
-/** The values of a model that a list can offer. */
+/** Returns the choices for a select, or `undefined` if the model is neither an enumeration nor a boolean. */
 export function choicesOf({ type, oneOf }: ValueModel): readonly unknown[] | undefined {
   return oneOf ?? (type === 'boolean' ? [true, false] : undefined);
 }

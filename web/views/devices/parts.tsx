@@ -4,7 +4,10 @@ import type { DeviceInfo } from '../../../src/features/devices/api.js';
 import { toVisible } from '../../data/format.js';
 import { Badge, Figures, Link, Text } from '../../ui/basics.js';
 
-/** A button that shows a dialog. `name` tells it from equal buttons in other rows. */
+/**
+ * A button that opens a dialog. `name` extends its accessible label, to distinguish it from the same button in other
+ * rows.
+ */
 export function Opener({
   label,
   name,
@@ -16,7 +19,7 @@ export function Opener({
   isPrimary?: boolean;
   children: (close: () => void) => VNode;
 }): VNode {
-  // The dialog keeps what the user saw at the click, also if newer data arrive.
+  // The dialog is created on the click, so it keeps the data that the user saw even if newer data arrives.
   const [dialog, setDialog] = useState<VNode>();
   return (
     <>
@@ -34,7 +37,7 @@ export function Opener({
   );
 }
 
-/** A dialog with several steps. `children` gets the function that closes it. */
+/** A modal dialog for flows with several steps. `children` receives the function that closes it. */
 export function Modal({
   title,
   onClose,
@@ -56,7 +59,7 @@ export function Modal({
   );
 }
 
-/** An input with its label and a hint below. `children` gets the attributes that join them. */
+/** Wraps an input with a label and a hint below it. `children` receives the attributes that link the input to both. */
 export function Labelled({
   label,
   hint = '',
@@ -82,7 +85,7 @@ export function Labelled({
   );
 }
 
-/** A text input of a form that offers some texts, and takes others too. */
+/** A text input that suggests the values in `offers` and accepts any other. */
 export function Suggesting({
   name,
   label,
@@ -122,7 +125,7 @@ export function Suggesting({
   );
 }
 
-/** A list of a form. Its first choice is the usual one. */
+/** A labelled select. The first choice is the default. */
 export function Choice({
   name,
   label,
@@ -147,7 +150,7 @@ export function Choice({
   );
 }
 
-/** A checkbox of a form. */
+/** A labelled checkbox. */
 export function Tick({ name, label, isOn = false }: { name: string; label: string; isOn?: boolean }): VNode {
   return (
     <label class="tick">
@@ -157,12 +160,11 @@ export function Tick({ name, label, isOn = false }: { name: string; label: strin
   );
 }
 
-/** The state of a device. */
 export function StateBadge({ of }: { of: Pick<DeviceInfo, 'state' | 'disabled'> }): VNode {
   return <Badge of={of.disabled === true ? 'disabled' : of.state} />;
 }
 
-/** How many devices are in each state. */
+/** Shows the number of devices in each state. */
 export function StateFigures({ of }: { of: Readonly<Record<DeviceInfo['state'], number>> | undefined }): VNode {
   return (
     <Figures
@@ -178,13 +180,13 @@ export function StateFigures({ of }: { of: Readonly<Record<DeviceInfo['state'], 
 
 const wantedBadges = { 'in-sync': ['good', 'in sync'], pending: ['warn', 'pending'], refused: ['bad', 'refused'] };
 
-/** Says whether a device has its desired values. */
+/** Shows whether a device has reported its desired values. */
 export function WantedBadge({ of }: { of: keyof typeof wantedBadges }): VNode {
   const [tone, text] = wantedBadges[of];
   return <span class={`badge ${tone}`}>{text}</span>;
 }
 
-/** Labels or settings. */
+/** Shows labels or settings as `name=value` chips. */
 export function Chips({
   of,
   most = 100,
@@ -208,7 +210,7 @@ export function Chips({
   );
 }
 
-/** The title of a part of a model, with the name that devices use. */
+/** Shows the title of a model's property, command, event or setting, followed by the name that devices use. */
 export function Titled({ name, model }: { name: string; model: { readonly title?: string } | undefined }): VNode {
   return (
     <>
@@ -222,7 +224,7 @@ export function Titled({ name, model }: { name: string; model: { readonly title?
   );
 }
 
-/** Facts about a thing, side by side. Those without a value are left out. */
+/** Shows name-value pairs side by side, and omits those without a value. */
 export function Facts({ of }: { of: readonly (readonly [name: string, value: ComponentChildren])[] }): VNode {
   return (
     <dl class="device-facts">
@@ -238,7 +240,7 @@ export function Facts({ of }: { of: readonly (readonly [name: string, value: Com
   );
 }
 
-/** `1 device` or `1,200 devices`. */
+/** Formats a count with its noun, such as `1 device` or `1,200 devices`. */
 export function countToText(count: number, noun = 'device'): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 }

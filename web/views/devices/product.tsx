@@ -19,7 +19,7 @@ import { Facts, Opener, StateFigures, Titled } from './parts.js';
 const shownDevices = 5;
 const ifUnknown = { accept: 'is accepted', register: 'is added', refuse: 'is refused' };
 
-/** A product with its model and its first devices. */
+/** The page of one product: its model and its first few devices. */
 export function Product({
   product,
   products,
@@ -138,7 +138,7 @@ function describe(model: ValueModel | undefined): string {
 function Head({ product, session }: { product: ProductModel; session: SessionInfo }): VNode {
   const { name, ifInvalid, onlineForMs, silentAfterMs } = product;
   const mayEdit = session.manage.includes('resources') && session.modules.includes('resources');
-  // A product may also come from a file or a program.
+  // A product that comes from a file or a program has no resource, and cannot be edited here.
   const resources = useApi(mayEdit ? address('resources', { filter: `product/${name}` }) : undefined, 0).data;
   const tools = (
     <>

@@ -11,7 +11,7 @@ import { Product } from './product.js';
 
 const rowsMax = 20;
 
-/** The list of products, or one of them. */
+/** The Products page: the list of products, or the product that the URL names. */
 export function Products({ session }: ViewProps): VNode {
   const name = parameter('product');
   const mayAdd = session.manage.includes('resources') && session.modules.includes('resources');
@@ -77,7 +77,10 @@ function List({ products, mayAdd }: { products: readonly ProductModel[]; mayAdd:
 
 type Counts = ReadonlyMap<string, { readonly all: number; readonly online: number }>;
 
-/** Each count looks at all devices, so they are read once, and one after the other. */
+/**
+ * Loads the device counts of the products. Each count scans all devices, so they are fetched one at a time and not
+ * polled.
+ */
 function useCounts(names: readonly string[]): { readonly counts: Counts; readonly error: string } {
   const [counts, setCounts] = useState<Counts>(new Map());
   const [error, setError] = useState('');

@@ -1,17 +1,23 @@
-/** How far a work on many items is. */
+/** Progress of `runOnEach`. `done` counts the items that succeeded. */
 export interface Progress<Item> {
   readonly done: number;
   readonly failures: readonly { readonly item: Item; readonly why: string }[];
-  /** `gave-up`: too many items in a row have failed. */
+  /** `stopped` means aborted by the signal. `gave-up` means that too many consecutive items failed. */
   readonly state: 'running' | 'ended' | 'stopped' | 'gave-up';
 }
 
-/** A browser has six connections to a server, and the page needs some for its other requests. */
+/**
+ * Number of items processed concurrently. A browser opens six connections to a server, and the page needs some for its
+ * other requests.
+ */
 const atOnce = 4;
-/** Failures in a row that end a work. */
+/** Number of consecutive failures after which `runOnEach` stops, unless `givesUp` is false. */
 export const failuresInRowMax = 100;
 
-/** Works on each item, a few at a time. After a stop it waits for those that have begun, so the result is exact. It never rejects. */
+/**
+ * Runs `work` on each item with limited concurrency. After an abort it waits for the items in flight, so the result is
+ * exact. Never rejects.
+ */
 export async function runOnEach<Item>(
   items: readonly Item[],
   work: (item: Item) => Promise<unknown>,

@@ -28,13 +28,16 @@ interface SelectionProps {
   readonly selected: ReadonlySet<string>;
   readonly select: (devices: ReadonlySet<string>) => void;
   readonly filter: ListFilter;
-  /** The filter has more devices than this page. */
+  /** Whether the filter matches more devices than this page shows. */
   readonly hasMore: boolean;
   readonly products: readonly ProductModel[];
   readonly mayChange: boolean;
 }
 
-/** What can be done with the selected devices. The keyboard finds it before the rows. It is drawn below them, so that they do not move. */
+/**
+ * The bar of actions for the selected devices. It precedes the rows in tab order, but is drawn below them so that they
+ * do not shift.
+ */
 export function SelectionBar({ selected, select, filter, hasMore, products, mayChange }: SelectionProps): VNode {
   const [open, setOpen] = useState<{
     readonly action: BulkAction;
@@ -42,7 +45,7 @@ export function SelectionBar({ selected, select, filter, hasMore, products, mayC
     readonly done: Set<string>;
   }>();
   const close = (): void => {
-    // What has failed or was not tried stays selected, for another attempt.
+    // Devices that failed or were not attempted stay selected for a retry.
     select(new Set([...selected].filter((device) => open?.done.has(device) !== true)));
     setOpen(undefined);
   };
@@ -94,7 +97,10 @@ export function SelectionBar({ selected, select, filter, hasMore, products, mayC
   );
 }
 
-/** Reads the names first, so that an action shows its number and reaches no device that came later. */
+/**
+ * Selects all devices that match the filter. It fetches their names up front, so that an action can show the exact
+ * count and does not affect devices added later.
+ */
 function SelectAll({ filter, select }: Pick<SelectionProps, 'filter' | 'select'>): VNode {
   const { isBusy, error, start } = useWork();
   const [count, setCount] = useState(0);

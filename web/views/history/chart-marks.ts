@@ -2,15 +2,20 @@ import type { HistoryAggregate } from '../../../src/features/history/api.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import type { AlarmMark, Span } from '../../ui/chart-lines.js';
 
-/** A time of which the history may lack readings. */
+/** A time span in which readings may be missing from the history. */
 interface Gap extends Span {
   readonly why: string;
 }
 
-/** A limit for single readings says nothing about these. */
+/**
+ * Aggregates that accumulate readings. An alarm limit applies to single readings, so it is not drawn on their charts.
+ */
 const accumulated: ReadonlySet<HistoryAggregate> = new Set(['sum', 'count', 'increase', 'integral', 'hoursInState']);
 
-/** Takes the gaps out of the notes of an answer. Nodes of all releases write them as `gapsToNotes` does. `unlisted` counts the older ones. */
+/**
+ * Parses the gaps out of the notes of a query result. Nodes of all releases write them in the format of `gapsToNotes`.
+ * `unlisted` is the number of older gaps that the notes only count.
+ */
 export function splitNotes(notes: readonly string[] = []): {
   readonly gaps: readonly Gap[];
   readonly unlisted: number;
@@ -27,12 +32,12 @@ export function splitNotes(notes: readonly string[] = []): {
   return found;
 }
 
-/** The properties that have raised these alarms, in their order. */
+/** Returns the properties that raised these alarms, in the order of the alarms and without duplicates. */
 export function listAlarmed(alarms: readonly Pick<Alarm, 'readings'>[]): readonly string[] {
   return [...new Set(alarms.flatMap(({ readings = [] }) => readings.flatMap(({ property }) => property ?? [])))];
 }
 
-/** Moves the items of some properties to the front. */
+/** Moves the items whose property is in `first` to the front, in that order. */
 export function putFirst<Item extends { readonly property: string }>(
   items: readonly Item[],
   first: readonly string[] = [],
@@ -41,7 +46,7 @@ export function putFirst<Item extends { readonly property: string }>(
   return [...new Set([...front, ...items])];
 }
 
-/** What the chart of a property shows of these alarms. */
+/** Returns the marks to draw on the chart of `property`, one for each alarm that it raised. */
 export function alarmsToMarks(
   alarms: readonly Pick<Alarm, 'rule' | 'raisedMs' | 'readings'>[],
   property: string,

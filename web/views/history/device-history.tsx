@@ -4,7 +4,9 @@ import { linkTo, parameter } from '../../data/place.js';
 import { HistoryCharts } from './history-charts.js';
 import { joinNames } from './history-series.js';
 
-/** The charts on the page of a device. They use the parameters `from`, `to`, `every`, `aggregate` and `properties` of the address. */
+/**
+ * The charts on the page of a device. They read the URL parameters `from`, `to`, `every`, `aggregate` and `properties`.
+ */
 export function DeviceHistory({ device, alarms }: { device: string; alarms: readonly Alarm[] }): VNode {
   const kept = Object.fromEntries(
     ['from', 'range', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),

@@ -20,10 +20,13 @@ interface RecordsProps {
 
 const [rowsMax, pageRows] = [20, 200];
 const lookBackMs = 30 * 86_400_000;
-/** The clock of this computer may be behind that of the node. */
+/** Margin by which a query extends into the future, because the browser's clock may be behind the node's. */
 const aheadMs = 300_000;
 
-/** The newest readings and events of a device, up to the end of the range of its charts. Without a history, the charts say what to do. */
+/**
+ * Shows the newest readings and events of a device, up to the end of the charts' time range. Renders nothing if no
+ * history records the device, because the charts already explain that.
+ */
 export function DeviceRecords(props: RecordsProps): VNode | null {
   const histories = useApi(address('readings/histories'), 30_000).data ?? [];
   if (findHistory(histories, props.device) === undefined) return null;
