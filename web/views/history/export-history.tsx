@@ -17,11 +17,11 @@ interface ExportProps {
   readonly products: readonly ProductModel[];
 }
 
-/** The file is in the memory of the browser until it is complete. */
+/** Maximum number of readings in an export. The browser holds the whole file in memory until it is complete. */
 const readingsMax = 1_000_000;
 const [ofCharts, ofReadings] = ['The values of the charts', 'Each reading, as it was reported'];
 
-/** Saves the range as a CSV file. */
+/** The Export button, which saves the shown time range as a CSV file. */
 export function ExportHistory(props: ExportProps): VNode {
   const [asked, setAsked] = useState<ExportProps>();
   return (

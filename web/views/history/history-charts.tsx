@@ -62,9 +62,13 @@ const keyboard = {
     goBy(move, usual);
   },
 };
+/** Shared empty list. Its stable identity keeps `useMemo` from recomputing while the products load. */
 const none: readonly ProductModel[] = [];
 
-/** The charts of some devices, with all that chooses what they show. `children` begin its card. */
+/**
+ * Charts of the given devices, with the controls for time range, aggregate, period and properties. `children` are
+ * rendered at the top of the controls card.
+ */
 export function HistoryCharts({
   devices,
   alarms = [],
@@ -167,7 +171,7 @@ function go(query: Readonly<Record<string, string>>): void {
   location.hash = linkWith(query);
 }
 
-/** A list whose choice takes effect at once. */
+/** A labelled select that calls `take` as soon as the choice changes. */
 export function Select({
   label,
   value,
@@ -194,7 +198,7 @@ export function Select({
   );
 }
 
-/** Something chosen, which a click removes. The focus then goes to the input that adds such things. */
+/** A chip for a chosen item. A click removes the item, and moves the focus to the input that adds items. */
 export function Chip({ name, colour, remove }: { name: string; colour?: number; remove: () => void }): VNode {
   return (
     <button

@@ -3,10 +3,16 @@ import type { HistoryPoint, HistoryValue } from '../../../src/features/history/a
 import { toCell } from '../../../src/features/history/files/write-csv.js';
 import { describeProperty, isSelected, type Series, toPaths, toUnit } from './history-series.js';
 
-/** A unit such as `°C` or `%` begins with no letter, but no spreadsheet takes it for a formula or a number. */
+/**
+ * Matches units such as `°C` or `%`. They need no escaping: although they do not begin with a letter, no spreadsheet
+ * reads them as a formula or a number.
+ */
 const signUnit = /^[°%‰℃℉\p{Sc}][\p{L}/]*$/u;
 
-/** One line for each value that the charts show. A period without readings has no line. `period` is one of ours, such as `1s`. */
+/**
+ * Returns a CSV file with one line for each value in the charts. Periods without readings are omitted. `period` is not
+ * escaped, so it must be one of the console's own, such as `1s`.
+ */
 export function seriesToCsv(series: readonly Series[], products: readonly ProductModel[], period: string): string {
   const lines = series.flatMap((one) => {
     const { device, property, aggregate, points } = one;
@@ -18,7 +24,9 @@ export function seriesToCsv(series: readonly Series[], products: readonly Produc
   return `\uFEFFdevice,time,period,property,aggregate,value,unit\r\n${lines.join('')}`;
 }
 
-/** A report of a stream as the history would have it. Without `properties`, all are taken. */
+/**
+ * Converts a report from a stream to the format of the history. If `properties` is empty, all properties are included.
+ */
 export function reportToPoint(
   device: string,
   report: { readonly timeMs: number; readonly properties: object },

@@ -3,7 +3,7 @@ import { timeToText } from '../../data/format.js';
 import { Notice } from '../../ui/basics.js';
 import { splitNotes } from './chart-marks.js';
 
-/** The notes of an answer of the history. Each restart leaves a gap, so the gaps are folded into one line. */
+/** Shows the notes of a history query result. Every restart leaves a gap, so the gaps are collapsed into one line. */
 export function HistoryNotes({ notes }: { notes: readonly string[] | undefined }): VNode {
   const { gaps, unlisted, others } = splitNotes(notes);
   const count = gaps.length + unlisted;

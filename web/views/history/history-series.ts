@@ -9,13 +9,13 @@ import { unitOf } from '../devices/model-values.js';
 /** The values of one property of one device. */
 export interface Series {
   readonly device: string;
-  /** A path, as the history writes it. */
+  /** Path of the property, in the notation of the history. */
   readonly property: string;
   readonly aggregate: HistoryAggregate;
   readonly points: readonly (readonly [timeMs: number, value: number])[];
 }
 
-/** One property of all devices that have the same unit for it. */
+/** The chart of one property, with a line for each device that has the same unit for it. */
 export interface PropertyChart {
   readonly key: string;
   readonly property: string;
@@ -24,19 +24,19 @@ export interface PropertyChart {
   readonly data: Lines;
 }
 
-/** Each device has a colour of its own. */
+/** Maximum number of devices in a chart. Each device needs its own colour. */
 export const devicesMax = 8;
 
-/** The properties that are drawn at one time. */
+/** Maximum number of properties that are charted at the same time. */
 export const chartsMax = 12;
 
-/** Names from a parameter of the address. */
+/** Parses a comma-separated list of names from a URL parameter. */
 export function splitNames(text: string): readonly string[] {
   const names = text.split(',').map((name) => name.replaceAll(/%2[C5]/g, decodeURIComponent));
   return [...new Set(names)].filter((name) => name !== '');
 }
 
-/** The opposite of `splitNames`. */
+/** The inverse of `splitNames`. */
 export function joinNames(names: readonly string[]): string {
   return names.map((name) => name.replaceAll(/[,%]/g, encodeURIComponent)).join(',');
 }
@@ -45,7 +45,10 @@ function productOf(device: string): string {
   return device.split('/', 1)[0] ?? '';
 }
 
-/** The history that records a device. */
+/**
+ * Returns the history that records a device: one that lists its product, or else one that covers all products of its
+ * tenant.
+ */
 export function findHistory(histories: readonly HistoryInfo[], device: string): HistoryInfo | undefined {
   const product = productOf(device);
   return (
@@ -54,13 +57,13 @@ export function findHistory(histories: readonly HistoryInfo[], device: string): 
   );
 }
 
-/** JSON brings a long integer as a text. */
+/** Converts a value to a number, if it is numeric or boolean. Long integers arrive in JSON as strings. */
 function findNumber(value: unknown): number | undefined {
   if (typeof value === 'string') return /^-?\d{16,20}$/.test(value) ? Number(value) : undefined;
   return typeof value === 'number' || typeof value === 'boolean' ? Number(value) : undefined;
 }
 
-/** The series of an answer that have numbers. */
+/** Extracts the numeric series from a query result. */
 export function answerToSeries(
   {
     timesMs,
@@ -83,7 +86,7 @@ export function answerToSeries(
   });
 }
 
-/** The values of a report by the paths that the history would give them. A list stays one value. */
+/** Flattens a report into values by path, as the history does. An array stays one value. */
 export function toPaths(fields: object, prefix = ''): readonly (readonly [path: string, value: unknown])[] {
   return Object.entries(fields).flatMap(([name, value]: [string, unknown]) => {
     const path = prefix + keyToPath(name);
@@ -92,7 +95,7 @@ export function toPaths(fields: object, prefix = ''): readonly (readonly [path: 
   });
 }
 
-/** The series of the means that a stream gives. */
+/** Builds series from the reports that a stream returns, whose values are the means of each period. */
 export function reportsToSeries(
   device: string,
   reports: readonly { readonly timeMs: number; readonly properties: object }[],
@@ -108,7 +111,10 @@ export function reportsToSeries(
   return Array.from(byPath, ([property, points]) => ({ device, property, aggregate: 'mean', points }));
 }
 
-/** Adds what a stream has from before the series of the history. Its means join only a series of means. */
+/**
+ * Prepends the stream's points that are older than the history's series. The stream has only means, so they become a
+ * separate series if the history's series has another aggregate.
+ */
 export function addOlderSeries(stored: readonly Series[], streamed: readonly Series[]): readonly Series[] {
   const all = [...stored];
   for (const one of streamed) {
@@ -121,12 +127,12 @@ export function addOlderSeries(stored: readonly Series[], streamed: readonly Ser
   return all;
 }
 
-/** The path of an object selects all that is in it. */
+/** Whether `properties` selects a path. The path of an object selects everything nested in it. */
 export function isSelected(path: string, properties: readonly string[]): boolean {
   return properties.some((one) => path === one || path.startsWith(`${one}.`));
 }
 
-/** The title and the unit that the model of a device has for a path. */
+/** Returns the title and unit of a property path, from the model of the device's product. */
 export function describeProperty(
   products: readonly ProductModel[],
   { device, property }: Pick<Series, 'device' | 'property'>,
@@ -135,7 +141,8 @@ export function describeProperty(
     fields: products.find(({ name }) => name === productOf(device))?.properties ?? {},
   };
   const titles: string[] = [];
-  // The length of a path is limited, but not that of a name in a stream.
+  // The history limits the length of a path, but a name from a stream can have any length. Do not split a very long
+  // one.
   for (const part of property.length > 1000 ? [property] : (property.match(/(?:\\.|[^.\\])+/gs) ?? [property])) {
     const name = part.replaceAll(/\\(.)/gs, '$1');
     const fields: Readonly<Record<string, ValueModel>> = model?.fields ?? {};
@@ -146,14 +153,17 @@ export function describeProperty(
   return { title: titles.join(' · '), unit: unitOf(model) };
 }
 
-/** The unit of an aggregate of values that have the unit `measured`. */
+/** Returns the unit of an aggregate, given the unit `measured` of the readings. */
 export function toUnit(aggregate: HistoryAggregate, measured: string | undefined): string | undefined {
   if (aggregate === 'count') return undefined;
   if (aggregate === 'hoursInState') return 'h';
   return aggregate === 'integral' && measured !== undefined ? `${measured}·h` : measured;
 }
 
-/** Values with different units must not share an axis. `devices` gives each line its colour. */
+/**
+ * Groups series into charts by property and unit, because different units must not share an axis. The index of a device
+ * in `devices` is the colour of its line.
+ */
 export function seriesToCharts(
   series: readonly Series[],
   products: readonly ProductModel[],

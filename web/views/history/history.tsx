@@ -11,7 +11,7 @@ import { devicesMax, joinNames, splitNames } from './history-series.js';
 
 const offersMax = 12;
 
-/** The readings of several devices side by side. */
+/** The History page, which compares the readings of several devices. */
 export function History({ session }: ViewProps): VNode {
   const named = splitNames(parameter('devices'));
   const devices = named.slice(0, devicesMax);

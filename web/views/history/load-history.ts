@@ -15,38 +15,38 @@ import {
 } from './history-series.js';
 import { choosePeriod, findLengthMs, findSpan, type TimeRange } from './time-range.js';
 
-/** What the address asks for. */
+/** The chart parameters, as read from the URL. */
 export interface HistoryWish extends TimeRange {
   readonly devices: readonly string[];
-  /** Without any, the first ones that have numbers. */
+  /** Properties to draw. If empty, the first numeric properties are drawn. */
   readonly properties: readonly string[];
-  /** These come before the others. */
+  /** Properties to draw before the others. */
   readonly first?: readonly string[];
   readonly aggregate: HistoryAggregate;
-  /** Empty for the finest period that fits. */
+  /** Aggregation period. If empty, the finest period that fits the range is chosen. */
   readonly every: string;
 }
 
-/** The answer to a wish. */
+/** The data loaded for a `HistoryWish`, ready to be drawn. */
 export interface ShownHistory {
   readonly wish: HistoryWish;
   readonly span: Span;
   readonly every: string;
   readonly series: readonly Series[];
-  /** Each property that has numbers in the range, with a device that has it. */
+  /** All properties with numeric values in the range, each with one device that reports it. */
   readonly known: readonly Pick<Series, 'device' | 'property'>[];
-  /** The devices for which the history has readings in the range. */
+  /** Devices for which the history has readings in the range. */
   readonly recorded: readonly string[];
-  /** The devices of which a stream adds reports, with the range of those. */
+  /** Devices for which a stream supplies further reports, each with the time range of those reports. */
   readonly streamed: readonly StreamPart[];
   /** False if no history records any of the devices. */
   readonly hasHistory: boolean;
-  /** Neither a history nor a stream records any of the devices. */
+  /** True if neither a history nor a stream records any of the devices. */
   readonly isUnrecorded: boolean;
   readonly notes: readonly string[];
 }
 
-/** A range in which the history has no readings of a device. */
+/** A time range in which the history has no readings of a device, and which is read from a stream instead. */
 interface StreamPart extends TimeRange {
   readonly device: string;
 }
@@ -55,11 +55,14 @@ interface StreamAnswer {
   readonly part: StreamPart;
   readonly series: readonly Series[];
   readonly note?: string | undefined;
-  /** No stream records the device. The note says so. */
+  /** True if no stream records the device. `note` then explains that. */
   readonly isUnrecorded?: boolean;
 }
 
-/** Asks the history. A stream may have the reports of a device that the history lacks, or those from before its first reading. */
+/**
+ * Loads the chart data from the history. It falls back to a stream for devices that the history does not have, and for
+ * the time before a device's first reading in the history.
+ */
 export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
   const { devices, from, to, aggregate } = wish;
   const histories = await get(address('readings/histories'));
@@ -68,7 +71,8 @@ export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
   const withHistory = devices.filter((device) => findHistory(histories, device) !== undefined);
   const keepMs = Math.min(...withHistory.map((device) => findHistory(histories, device)?.keepMs ?? Infinity));
   const every = wish.every || choosePeriod(span, nowMs - keepMs);
-  // One period names the properties. All periods of all properties could be too many values.
+  // Query the range as a single period first, to discover the properties. Fetching every period of every property could
+  // return too many values.
   const whole =
     withHistory.length === 0 ? undefined : await get(address('readings/query', { device: withHistory, from, to }));
   const stored = whole === undefined ? [] : answerToSeries(whole, 'mean');
@@ -105,7 +109,11 @@ export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
   return { wish, span, every, series, known, recorded, streamed: parts, hasHistory, isUnrecorded, notes };
 }
 
-/** `fromMs` is the start of the range at the node, if the history has readings in it. The failure of one device must not cost the other charts. */
+/**
+ * Reads the reports of a device from a stream. `fromMs` is the start of the range as the node resolved it, and is
+ * defined only if the history has readings of the device. Errors become a note, so that one device cannot break the
+ * other charts.
+ */
 async function readStream(range: StreamPart, period: string, fromMs: number | undefined): Promise<StreamAnswer> {
   const { device } = range;
   const periodMs = findLengthMs(period) ?? 0;
@@ -124,11 +132,13 @@ async function readStream(range: StreamPart, period: string, fromMs: number | un
   }
 }
 
-/** The time before the first reading of the history; `undefined` if that is less than a period. */
+/**
+ * Returns the part of the range before the history's first reading, or `undefined` if that is shorter than one period.
+ */
 async function findOlderPart(range: StreamPart, fromMs: number, periodMs: number): Promise<StreamPart | undefined> {
   const { device, from, to } = range;
   const [first] = (await get(address('readings', { device: [device], from, to, limit: 1 }))).items;
-  // The history has only summaries here. They replace what the stream has of their time.
+  // The history has only summaries for this range. Read all of it: `addOlderSeries` drops the points that they cover.
   if (first === undefined) return range;
   if (first.timeMs - fromMs < periodMs) return undefined;
   return { device, from: new Date(fromMs).toISOString(), to: new Date(first.timeMs).toISOString() };

@@ -4,7 +4,7 @@ import { useApi } from '../../data/api.js';
 import { linkTo } from '../../data/place.js';
 import { NextStep } from '../../ui/basics.js';
 
-/** Says that a history is missing, with the way to one that is open to the session. */
+/** Explains that there is no history, and suggests a way to add one that the session's permissions allow. */
 export function NoHistory({ text }: { text: string }): VNode {
   const session = useApi(address('session'), 0).data;
   if (session === undefined || session === null) return <NextStep text={text} />;

@@ -21,23 +21,26 @@ const buttons: readonly (readonly [Move, label: string, sign: string])[] = [
   ['later', 'Later', '→'],
 ];
 
-/** The range in the address, or the usual one if that has none which can be read. Earlier releases call `from` `range`. */
+/**
+ * Reads the time range from the URL, and falls back to the given default if it is missing or invalid. Links of earlier
+ * releases have `range` instead of `from`.
+ */
 export function readRange(usual: string): TimeRange {
   const given = { from: parameter('from') || parameter('range'), to: parameter('to') };
   return findSpan(given, Date.now()) === undefined ? { from: usual, to: '' } : given;
 }
 
-/** Shows another range. A chosen period and a page belong to the old one. */
+/** Navigates to another time range. It resets the period and the page, which applied to the old range. */
 export function goToRange(range: TimeRange): void {
   location.hash = linkWith({ ...range, every: '', after: '' });
 }
 
-/** Zooms or moves the range in the address. */
+/** Zooms or shifts the time range in the URL. */
 export function goBy(move: Move, usual: string): void {
   goToRange(moveRange(readRange(usual), move, Date.now()));
 }
 
-/** Chooses the range in the address. */
+/** Controls for the time range, which is stored in the URL. */
 export function RangeBar({ usual }: { usual: string }): VNode {
   const range = readRange(usual);
   const [asked, setAsked] = useState<readonly [from: string, to: string]>();

@@ -2,7 +2,10 @@ import type { Span } from '../../ui/chart-lines.js';
 
 type ReadPage<Item> = (span: Span) => Promise<{ readonly items: readonly Item[]; readonly next?: string }>;
 
-/** The last `count` items of a range, oldest first. The history gives pages only from the oldest item on, so a range with several pages is divided. */
+/**
+ * Returns the last `count` items of a range, oldest first. The history pages only forward from the oldest item, so a
+ * range with more than one page is split recursively, and the later part is read first.
+ */
 export async function readNewest<Item extends { readonly timeMs: number }>(
   read: ReadPage<Item>,
   { fromMs, toMs }: Span,
@@ -12,7 +15,7 @@ export async function readNewest<Item extends { readonly timeMs: number }>(
   const { items, next } = await read({ fromMs, toMs });
   const [firstMs = fromMs, lastMs = fromMs] = [items[0]?.timeMs, items.at(-1)?.timeMs];
   if (next === undefined || toMs - firstMs <= 1) return items.slice(-count);
-  // For a device that reports steadily, the first cut leaves half a page.
+  // The first split assumes that the device reports at a steady rate, and leaves about half a page in the later part.
   const cutMs = Math.max(Math.ceil((firstMs + toMs) / 2), isFirst ? toMs - Math.ceil((lastMs - firstMs + 1) / 2) : 0);
   const later = await readNewest(read, { fromMs: cutMs, toMs }, count, false);
   if (later.length >= count) return later;

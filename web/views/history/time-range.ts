@@ -1,6 +1,8 @@
 import type { Span } from '../../ui/chart-lines.js';
 
-/** A range as the address has it: `from` is a duration before now or a date, and `to` is a date or empty for now. */
+/**
+ * A time range as written in the URL. `from` is a date or a duration before now, and `to` is a date or empty for now.
+ */
 export interface TimeRange {
   readonly from: string;
   readonly to: string;
@@ -12,13 +14,13 @@ const periodsMax = 400;
 const periods = '1s 2s 5s 10s 15s 30s 1m 2m 5m 10m 15m 30m 1h 2h 3h 6h 12h day week month'.split(' ');
 const calendar: Readonly<Record<string, string>> = { day: '1d', week: '7d', month: '30d' };
 
-/** The length of a duration such as `5m`, or the usual one of `day`, `week` and `month`. */
+/** Parses a duration such as `5m`. `day`, `week` and `month` count as 1, 7 and 30 days. */
 export function findLengthMs(text: string): number | undefined {
   const [, count, unit = ''] = /^(\d{1,9})([smhd])$/.exec(calendar[text] ?? text) ?? [];
   return count === undefined ? undefined : Number(count) * (unitsMs[unit] ?? 0);
 }
 
-/** `undefined` if the range cannot be read, or ends before it begins. */
+/** Resolves a range to timestamps. Returns `undefined` if it cannot be parsed, or does not begin before its end. */
 export function findSpan({ from, to }: TimeRange, nowMs: number): Span | undefined {
   const agoMs = findLengthMs(from);
   const fromMs = Math.max(0, agoMs === undefined ? Date.parse(from) : nowMs - agoMs);
@@ -30,19 +32,22 @@ function timeToAddress(ms: number): string {
   return new Date(Math.max(0, Math.round(ms / 1000) * 1000)).toISOString().replace('.000', '');
 }
 
-/** A fixed range in whole seconds. It is long enough to have several periods. */
+/** Converts a span to an absolute range in whole seconds. A short span is widened, so that it has several periods. */
 export function spanToRange({ fromMs, toMs }: Span): TimeRange {
   const lackMs = Math.max(0, spanMsMin - (toMs - fromMs)) / 2;
   return { from: timeToAddress(fromMs - lackMs), to: timeToAddress(toMs + lackMs) };
 }
 
-/** How a range can change. */
+/** A way to zoom or shift a range. */
 export type Move = 'in' | 'out' | 'earlier' | 'later';
 
-/** The new ends, as shares of the length from the old ones. */
+/** Shift of the start and of the end for each move, as a fraction of the range's length. */
 const moves = { in: [0.25, -0.25], out: [-0.5, 0.5], earlier: [-0.5, -0.5], later: [0.5, 0.5] } as const;
 
-/** Halves, doubles or moves a range. A range that reaches the present keeps its newest values in view, and follows the clock. */
+/**
+ * Halves, doubles or shifts a range. A range that reaches the present becomes relative to now, so that it keeps the
+ * newest values in view.
+ */
 export function moveRange(range: TimeRange, move: Move, nowMs: number): TimeRange {
   const span = findSpan(range, nowMs);
   if (span === undefined) return range;
@@ -58,13 +63,16 @@ export function moveRange(range: TimeRange, move: Move, nowMs: number): TimeRang
   return { from: `${lengthMs / unitMs}${unit}`, to: '' };
 }
 
-/** The finest period that a chart can show. Before `hoursUntilMs` the history has only a summary of each hour. */
+/**
+ * Returns the finest period that a chart can show. For times before `hoursUntilMs`, the history has only hourly
+ * summaries.
+ */
 export function choosePeriod({ fromMs, toMs }: Span, hoursUntilMs = 0): string {
   const leastMs = Math.max((toMs - fromMs) / periodsMax, fromMs < hoursUntilMs ? 3_600_000 : 0);
   return periods.find((period) => (findLengthMs(period) ?? 0) >= leastMs) ?? 'month';
 }
 
-/** A time as an input of the type `datetime-local` takes it. */
+/** Formats a time as the value of a `datetime-local` input. */
 export function toLocalInput(ms: number): string {
   return new Date(ms).toLocaleString('sv').replace(' ', 'T');
 }

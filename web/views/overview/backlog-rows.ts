@@ -2,26 +2,28 @@ import type { BridgeInfo } from '../../../src/features/bridges/api.js';
 import { type Lag, mergeLags } from '../../../src/host/lag.js';
 import type { StreamInfo } from '../../../src/state/streams/api.js';
 
-/** One queue, and how much waits in it. */
+/** One queue and its lag, as a row of the Backlogs table. */
 export interface Backlog {
   readonly kind: 'Rule' | 'History' | 'Job' | 'Bridge' | 'Consumer' | 'To the hub' | 'From an edge';
   readonly name: string;
-  /** The stream whose page shows more; absent for a rule, history, job or bridge. */
+  /** Name of the stream to link to. Undefined for a rule, history, job or bridge. */
   readonly stream?: string;
   readonly waiting?: number;
   readonly oldestMs?: number;
-  /** A word for a queue that does not move as it should. */
+  /** Badge of a queue that is not draining normally. Undefined if the queue is healthy. */
   readonly state?: string | undefined;
 }
 
 type Stream = Pick<StreamInfo, 'name' | 'consumers' | 'upstream' | 'stoppedSources'>;
 
-/** The alert `ConsumerBehind` has the same limit. */
+/**
+ * Age of the oldest message above which a queue is marked as slow. The alert `ConsumerBehind` has the same threshold.
+ */
 const slowMs = 600_000;
 
 const titles = { rule: 'Rule', history: 'History', bridge: 'Bridge', job: 'Job' } as const;
 
-/** All queues. Those that do not move come first, and then the longest. */
+/** Lists all queues: unhealthy ones first, then by length, longest first. */
 export function listBacklogs(
   bridges: readonly Pick<BridgeInfo, 'name' | 'state' | 'ready' | 'counters'>[],
   streams: readonly Stream[],
@@ -32,7 +34,7 @@ export function listBacklogs(
     const ifConnected = ready === false ? 'not ready' : undefined;
     const waiting = counters.waiting + counters.inFlight;
     const row = { kind: 'Bridge', name, waiting, state: state === 'connected' ? ifConnected : state } as const;
-    // The lag has its backlog too.
+    // Prefer the lag, which also counts the bridge's backlog stream.
     const lag = lags.find((one) => one.kind === 'bridge' && one.name === name);
     return lag === undefined ? row : { ...row, waiting: lag.waiting, oldestMs: lag.oldestMs };
   });
@@ -40,7 +42,7 @@ export function listBacklogs(
     if (kind === 'consumer' || (kind === 'bridge' && bridges.some((one) => one.name === name))) return [];
     return [{ kind: titles[kind], name, waiting, oldestMs, state: kind === 'bridge' ? 'away' : stateOf(oldestMs) }];
   });
-  // The queue of a bridge is a stream too.
+  // The queue of a bridge is also a stream. Skip it, because the bridge already has a row.
   const ofStreams = streams.filter(({ name }) => !name.startsWith('bridge.')).flatMap(streamToBacklogs);
   return [...ofBridges, ...others, ...ofStreams].toSorted(
     (left, right) =>
@@ -55,7 +57,7 @@ function stateOf(oldestMs: number): string | undefined {
 
 function streamToBacklogs({ name: stream, consumers = [], upstream = [], stoppedSources = [] }: Stream): Backlog[] {
   return [
-    // A consumer with a dollar sign only keeps records from deletion.
+    // Skip the consumers whose name begins with `$`. They only protect records from deletion.
     ...consumers
       .filter(({ name }) => !name.startsWith('$'))
       .map(({ name, pending: waiting, oldestMs }): Backlog => {

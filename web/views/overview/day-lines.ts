@@ -3,15 +3,15 @@ import type { Figure } from '../../../src/console/fleet/fleet-figures.js';
 
 const minuteMs = 60_000;
 
-/** The value of each minute of a range, the oldest first. `undefined` is a gap. */
+/** One value for each minute of a range, oldest first. `undefined` is a gap. */
 export type DayLine = readonly (number | undefined)[];
 
-/** The time of a place in a line of this length. */
+/** Returns the time of an index in a line that has `length` values and ends at `endMs`. */
 export function placeToMs(place: number, length: number, endMs: number): number {
   return endMs - (length - 1 - place) * minuteMs;
 }
 
-/** The sum of some figures in the last minutes. It has a gap where one of them has a gap. */
+/** Sums the named figures for each of the last `length` minutes. The sum has a gap wherever one of the figures has. */
 export function toDayLine(columns: DayColumns['columns'], names: readonly Figure[], length: number): DayLine {
   return Array.from({ length }, (_, place) => {
     const sum = names.reduce((all, name) => all + (columns[name]?.at(place - length) ?? Number.NaN), 0);
@@ -19,7 +19,7 @@ export function toDayLine(columns: DayColumns['columns'], names: readonly Figure
   });
 }
 
-/** The minutes from the first value until the end. */
+/** Returns the number of minutes from the first recorded value to the end. */
 export function countMinutes(columns: DayColumns['columns']): number {
   const spans = Object.values(columns).map((values) => {
     const first = values.findIndex((value) => value !== null);
@@ -28,20 +28,20 @@ export function countMinutes(columns: DayColumns['columns']): number {
   return Math.max(0, ...spans);
 }
 
-/** The places from which a line has values without a gap, or only gaps, and the place after each run. */
+/** Splits a line into runs that have only values or only gaps. `from` is inclusive, and `to` is exclusive. */
 export function toRuns(line: DayLine): readonly { from: number; to: number; isGap: boolean }[] {
   const isGap = (place: number): boolean => line[place] === undefined;
   const starts = line.flatMap((_, place) => (place === 0 || isGap(place) !== isGap(place - 1) ? place : []));
   return starts.map((from, index) => ({ from, to: starts[index + 1] ?? line.length, isGap: isGap(from) }));
 }
 
-/** The lowest and the highest value; `undefined` if there is none. */
+/** Returns the minimum and maximum of a line, or `undefined` if it has no values. */
 export function findRange(line: DayLine): readonly [low: number, high: number] | undefined {
   const values = line.filter((value) => value !== undefined);
   return values.length === 0 ? undefined : [Math.min(...values), Math.max(...values)];
 }
 
-/** A round number for the top of a chart, whose half is round too. */
+/** Returns a round maximum for the y axis, chosen so that its half is also round. */
 export function findTop(high: number): number {
   if (high <= 0) return 2;
   const power = 10 ** Math.floor(Math.log10(high));

@@ -16,7 +16,10 @@ interface FirstStepsProps {
 
 const key = 'scalebus-first-steps';
 
-/** The way from an empty cluster to a working fleet. It ticks itself off, and is gone when all is done. */
+/**
+ * A checklist that leads from an empty cluster to a working fleet. Steps are checked off automatically, and the card
+ * disappears when all are done.
+ */
 export function FirstSteps(props: FirstStepsProps): VNode | null {
   const [isHidden, setHidden] = useState(findStorage()?.getItem(key) === 'hidden');
   const hide = (): void => {
@@ -27,7 +30,7 @@ export function FirstSteps(props: FirstStepsProps): VNode | null {
   return isHidden || !props.session.manage.includes('devices') ? null : <Steps {...props} hide={hide} />;
 }
 
-/** Reads a list until it has an entry. `isFilled` is `undefined` before the first answer. */
+/** Polls a list until it has an entry. `isFilled` is `undefined` until the first response arrives. */
 function useFirst<T>(
   path: Address<T> | false,
   findName: (answer: T) => string | undefined,

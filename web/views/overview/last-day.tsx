@@ -20,12 +20,12 @@ interface Drawn {
 const ranges = [1, 6, 24];
 const tableRows = 12;
 
-/** The record of the fleet. All charts have the same times, and show the values at the same pointer. */
+/** Charts of the fleet's figures over the last hours. All charts share one time axis and one pointer. */
 export function LastDay({ series }: { series: readonly Series[] }): VNode {
   const loaded = useApi(address('fleet/day'), 30_000);
   const { columns = {}, endMs = 0 } = loaded.data ?? {};
   const minutes = countMinutes(columns);
-  // A young record would be a thin stripe in a whole day.
+  // Default to the shortest range that has all data. A short recording would be a thin stripe on a 24-hour axis.
   const usual = ranges.find((one) => minutes > 0 && minutes <= 60 * one) ?? 24;
   const hours = ranges.find((one) => String(one) === parameter('hours')) ?? usual;
   const [isTable, setTable] = useState(false);
@@ -71,7 +71,7 @@ export function LastDay({ series }: { series: readonly Series[] }): VNode {
 
 interface DayChartProps extends Drawn {
   readonly endMs: number;
-  /** The place whose value is shown. */
+  /** Index of the minute under the pointer, whose value is shown. */
   readonly pointer: number | undefined;
   readonly point: (place: number) => void;
 }

@@ -17,7 +17,7 @@ const pages: Partial<Record<Backlog['kind'], 'rules' | 'resources' | 'jobs'>> = 
   Job: 'jobs',
 };
 
-/** The most urgent active alarms. Those that nobody has acknowledged come first. */
+/** Shows the most urgent active alarms, unacknowledged ones first. */
 export function UrgentAlarms({ loaded, session }: { loaded: Loaded<AlarmPage>; session: SessionInfo }): VNode {
   const { total = 0, alarms = [], partial = false } = loaded.data ?? {};
   const rows = alarms
@@ -86,7 +86,10 @@ function describeHandling({ seen, deliveries = [] }: Alarm): string {
   return deliveries.some(({ state, failures }) => state !== 'sent' && failures > 0) ? 'new, a message failed' : 'new';
 }
 
-/** The queues of bridges, consumers and edges, and of rules and histories that are behind, if there are any. */
+/**
+ * Shows the queues of bridges, consumers and edges, and of rules and histories that lag. Renders nothing if there are
+ * none.
+ */
 export function Backlogs({ loaded }: { loaded: Loaded<readonly Backlog[]> }): VNode | null {
   const { length } = loaded.data ?? [];
   if (length === 0 && loaded.error === undefined) return null;
@@ -130,7 +133,7 @@ export function Backlogs({ loaded }: { loaded: Loaded<readonly Backlog[]> }): VN
   );
 }
 
-/** A cell of two lines, so that a row fits a phone. */
+/** A table cell with a note on a second line, so that a row fits on a phone. */
 function WithNote({ note, children }: { note: string; children: ComponentChildren }): VNode {
   return (
     <>

@@ -20,7 +20,7 @@ import { WeakPoints } from './weak-points.js';
 
 type Counts = Readonly<Record<DeviceState, number>>;
 
-/** What the Overview has read. A part is `undefined` until it has come. */
+/** The data of the Overview page. Each field is `undefined` until it has loaded. */
 interface Present {
   readonly counts: Counts | undefined;
   readonly fleet: FleetFigures | undefined;
@@ -31,7 +31,7 @@ interface Present {
 
 const noDevices: Counts = { online: 0, offline: 0, silent: 0, unknown: 0 };
 
-/** Is the fleet well? It shows only what the session may see, and asks for nothing else. */
+/** The Overview page, which summarizes the health of the fleet. It requests only the data that the session may see. */
 export function Overview({ session, cluster, problems }: ViewProps): VNode {
   const hasAlarms = canRead(session, 'alarms');
   const series = listSeries(session);
@@ -64,7 +64,10 @@ export function Overview({ session, cluster, problems }: ViewProps): VNode {
   );
 }
 
-/** The sums over all nodes that the session may see. They are not kept for a tenant or for some devices. */
+/**
+ * Returns the charts that the session may see. Their figures are cluster-wide sums, which are not recorded per tenant
+ * or for a subset of the devices.
+ */
 function listSeries({ view, tenant, hasAllDevices }: SessionInfo): readonly Series[] {
   const queues: Figure[] = view.includes('streams') ? ['consumers', 'edges'] : [];
   if (view.includes('bridges')) queues.push('bridges');
@@ -78,7 +81,7 @@ function listSeries({ view, tenant, hasAllDevices }: SessionInfo): readonly Seri
   return all.filter((one) => one !== false);
 }
 
-/** The count reads every device, so a large fleet is counted rarely. */
+/** Polls the device counts. Counting scans every device, so a large fleet is polled less often. */
 function useCounts(hasDevices: boolean): Loaded<Counts> {
   const [isLarge, setLarge] = useState(false);
   const loaded = useApi(hasDevices ? address('devices/count') : undefined, isLarge ? 30_000 : 5000);

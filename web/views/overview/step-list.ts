@@ -2,10 +2,10 @@ import type { SessionInfo } from '../../../src/console/access/session-answers.js
 import { withQuery } from '../../data/addresses.js';
 import { canRead } from '../../data/session.js';
 
-/** What the cluster has. `undefined` while the page does not know it. */
+/** Whether the cluster has each of these things yet. `undefined` while that is still loading. */
 export type Progress = Readonly<Record<'product' | 'device' | 'report' | 'rule' | 'history', boolean | undefined>>;
 
-/** One of the first steps. It has an action only if the session may use it. */
+/** One step of the checklist. `action` is set only if the session may perform it. */
 export interface Step {
   readonly title: string;
   readonly text: string;
@@ -14,7 +14,7 @@ export interface Step {
   readonly command?: string | undefined;
 }
 
-/** The steps from an empty cluster to a fleet that reports. A session that cannot change devices has none. */
+/** Returns the steps from an empty cluster to a fleet that reports. Empty for a session that may not manage devices. */
 export function listSteps(session: SessionInfo, has: Progress, product?: string): readonly Step[] {
   const { manage, modules, tenant, hasAllDevices } = session;
   if (!manage.includes('devices') || (tenant === undefined && !hasAllDevices)) return [];

@@ -8,11 +8,14 @@ import { Card, Code, Text } from '../../ui/basics.js';
 
 const subjectsMax = 3;
 
-/** What one failure can lose. It follows from the setup and not from a fault, so it does not count as a problem. */
+/**
+ * Lists the single points of failure. They follow from the configuration and not from an error, so they do not count as
+ * problems.
+ */
 export function WeakPoints({ session }: { session: SessionInfo }): VNode | null {
   const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 30_000);
   const all = (reports.data ?? []).flatMap(({ weakPoints = [] }) => weakPoints);
-  // Several nodes name the same one, and many streams have the same reason.
+  // Group by reason: several nodes report the same single point of failure, and many streams share one reason.
   const reasons = new Map(all.map((one) => [keyOf(one), { ...one, subjects: new Set<string>() }]));
   for (const one of all) reasons.get(keyOf(one))?.subjects.add(one.subject);
   if (reasons.size === 0) return null;

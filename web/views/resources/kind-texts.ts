@@ -1,10 +1,10 @@
-/** What people are told about a kind. */
+/** How the console describes a kind of resource to the user. */
 interface KindText {
   readonly title: string;
   readonly about: string;
-  /** What the text of a new resource has after its kind. */
+  /** YAML that follows the `kind` line in the template of a new resource. */
   readonly begin?: string;
-  /** The view that shows the resource at work. */
+  /** Link to the view that shows the running resource, offered after it is applied. */
   readonly next?: readonly [label: string, view: string];
 }
 
@@ -47,12 +47,12 @@ const kindTexts: ReadonlyMap<string, KindText> = new Map<string, KindText>([
   ['config', { title: 'Config', about: 'Settings that your own programs watch.' }],
 ]);
 
-/** The texts of a kind. A kind that a program has defined has only its name. */
+/** Returns the description of a kind. A kind that a program defines gets only its name as the title. */
 export function textOfKind(kind: string): KindText {
   return kindTexts.get(kind) ?? { title: kind, about: '' };
 }
 
-/** The kinds that an operator needs first come first. */
+/** Sorts kinds in the order in which an operator typically needs them. Unknown kinds come last. */
 export function sortKinds(kinds: readonly string[]): readonly string[] {
   return [...new Set([...kindTexts.keys(), ...kinds])].filter((kind) => kinds.includes(kind));
 }

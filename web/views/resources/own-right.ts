@@ -1,7 +1,10 @@
 import { fieldOf, toItems } from '../../forms/form-values.js';
 import { findValue } from './resource-form.js';
 
-/** Says whether changes take from an account the right to manage resources. `stored` has the texts of the account and of the roles, by id. */
+/**
+ * Whether the changes would remove an account's permission to manage resources. `stored` has the YAML documents of the
+ * account and the roles, by id.
+ */
 export function losesOwnRight(
   account: string,
   stored: ReadonlyMap<string, string>,

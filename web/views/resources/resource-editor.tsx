@@ -21,18 +21,18 @@ import { losesOwnRight } from './own-right.js';
 import { tailorSchema, withTenant } from './resource-form.js';
 
 interface ResourceEditorProps {
-  /** Empty for a new resource. */
+  /** Id of the resource, as `kind/name`. Empty for a new resource. */
   readonly id: string;
   readonly kind: string;
-  /** What the cluster has, or what a new resource begins with. */
+  /** The YAML document that the cluster has stored, or the template of a new resource. */
   readonly stored: string;
-  /** Somebody has deleted it while it was shown. */
+  /** True if the resource was deleted while the editor was open. */
   readonly isGone?: boolean;
   readonly session: SessionInfo;
   readonly onApplied: (id: string) => void;
 }
 
-/** The form of a resource beside its text. Both change the one text. */
+/** Edits a resource in a form and a YAML editor, side by side. The YAML text is the only state, and both modify it. */
 export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }: ResourceEditorProps): VNode {
   const mayChange = session.manage.includes('resources');
   const origin = id === '' || isGone === true ? '' : stored;
@@ -42,7 +42,7 @@ export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }:
   const value = 'value' in read ? read.value : undefined;
   const typedKind = valueToText(fieldOf(value, 'kind')) || kind;
   const schema = useSchema(typedKind, value, session);
-  // The user of a new form is not told at once what is still missing.
+  // Do not validate a new resource until it has a name, so that an empty form does not open with errors.
   const hasBegun = value === undefined || !isBlank(fieldOf(value, 'name'));
   const check = useCheck(text !== first && hasBegun, text);
   const finish = (applied?: string): void => {
@@ -122,7 +122,7 @@ interface Check {
 
 const checkPauseMs = 600;
 
-/** A node checks the text when the user pauses. */
+/** Has a node validate the document whenever the user pauses typing. */
 function useCheck(isWanted: boolean, text: string): Check {
   const [check, setCheck] = useState<Check>({ faults: [] });
   useEffect(() => {
@@ -160,6 +160,7 @@ function Faults({ faults, error }: Check): VNode {
   );
 }
 
+/** Warns if somebody else has changed or deleted the resource since the user began editing. */
 function OtherChange({ before, after, isGone }: { before: string; after: string; isGone: boolean }): VNode | null {
   if (isGone) return <Notice tone="warn" text="Somebody has deleted this resource. Applying makes it again." />;
   if (before === after) return null;
@@ -186,7 +187,7 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
   const isLoading = useDeclaredKinds() === undefined;
   const [refusal, setRefusal] = useState('');
   const placed = useMemo(() => placeFaults(text, faults), [faults]);
-  // Two changes can come before the next drawing, as when a click ends the input of a name.
+  // Two edits can happen before the next render, for example when a click also commits the input of a name.
   const newest = useRef(text);
   newest.current = text;
   const edit = (change: (text: string) => string): void => {

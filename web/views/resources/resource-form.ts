@@ -3,39 +3,45 @@ import type { FormSchema } from '../../forms/form-schema.js';
 import { chooseVariant, fieldOf } from '../../forms/form-values.js';
 import { readYaml, setInYaml } from '../../forms/yaml-edit.js';
 
-/** The parts of `kind/name`. The operator sees the tenant in the name. */
+/** Splits a `kind/name` id. In the ids that an operator sees, the name includes the tenant. */
 export function splitId(id: string): { kind: string; name: string; tenant: string | undefined } {
   const [kind = '', name = ''] = id.split('/');
   return { kind, name: toOwnName(name), tenant: findTenant(name) };
 }
 
-/** The value of a text; `undefined` if it is no YAML. */
+/** Parses a YAML document. Returns `undefined` if it is invalid. */
 export function findValue(text: string): unknown {
   const read = readYaml(text);
   return 'value' in read ? read.value : undefined;
 }
 
-/** A text that a tenant has written does not name it. If the operator applied it so, it would become a resource of the whole cluster. */
+/**
+ * Adds the `tenant` field to the document of a tenant's resource. A tenant's own documents omit it, and if an operator
+ * applied one unchanged, it would become a cluster-wide resource.
+ */
 export function withTenant(id: string, text: string): string {
   const [{ tenant }, value] = [splitId(id), findValue(text)];
   const isMissing = tenant !== undefined && value !== undefined && fieldOf(value, 'tenant') === undefined;
   return isMissing ? setInYaml(text, ['tenant'], tenant) : text;
 }
 
-/** What a form knows of the cluster and of its user. */
+/** Information about the cluster and the user, with which a form's schema is adapted. */
 export interface FormFacts {
-  /** The ids of resources that fields can name. */
+  /** Ids of the resources that fields can refer to. */
   readonly ids: readonly string[];
   readonly isTenant: boolean;
 }
 
-/** The names of the resources of a kind that a document can use: those of its own tenant. */
+/** Returns the names of the resources of a kind that a document can refer to, which are those of its own tenant. */
 export function listNames(ids: readonly string[], kind: string, value: unknown): readonly string[] {
   const tenant = kind === 'tenant' ? undefined : fieldOf(value, 'tenant');
   return ids.map(splitId).flatMap((one) => (one.kind === kind && one.tenant === tenant ? [one.name] : []));
 }
 
-/** The fields that this user gets for this document. */
+/**
+ * Adapts a schema to the user and the document: it marks the fields that a tenant cannot use as deprecated, and
+ * suggests existing tenants, products and roles.
+ */
 export function tailorSchema(declared: FormSchema, value: unknown, { ids, isTenant }: FormFacts): FormSchema {
   const schema = chooseVariant(declared, value);
   const properties = Object.entries(schema.properties ?? {}).flatMap(([name, field]): [string, FormSchema][] => {

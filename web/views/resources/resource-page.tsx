@@ -15,12 +15,12 @@ import { DataLosses } from '../../ui/data-losses.js';
 
 const ResourceEditor = lazy(async () => (await import('./resource-editor.js')).ResourceEditor);
 
-/** Whether the address asks for one resource: `?new=KIND` or `?id=KIND/NAME`. */
+/** Whether the URL refers to a single resource: `?new=KIND` or `?id=KIND/NAME`. */
 export function isResourcePage(): boolean {
   return parameter('id') !== '' || parameter('new') !== '';
 }
 
-/** Makes or edits the resource that the address names. `back` names the list of the view. */
+/** Creates or edits the resource that the URL names. `back` is the label of the link back to the list. */
 export function ResourcePage({ session, back }: { session: SessionInfo; back: string }): VNode {
   const id = parameter('id');
   return (
@@ -75,7 +75,7 @@ function NewResource({ session }: { session: SessionInfo }): VNode {
 function StoredResource({ id, session }: { id: string; session: SessionInfo }): VNode {
   const loaded = useApi(address('resources', { filter: id }), 5000);
   const [kind = ''] = id.split('/');
-  // The editor stays if the resource is deleted, with all that the user has typed.
+  // If the resource is deleted, keep the editor open, so that the user's input is not lost.
   const lastSeen = useRef<string | undefined>(undefined);
   return (
     <>
@@ -115,7 +115,7 @@ function Applied({ id, kind, session }: { id: string; kind: string; session: Ses
   );
 }
 
-/** A document can be right, and still fail to start. */
+/** Shows the errors that nodes report for a resource. A valid document can still fail to start. */
 function Troubles({ id }: { id: string }): VNode {
   const reports = useApi(address('resources/status', { revision: 0 })).data ?? [];
   const lines = reports.flatMap(({ node, resources }) =>
@@ -124,7 +124,7 @@ function Troubles({ id }: { id: string }): VNode {
   return <Notice tone="warn" text={lines.slice(0, 10).join('\n')} />;
 }
 
-/** Deletes a resource after a question, and then goes to the link `next`. */
+/** A button that deletes a resource after confirmation, and then navigates to `next`. */
 export function DeleteResource({ id, question, next }: { id: string; question: string; next?: string }): VNode {
   const run = async (): Promise<void> => {
     await post('resources/delete', { ids: [id] });
@@ -137,7 +137,7 @@ export function DeleteResource({ id, question, next }: { id: string; question: s
   );
 }
 
-/** The last commits of one resource, or with an empty id of all. */
+/** Lists the latest commits of one resource, or of all resources if `id` is empty. */
 export function History({ id, mayChange }: { id: string; mayChange: boolean }): VNode {
   const loaded = useApi(address('resources/history', { filter: id, limit: 20 }), 0);
   return (

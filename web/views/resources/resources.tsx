@@ -8,7 +8,7 @@ import { Filter } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';
 import { DeleteResource, History, isResourcePage, ResourcePage } from './resource-page.js';
 
-/** Resources with their history, and what each node has made of them. */
+/** The Resources page: the resources, their state on each node, and their commit history. */
 export function Resources({ session }: ViewProps): VNode {
   if (isResourcePage()) return <ResourcePage session={session} back="All resources" />;
   const mayChange = session.manage.includes('resources');

@@ -55,7 +55,7 @@ export function Files(props: FilesProps): VNode {
   );
 }
 
-/** A rollout waits when its file is replaced or removed. */
+/** Returns a warning that names the unfinished rollouts of a file. They stall if the file is replaced or removed. */
 function warnOfRollouts(rollouts: readonly RolloutStatus[], name: string): string {
   const users = rollouts.filter(({ file, state }) => file === name && state !== 'done' && state !== 'cancelled');
   return users.length === 0
