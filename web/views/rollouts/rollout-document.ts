@@ -1,7 +1,7 @@
-/** The texts of the form by the names of the fields of a rollout. */
+/** The values of the rollout form, keyed by the field names of a rollout document. */
 export type RolloutForm = Readonly<Record<string, string>>;
 
-/** The items of a text with commas between them. */
+/** Splits a comma-separated list, and drops empty items. */
 export function splitList(text = ''): readonly string[] {
   return text
     .split(',')
@@ -9,7 +9,10 @@ export function splitList(text = ''): readonly string[] {
     .filter((item) => item !== '');
 }
 
-/** Throws if the text is no list of `name=value`. A label that is dropped would widen the rollout. */
+/**
+ * Parses a list of `name=value` labels. Throws on a malformed or repeated label, because dropping it would widen the
+ * rollout.
+ */
 export function readLabels(text = ''): readonly (readonly [name: string, value: string])[] {
   const labels = splitList(text).map((item) => {
     const at = item.indexOf('=');
@@ -20,12 +23,12 @@ export function readLabels(text = ''): readonly (readonly [name: string, value: 
   throw new Error('A device must have all labels, so give one value for each name.');
 }
 
-/** The ids of the devices, which people may also write as `product/id`. */
+/** Returns the device ids from the form. Users may also write an id as `product/id`. */
 export function readIds({ product = '', devices }: RolloutForm): readonly string[] {
   return splitList(devices).map((id) => (id.startsWith(`${product}/`) ? id.slice(product.length + 1) : id));
 }
 
-/** The name of a rollout whose form has none. */
+/** Returns the default name of a rollout, made of its product and version. */
 export function suggestName({ product = '', version = '' }: RolloutForm): string {
   return `${product.trim()}-${version.trim()}`.replaceAll(/[^\w.@-]+/g, '-').slice(0, 100);
 }
@@ -51,7 +54,10 @@ function listOf(items: readonly string[]): string {
   return items.length === 0 ? '' : `[${items.map(quote).join(', ')}]`;
 }
 
-/** The YAML of a rollout. Each text is in quotes, so `2.10` stays a version. Empty fields keep their defaults. */
+/**
+ * Builds the YAML document of a rollout. Strings are quoted, so that a version such as `2.10` is not parsed as a
+ * number. Empty fields are omitted, and keep their defaults.
+ */
 export function formToDocument(form: RolloutForm): { readonly name: string; readonly text: string } {
   const read = (field: string): string => form[field]?.trim() ?? '';
   const name = read('name') || suggestName(form);

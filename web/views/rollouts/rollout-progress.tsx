@@ -22,12 +22,12 @@ export function StateBadge({ of }: { of: RolloutState | RolloutDeviceState }): V
   return <span class={`badge ${tones[of]}`}>{of}</span>;
 }
 
-/** The devices with an open order. */
+/** Counts the devices that have an update order and have not finished it. */
 export function countOpen({ devices }: RolloutStatus): number {
   return devices.ordered + devices.downloading + devices.installing;
 }
 
-/** A bar of several parts. It only repeats the text beside it. */
+/** A stacked bar with a caption. The bar is hidden from screen readers, because it only repeats `text`. */
 export function Shares({
   parts,
   total,
@@ -49,7 +49,7 @@ export function Shares({
   );
 }
 
-/** How many devices of a rollout are done, have failed, and are at work. */
+/** Shows how many devices of a rollout are done, have failed, or are updating. */
 export function Progress({ of }: { of: RolloutStatus }): VNode {
   const { done, failed } = of.devices;
   return (

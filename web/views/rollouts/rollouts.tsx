@@ -14,13 +14,14 @@ import { StartRollout } from './start-rollout.js';
 
 const pageRows = 50;
 
-/** Updates of firmware, and the files that they bring. */
+/** The Rollouts page: firmware updates and their files. */
 export function Rollouts({ session }: ViewProps): VNode {
   const { view, manage, modules } = session;
   const hasStore = modules.includes('files');
   const mayStart = manage.includes('resources') && modules.includes('resources') && hasStore;
   const isForm = mayStart && parameter('new') !== '';
-  // The list also serves one rollout, whose own address fails until the leader has taken its document.
+  // A single rollout is also read from the list, because its own endpoint fails until the leader has picked up its
+  // document.
   const loaded = useApi(isForm ? undefined : address('rollouts'), 2000);
   const name = parameter('name');
   if (isForm) return <StartRollout session={session} />;
@@ -72,7 +73,7 @@ function NoRollout({
   hasStore,
   mayStart,
 }: Readonly<Record<'hasAllDevices' | 'hasStore' | 'mayStart', boolean>>): VNode {
-  // The session does not say whether the account of a tenant has all devices of that tenant.
+  // The session does not say whether a tenant's account covers all devices of the tenant, so fetch the scope.
   const scope = useApi(hasAllDevices || !hasStore ? undefined : address('devices/table', { limit: 1 }), 0).data?.scope;
   if (!hasStore) {
     return (

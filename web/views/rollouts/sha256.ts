@@ -1,3 +1,4 @@
+/** The first 64 primes. The fractional parts of their roots give the round constants and the initial hash value. */
 const primes = Array.from({ length: 310 }, (_, index) => index + 2).filter((one, _index, all) =>
   all.every((other) => other >= one || one % other !== 0),
 );
@@ -8,10 +9,15 @@ function rotate(word: number, by: number): number {
   return (word >>> by) | (word << (32 - by));
 }
 
-/** SHA-256 of bytes that come in parts. `crypto.subtle` takes only a whole file, and a page on plain HTTP does not have it. */
+/**
+ * Incremental SHA-256. `crypto.subtle` can only hash a whole file in one call, and is not available on a page served
+ * over plain HTTP.
+ */
 export class Sha256 {
   readonly #state = Int32Array.from(primes.slice(0, 8), (prime) => toFraction(Math.sqrt(prime)));
+  /** Message schedule of the current block. */
   readonly #words = new Int32Array(64);
+  /** Input that does not yet fill a 64-byte block. */
   #rest = new Uint8Array(0);
   #length = 0;
 
@@ -28,7 +34,7 @@ export class Sha256 {
     this.#rest = all.slice(end);
   }
 
-  /** The checksum in hexadecimal. Call it once. */
+  /** Returns the digest in hexadecimal. Call it only once. */
   finish(): string {
     const padding = new Uint8Array(((119 - this.#rest.length) % 64) + 9);
     padding[0] = 0x80;
@@ -52,7 +58,7 @@ export class Sha256 {
   #mix(): void {
     const words = this.#words;
     const state = this.#state;
-    // The names are those of the standard, FIPS 180-4.
+    // The variable names are those of FIPS 180-4.
     let [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0, g = 0, h = 0] = state;
     for (let at = 0; at < 64; at += 1) {
       const first =

@@ -9,7 +9,7 @@ import { Card, Notice } from '../../ui/basics.js';
 import { Dialog, onSubmit, useWork } from '../../ui/forms.js';
 import { formToDocument, readIds, readLabels, type RolloutForm } from './rollout-document.js';
 
-/** What the user confirms. */
+/** A rollout that is ready for the user's confirmation. */
 interface Plan {
   readonly id: string;
   readonly name: string;
@@ -68,7 +68,7 @@ export function StartRollout({ session: { view, modules } }: { session: SessionI
 async function makePlan(form: RolloutForm, mayCount: boolean): Promise<Plan> {
   const { name, text } = formToDocument(form);
   const [change] = await post('resources/diff', { text });
-  // Applying it would change that rollout, and could start it again.
+  // Applying the document would modify the existing rollout, and could restart it.
   if (change?.action !== 'created') throw new Error(`There is a rollout ${name} already. Give this one another name.`);
   const [product = '', ids] = [form['product']?.trim(), readIds(form)];
   const label = readLabels(form['labels']).map((pair) => pair.join('='));

@@ -6,7 +6,7 @@ interface Named {
   readonly upload: string;
 }
 
-/** The operations of an upload. */
+/** The API calls that an upload makes. */
 export interface UploadCalls {
   begin(input: {
     name: string;
@@ -19,27 +19,31 @@ export interface UploadCalls {
   abort(input: Named): Promise<unknown>;
 }
 
-/** How far an upload is. */
 export interface UploadProgress {
   readonly step: 'Reading' | 'Sending' | 'Checking';
   readonly bytes: number;
 }
 
-/** What is uploaded. */
 export interface UploadWish {
   readonly name: string;
   readonly file: Pick<Blob, 'size' | 'slice'>;
-  /** The SHA-256 that the file must have, or empty. */
+  /** The SHA-256 that the file must have. Empty to skip the check. */
   readonly expected: string;
-  /** Ends the upload, and deletes what was sent. */
+  /** Aborts the upload, and deletes the chunks that were already sent. */
   readonly signal: AbortSignal;
   readonly onProgress: (progress: UploadProgress) => void;
 }
 
-/** In Base64, this is the most whole records of the store that fit into one request. */
+/**
+ * Size of one uploaded chunk: the largest multiple of the file store's record size that fits into one request as
+ * Base64.
+ */
 const partBytes = 512 * 1024;
 
-/** Sends a file in parts. After a failure the cluster keeps them for an hour, and the next call for this name and content goes on from there. */
+/**
+ * Uploads a file in chunks. After a failure the cluster retains the chunks for an hour, and the next upload with the
+ * same name and content resumes from there.
+ */
 export async function uploadFile(
   calls: UploadCalls,
   { name, file, expected, signal, onProgress }: UploadWish,
@@ -67,7 +71,7 @@ export async function uploadFile(
   await calls.finish({ name, upload, size, sha256 });
 }
 
-/** A name that the store takes, for a file of a computer. */
+/** Converts the name of a local file to one that the file store accepts. */
 export function toFileName(name: string): string {
   return name
     .replaceAll(/[^\w.+-]+/g, '-')

@@ -18,27 +18,27 @@ import {
 import type { Spot } from './spot.js';
 import { ValuesField } from './stage-forms.js';
 
-/** `of` is the field that names the action, such as `http`. */
+/** Props of an action's form. `of` is the field that names the action, such as `http`. */
 export interface ActionProps {
   readonly of: Spot;
 }
 
-/** `to`. */
+/** Form of the `to` action. */
 export function PublishForm({ of }: ActionProps): VNode {
   return <TextField label="Topic" of={of} hint="/hot/{device}" isKept isCode isWide />;
 }
 
-/** `delay`. */
+/** Form of the `delay` step. */
 export function DelayForm({ of }: ActionProps): VNode {
   return <TextField label="Time" of={of} hint="5s" isKept />;
 }
 
-/** `where` among steps. */
+/** Form of a `where` step in a list of steps. */
 export function FilterForm({ of }: ActionProps): VNode {
   return <ConditionField label="Continue only if" of={of} phase="action" />;
 }
 
-/** `command`, with the commands and inputs of the model. */
+/** Form of the `command` action. It offers the commands and inputs of the product's model. */
 export function CommandForm({ of }: ActionProps): VNode {
   const { products } = useComposing();
   const [product, name, input] = [of.field('product'), of.field('name'), of.field('input')];
@@ -112,7 +112,7 @@ function commandsOf(
   ];
 }
 
-/** The fields of `notify` that only some ways of sending have. */
+/** For each channel of `notify`, the fields that are specific to it. */
 const wayFields: Readonly<Record<string, readonly string[]>> = {
   receiver: ['receiver'],
   webhook: ['webhook', 'body', 'headers', 'timeout', 'tls'],
@@ -126,7 +126,7 @@ function chooseWay(of: Spot, way: string): void {
   }
 }
 
-/** `notify`. */
+/** Form of the `notify` action. */
 export function NotifyForm({ of }: ActionProps): VNode {
   const { offers, receivers } = useComposing();
   const [receiver, mail, webhook, text] = [
@@ -193,7 +193,7 @@ export function NotifyForm({ of }: ActionProps): VNode {
   );
 }
 
-/** `http`. */
+/** Form of the `http` action. */
 export function HttpForm({ of }: ActionProps): VNode {
   return (
     <>
@@ -211,7 +211,7 @@ export function HttpForm({ of }: ActionProps): VNode {
   );
 }
 
-/** `call`. */
+/** Form of the `call` action. */
 export function CallForm({ of }: ActionProps): VNode {
   return (
     <>
@@ -224,7 +224,7 @@ export function CallForm({ of }: ActionProps): VNode {
   );
 }
 
-/** `set`. */
+/** Form of the `set` action. */
 export function SetForm({ of }: ActionProps): VNode {
   return (
     <>
@@ -237,7 +237,7 @@ export function SetForm({ of }: ActionProps): VNode {
   );
 }
 
-/** `stream` and `bridge`. A name alone becomes a map when it gets a topic. */
+/** Form of the `stream` and `bridge` actions. Entering a topic expands the short form, a plain name, to a map. */
 export function QueueForm({ of }: ActionProps): VNode {
   const { streams, bridges } = useComposing();
   const isStream = /^stream$/i.test(String(of.path.at(-1)));

@@ -16,15 +16,15 @@ import { firstCondition } from './condition-field.js';
 import { capturesOf, conditionToWords, eventPatternsOf, findDeviceSource, usualKeyOf } from './sources.js';
 import type { Spot } from './spot.js';
 
-/** What the composer knows of an action. */
+/** Describes how the composer shows and creates one kind of action. */
 export interface ActionKind {
-  /** Its field. */
+  /** Name of the action's field in a rule, such as `http`. */
   readonly name: string;
   readonly title: string;
-  /** Its value is a list of steps, which have their own cards. */
+  /** Set if the value is a list of steps, which get their own cards. */
   readonly isGroup?: true;
   readonly Form?: (props: ActionProps) => VNode;
-  /** The value of a new one. */
+  /** Returns the initial value of a new action. */
   readonly create: (composing: Composing) => unknown;
   readonly describe?: (of: Spot, composing: Composing) => string;
 }
@@ -39,7 +39,7 @@ const texts =
 
 const hasDevice = (rule: Spot): boolean => capturesOf(eventPatternsOf(rule)).includes('device');
 
-/** The actions that can also stand at the top of a rule, where they run side by side. */
+/** Actions that are also allowed at the top level of a rule, where they run in parallel. */
 export const topKinds: readonly ActionKind[] = [
   {
     name: 'notify',
@@ -99,7 +99,7 @@ export const topKinds: readonly ActionKind[] = [
   },
 ];
 
-/** All that a list of steps can hold. */
+/** All kinds that a list of steps can contain. */
 export const actionKinds: readonly ActionKind[] = [
   ...topKinds,
   { name: 'delay', title: 'Wait', Form: DelayForm, create: () => '5s' },

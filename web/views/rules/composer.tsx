@@ -20,7 +20,9 @@ import { findActionCounts, StepList } from './step-list.js';
 interface ComposerProps {
   readonly text: string;
   readonly onInput: (text: string) => void;
-  /** The text that runs, and what it does. A new rule has none. */
+  /**
+   * The YAML of the running version and its live counts. Undefined for a new rule, and until the counting has begun.
+   */
   readonly running: { readonly text: string; readonly tally: Tally } | undefined;
   readonly isNew: boolean;
   readonly faults: readonly PlacedFault[];
@@ -37,7 +39,10 @@ const shownFields = [
 const aboutSecrets =
   'A step keeps its hidden secret if you change the step or its list, but not both at once. Apply in between, or type the secret again.';
 
-/** A rule as cards. It keeps nothing of the rule itself: each change goes into the text, and the cards follow the text. */
+/**
+ * The visual editor of a rule, with one card for each stage and action. It holds no copy of the rule: every change is
+ * written to the YAML text, and the cards are rendered from that text.
+ */
 export function Composer({ text, onInput, running, isNew, faults, session }: ComposerProps): VNode {
   const box = useRef<HTMLDivElement>(null);
   const [open, setOpen] = useState(isNew ? 'source' : '');
@@ -92,6 +97,10 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
   );
 }
 
+/**
+ * Returns the function that applies an edit to the latest text and updates the guard (see `keepGuard`), and the error
+ * of a failed edit.
+ */
 function useChange(text: string, onInput: (text: string) => void): { change: ChangeText; error: string } {
   const [failure, setFailure] = useState({ text, error: '' });
   const newest = useRef(text);
@@ -107,7 +116,7 @@ function useChange(text: string, onInput: (text: string) => void): { change: Cha
   return { change, error: failure.text === text ? failure.error : '' };
 }
 
-/** The names that forms offer, as far as the session may read them. */
+/** Loads the names that the forms suggest, limited to those that the session may read. */
 function useNames({
   view,
   modules,
@@ -164,14 +173,14 @@ function Actions(): VNode {
   );
 }
 
-/** The actions at the top of a rule have no order, until they become items of `steps`. */
+/** Shows the top-level actions of a rule. They have no order, unless the user moves them into `steps`. */
 function TopActions(): VNode | null {
   const composing = useComposing();
   const { rule, setOpen, announce } = composing;
   const given = topKinds.filter(({ name }) => rule.field(name).isGiven);
   if (given.length === 0) return null;
   const steps = rule.field('steps');
-  // The cluster finds a hidden secret by its place.
+  // The cluster matches a hidden secret to its stored value by position, so an action with a secret cannot be moved.
   const canMove = !given.some(({ name }) => rule.field(name).hasSecret);
   const putInOrder = (): void => {
     const added = given.map(({ name }) => ({ [name]: rule.field(name).value }));

@@ -6,34 +6,36 @@ import type { Offers, Phase } from './sources.js';
 import type { Spot } from './spot.js';
 import type { Tally } from './step-counts.js';
 
-/** A mistake that a node has found, at its field. */
+/** A validation error from a node, with the path of the field that it refers to. */
 export interface PlacedFault {
   readonly path: Path;
   readonly text: string;
 }
 
-/** What all cards of the composer share. */
+/** State that all cards of the composer share. */
 export interface Composing {
   readonly rule: Spot;
-  /** The version that runs, and what it does. */
+  /** The parsed running version of the rule, and its live counts. */
   readonly running: { readonly value: unknown; readonly tally: Tally } | undefined;
   readonly products: readonly ProductModel[];
   readonly streams: readonly string[];
   readonly bridges: readonly string[];
   readonly receivers: readonly string[];
+  /** Values that expressions can read in each phase, for use as suggestions. */
   readonly offers: Readonly<Record<Phase, Offers>>;
   readonly faults: readonly PlacedFault[];
-  /** The id of the card that shows its form. */
+  /** Id of the card whose form is open. */
   readonly open: string;
   readonly setOpen: (id: string) => void;
-  /** Tells a screen reader what has changed, and gives the focus to the element with this `data-focus` when it is drawn. */
+  /**
+   * Announces a change to screen readers. After the next render, focuses the element whose `data-focus` equals `focus`.
+   */
   readonly announce: (text: string, focus: string) => void;
 }
 
-/** Given by the composer. */
 export const ComposingContext = createContext<Composing | undefined>(undefined);
 
-/** Throws outside of the composer. */
+/** Returns the composer's state. Throws if it is called outside of the composer. */
 export function useComposing(): Composing {
   const composing = useContext(ComposingContext);
   if (composing === undefined) throw new Error('A step of a rule is drawn outside of the composer.');

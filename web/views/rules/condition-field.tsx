@@ -18,27 +18,30 @@ interface ConditionProps {
   readonly label: string;
   readonly of: Spot;
   readonly phase: Phase;
-  /** Says what holds without a condition. If it is missing, the condition is required. */
+  /** Message that describes the default behaviour without a condition. If undefined, the condition is required. */
   readonly usual?: string;
-  /** The part of `of` that the field edits, if that is not the whole. */
+  /** The part of `of` to edit. Defaults to the whole value. */
   readonly part?: { readonly text: string; readonly set: (text: string | undefined) => void };
-  /** The guard of the rule asks for its fields, so it needs no checks of its own. */
+  /**
+   * True if the rule's guard already checks that the fields exist, so the condition needs no presence checks of its
+   * own.
+   */
   readonly isGuarded?: boolean;
 }
 
-/** The comparison that a new condition begins with. */
+/** Returns the initial comparison of a new condition. */
 export function firstClause({ list, base, hasModel }: Offers): Clause {
   const [first] = list;
   const isUseful = first !== undefined && (hasModel || first.model?.type !== 'text' || first.model.oneOf !== undefined);
   return isUseful ? createClause(first.expression, first.model) : createClause(base, undefined);
 }
 
-/** The text of a new condition. */
+/** Returns the initial expression of a new condition. */
 export function firstCondition(offers: Offers, hasChecks = false): string {
   return conditionToText({ join: '&&', clauses: [firstClause(offers)] }, hasChecks);
 }
 
-/** A condition as rows of property, comparison and value, or as an expression that the user types. */
+/** Edits a condition, either as rows of property, comparison and value, or as a free-form expression. */
 export function ConditionField({ part, isGuarded = false, ...props }: ConditionProps): VNode {
   if (!props.of.isPlain) return <KeptField label={props.label} of={props.of} />;
   return <PlainCondition {...props} part={part ?? props.of} isGuarded={isGuarded} />;
@@ -124,7 +127,7 @@ function ClauseInputs({
   const { field, comparison, literal } = clause;
   const modelOf = (name: string) => list.find(({ expression }) => expression === name)?.model;
   const model = modelOf(field);
-  // `has` takes only a field after a dot.
+  // `has` accepts only a field in dot notation.
   const fitting = new Set(comparisonsOf(model).filter((one) => one !== 'has' || /\.\w*$/.test(field)));
   const choose = (name: string): void => {
     const [old, next] = [model, modelOf(name)].map((one) => JSON.stringify([one?.type, one?.oneOf]));

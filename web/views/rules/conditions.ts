@@ -1,6 +1,7 @@
+/** Converts between a condition's expression and the rows of simple comparisons that the rule composer shows. */
 import type { ValueModel } from '../../../src/features/devices/api/product.js';
 
-/** The comparisons, with their words. */
+/** The comparison operators, with their labels. */
 export const comparisons = {
   '>': 'is above',
   '>=': 'is at least',
@@ -13,14 +14,17 @@ export const comparisons = {
   has: 'is present',
 } as const;
 
-/** One comparison of a field with a constant. `literal` is written as in an expression, and is empty until somebody types it. */
+/**
+ * One comparison of a field with a constant. `literal` is in expression syntax, and is empty until the user enters a
+ * value.
+ */
 export interface Clause {
   readonly field: string;
   readonly comparison: string;
   readonly literal: string;
 }
 
-/** Comparisons of which all must hold, or any. */
+/** A list of comparisons, of which either all or any must hold. */
 export interface Condition {
   readonly join: '&&' | '||';
   readonly clauses: readonly Clause[];
@@ -40,7 +44,10 @@ const forms = [
 const check = new RegExp(String.raw`^(?:has\(${field}\)|${quoted} in ${field}) && `, 'u');
 const step = new RegExp(String.raw`\.[A-Za-z_]\w*|\[${quoted}\]`, 'gu');
 
-/** What must be true before a field of the event can be read. It is empty for any other expression. */
+/**
+ * Returns the presence checks that must pass before a field of the event can be read, one for each level of its path.
+ * Empty if the expression is not such a field.
+ */
 export function checksOf(expression: string): string[] {
   let parent = /^value(?:\.(?:properties|data)(?=[.[]))?/.exec(expression)?.[0] ?? '';
   const steps = expression.slice(parent.length).match(step) ?? [];
@@ -49,7 +56,7 @@ export function checksOf(expression: string): string[] {
     const name = one.startsWith('.') ? `"${one.slice(1)}"` : one.slice(1, -1);
     const outer = parent;
     parent += one;
-    // `has` takes no brackets.
+    // `has` does not accept bracket notation, so use `in`.
     return parent.includes('[') ? `${name} in ${outer}` : `has(${parent})`;
   });
 }
@@ -58,7 +65,7 @@ function matchClause(text: string): RegExpExecArray | undefined {
   return forms.map((form) => form.exec(text)).find((one) => one !== null);
 }
 
-/** The checks before a comparison are part of its row. */
+/** Skips the presence checks in front of a comparison, which belong to its row. */
 function skipChecks(text: string): string {
   let rest = text;
   for (let found = check.exec(rest); found !== null; found = check.exec(rest)) {
@@ -69,7 +76,10 @@ function skipChecks(text: string): string {
   return text;
 }
 
-/** The parts of an expression; `undefined` if it is more than a row of simple comparisons. */
+/**
+ * Parses an expression into comparisons. Returns `undefined` unless it consists only of simple comparisons joined by
+ * one operator.
+ */
 export function findCondition(expression: string): Condition | undefined {
   const clauses: Clause[] = [];
   const joins = new Set<string>();
@@ -92,8 +102,9 @@ export function findCondition(expression: string): Condition | undefined {
 }
 
 /**
- * A comparison without its value stays in the expression. A node then refuses the rule, which would otherwise run without it. With `hasChecks`, a
- * comparison is false for an event that lacks its field.
+ * Formats a condition as an expression. A comparison without a value is included, so that a node rejects the rule
+ * instead of running it without that comparison. With `hasChecks`, each comparison gets presence checks, and is false
+ * for an event without its field.
  */
 export function conditionToText({ join, clauses }: Condition, hasChecks = false): string {
   const toText = (clause: Clause): string =>
@@ -106,7 +117,7 @@ function clauseToText({ field: name, comparison, literal: value }: Clause): stri
   return /^\w/.test(comparison) ? `${name}.${comparison}(${value})` : `${name} ${comparison} ${value}`.trimEnd();
 }
 
-/** The comparisons that fit a field. The first one is the usual one. */
+/** Returns the comparison operators that suit a field. The first one is the default. */
 export function comparisonsOf(model: ValueModel | undefined): string[] {
   if (model?.oneOf !== undefined || model?.type === 'boolean') return ['==', '!=', 'has'];
   if (model?.type === 'text') return ['==', '!=', 'contains', 'startsWith', 'has'];
@@ -114,27 +125,29 @@ export function comparisonsOf(model: ValueModel | undefined): string[] {
   return isNumeric(model) ? ['>', '>=', '<', '<=', '==', '!=', 'has'] : Object.keys(comparisons);
 }
 
-/** The first comparison of a field. */
+/** Creates the default comparison for a field. */
 export function createClause(name: string, model: ValueModel | undefined): Clause {
   return { field: name, comparison: comparisonsOf(model)[0] ?? '==', literal: choicesOf(model)?.[0] ?? '' };
 }
 
-/** The literals of a field that has only a few values. */
+/** Returns the possible literals of an enumeration or boolean field. */
 export function choicesOf(model: ValueModel | undefined): string[] | undefined {
   return (model?.oneOf ?? (model?.type === 'boolean' ? [true, false] : undefined))?.map((one) => JSON.stringify(one));
 }
 
-/** True for a number. */
 export function isNumeric(model: ValueModel | undefined): boolean {
   return model?.type === 'number' || model?.type === 'integer';
 }
 
-/** True if an expression is a constant, or empty. */
+/** Whether an expression is a literal, or empty. */
 export function isLiteral(expression: string): boolean {
   return new RegExp(`^(?:${literal}|)$`, 'u').test(expression);
 }
 
-/** What a person has typed, as a constant. It is `undefined` if a number cannot begin like this. */
+/**
+ * Converts user input to a literal. For a numeric field, returns `undefined` if the input cannot be the beginning of a
+ * number.
+ */
 export function typedToLiteral(typed: string, model: ValueModel | undefined): string | undefined {
   if (typed === '') return '';
   if (isNumeric(model)) {
@@ -145,7 +158,7 @@ export function typedToLiteral(typed: string, model: ValueModel | undefined): st
   return isBare ? typed : JSON.stringify(typed.replaceAll(/\p{Cc}/gu, ' '));
 }
 
-/** A constant as a person types it. */
+/** Converts a literal to the form in which a user types it, without quotes. */
 export function literalToTyped(constant: string): string {
   if (constant.startsWith('"')) return String(JSON.parse(constant));
   return constant.startsWith("'") ? constant.slice(1, -1) : constant;

@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import type { FlowBox, RuleFlow } from '../../../src/features/rules/rule-view.js';
 import { Code, Text } from '../../ui/basics.js';
 
-/** A rule as boxes and arrows. They are nested lists, so a screen reader follows the same way. */
+/** Draws a rule as boxes and arrows. The markup is nested lists, so that a screen reader follows the same flow. */
 export function Flow({ flow: { stages, actions, onFailure } }: { flow: RuleFlow }): VNode {
   return (
     <div class="flow" tabIndex={0} role="group" aria-label="Drawing of the rule">

@@ -14,18 +14,21 @@ import { AlarmReason, Subject } from '../alarms/alarm-parts.js';
 import { useStop } from '../devices/bulk-work.js';
 import { runToCharts } from './run-charts.js';
 
-/** A run with what it was made of. */
+/** The result of a dry run, with the rule text and device filter that produced it. */
 interface Tried {
   readonly run: PastRun;
   readonly text: string;
   readonly only: { readonly devices?: readonly string[] };
 }
 
-/** Longer than a node waits for a run. */
+/** Request timeout. It is longer than the time that a node allows for a run. */
 const answerMs = 70_000;
 const shownMax = 300;
 
-/** Runs the text of a rule over the history, beside the stored rule. Leaving the page ends the run. It needs the right to view devices. */
+/**
+ * Dry-runs a rule's text over the history, and compares it with the stored rule. Leaving the page aborts the run.
+ * Renders nothing without the permission to view devices.
+ */
 export function HistoryTrial({ text, session }: { text: string; session: SessionInfo }): VNode | null {
   const [tried, setTried] = useState<Tried>();
   const { isBusy, error, start } = useWork();
@@ -64,7 +67,10 @@ export function HistoryTrial({ text, session }: { text: string; session: Session
   );
 }
 
-/** A tenant sees no mistakes below the text, so the error names them. */
+/**
+ * Returns the run, or throws an error that lists the rule's validation errors, because a tenant does not see them below
+ * the editor.
+ */
 function resultToRun({ run, faults }: PastResult): PastRun {
   if (run !== undefined) return run;
   const lines = faults.map(({ line, expected, found }) => `Line ${line}: expected ${expected}, found ${found}`);
@@ -95,7 +101,10 @@ function Summary({ run }: { run: PastRun }): VNode {
   );
 }
 
-/** It takes the times of the run, because `30d` means another range by now. */
+/**
+ * A button that backfills the history with the readings that the rule derives. It uses the run's absolute times,
+ * because a relative range such as `30d` has moved since.
+ */
 function Fill({ run: { rule, fromMs, toMs }, text, only }: Tried): VNode {
   const [filled, setFilled] = useState<PastRun>();
   const fill = async (): Promise<void> => {
@@ -124,7 +133,7 @@ function spanToText({ raisedMs, clearedMs }: AlarmSpan): string {
 
 function Details({ run, text, session }: { run: PastRun; text: string; session: SessionInfo }): VNode {
   const findModel = useModels(session);
-  // With several products, one name can have several units.
+  // Use a model only if the rule names exactly one product. With several, a property name could have several units.
   const [only, other] = new Set(text.match(/(?<=\/device\/)[^/\s]+\//g));
   const product = findModel(other === undefined ? only : undefined);
   const charts = useMemo(() => runToCharts(run, product), [run, product]);

@@ -9,7 +9,7 @@ import { choicesOf, isLiteral, isNumeric, literalToTyped, typedToLiteral } from 
 import type { Phase } from './sources.js';
 import type { Spot } from './spot.js';
 
-/** A value with the words that stand for it. */
+/** A value and its label. */
 export type Choice = readonly [value: string, label: string];
 
 interface InputProps {
@@ -23,10 +23,10 @@ interface InputProps {
   readonly isWide?: boolean | undefined;
 }
 
-/** One line of text. */
+/** A labelled single-line input. */
 export function Input({ label, value, onInput, onLeave, hint, suggestions = [], isCode, isWide }: InputProps): VNode {
   const id = useId();
-  // A refused character changes nothing, so only a new drawing takes it out of the input.
+  // A rejected character changes no state, so force a render to remove it from the input.
   const [, redraw] = useState({});
   const take = (typed: string): void => {
     onInput(typed);
@@ -57,7 +57,7 @@ export function Input({ label, value, onInput, onLeave, hint, suggestions = [], 
   );
 }
 
-/** A list to choose from. A value that is not in it is shown too. */
+/** A labelled select. If the current value is not among the choices, it is added to them. */
 export function Select({
   label,
   value,
@@ -80,19 +80,22 @@ export function Select({
   );
 }
 
-/** Words that stand for themselves. */
+/** Turns values into choices that use the value as the label. */
 export function toChoices(values: readonly string[]): Choice[] {
   return values.map((one) => [one, one]);
 }
 
 type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
   readonly of: Spot;
-  /** It stays in the text while it is empty. */
+  /** If true, the field stays in the YAML when it is empty. */
   readonly isKept?: boolean | undefined;
   readonly isNumber?: boolean | undefined;
 };
 
-/** A field of the rule. An empty one is removed only when the focus leaves, so that it keeps its line while somebody retypes it. */
+/**
+ * Edits a scalar field of the rule. An empty field is removed only on blur, so that it keeps its line in the YAML while
+ * the user retypes it.
+ */
 export function TextField({ of, isKept = false, isNumber = false, ...props }: TextProps): VNode {
   if (!of.isPlain) return <KeptField label={props.label} of={of} />;
   return (
@@ -106,20 +109,20 @@ export function TextField({ of, isKept = false, isNumber = false, ...props }: Te
   );
 }
 
-/** An expression, with the fields of the model as suggestions. */
+/** Edits an expression, and suggests the fields that are available in its phase. */
 export function ExpressionField({ phase, ...props }: TextProps & { phase: Phase }): VNode {
   const suggestions = useComposing().offers[phase].list.map(({ expression }) => expression);
   return <TextField isCode isNumber suggestions={suggestions} {...props} />;
 }
 
-/** A field with a few values. The first choice is the default, and is not written. */
+/** Edits a field with a fixed set of values. The first choice is the default, and is omitted from the YAML. */
 export function ChoiceField({ label, of, choices }: { label: string; of: Spot; choices: readonly Choice[] }): VNode {
   const usual = choices[0]?.[0] ?? '';
   const set = (value: string): void => of.set(value === usual ? undefined : toScalar(value));
   return <Select label={label} value={of.text || usual} choices={choices} onInput={set} />;
 }
 
-/** A value that has no form. */
+/** Shows a value that no form can edit. It is preserved as it is. */
 export function KeptField({ label, of }: { label: string; of: Spot }): VNode {
   return (
     <p class="kept whole">
@@ -128,7 +131,7 @@ export function KeptField({ label, of }: { label: string; of: Spot }): VNode {
   );
 }
 
-/** Shows the fields of a map that no form has. */
+/** Shows the fields of a map that are not in `known`, read-only. */
 export function OtherFields({ of, known }: { of: Spot; known: readonly string[] }): VNode {
   return (
     <>
@@ -139,7 +142,7 @@ export function OtherFields({ of, known }: { of: Spot; known: readonly string[] 
   );
 }
 
-/** A constant of the type that a model asks for. It is given and taken as an expression. */
+/** Input for a constant of the model's type. `value` and `onInput` use expression syntax. */
 export function LiteralInput({
   label,
   value,
@@ -163,7 +166,7 @@ export function LiteralInput({
   );
 }
 
-/** A value that an action sends: a constant, or an expression. */
+/** Edits a value that an action sends, as either a constant or an expression. */
 export function ValueField({ label, of, model }: { label: string; of: Spot; model: ValueModel | undefined }): VNode {
   const [wantsExpression, setWish] = useState(false);
   const isExpression = wantsExpression || !of.isPlain || !isLiteral(of.text);
@@ -192,15 +195,15 @@ export function ValueField({ label, of, model }: { label: string; of: Spot; mode
 
 interface EntriesProps {
   readonly label: string;
-  /** What one entry is called. */
+  /** Noun for one entry in the labels, such as `header`. */
   readonly noun: string;
   readonly of: Spot;
-  /** The name and the value of a new entry. */
+  /** Initial name and value of a new entry. */
   readonly added: readonly [string, unknown];
   readonly children: (entry: Spot) => ComponentChildren;
 }
 
-/** A map whose names the author chooses. */
+/** Edits a map whose keys the user chooses. */
 export function Entries({ label, noun, of, added: [stem, value], children }: EntriesProps): VNode {
   const { names } = of;
   if (of.text !== '' && !of.isMap) return <ExpressionField label={label} of={of} phase="action" isWide />;
@@ -222,7 +225,7 @@ export function Entries({ label, noun, of, added: [stem, value], children }: Ent
   );
 }
 
-/** The text gets the name when it is complete, because a half-typed one may be that of another entry. */
+/** Input for the key of an entry. It commits on blur, because a half-typed key could collide with another entry. */
 function NameInput({ name, rename }: { name: string; rename: (to: string) => void }): VNode {
   const [typed, setTyped] = useState(name);
   useLayoutEffect(() => setTyped(name), [name]);
@@ -233,7 +236,7 @@ function NameInput({ name, rename }: { name: string; rename: (to: string) => voi
   return <Input label="Name" value={typed} onInput={setTyped} onLeave={leave} />;
 }
 
-/** One text, or a list of them. */
+/** Edits a field that is either one string or a list of strings. */
 export function TextsField({ label, of, hint }: { label: string; of: Spot; hint: string }): VNode {
   const items = of.items.length === 0 ? [of] : of.items;
   return (
@@ -249,7 +252,10 @@ export function TextsField({ label, of, hint }: { label: string; of: Spot; hint:
   );
 }
 
-/** Removes its row. The keyboard then stays in the form. */
+/**
+ * A button that removes its row. It first moves the focus to the enclosing form, so that keyboard users do not lose
+ * their place.
+ */
 export function RemoveButton({ what, run }: { what: string; run: () => void }): VNode {
   return (
     <button
@@ -266,7 +272,10 @@ export function RemoveButton({ what, run }: { what: string; run: () => void }): 
   );
 }
 
-/** Numbers, true and false are written without quotes, if that shows them as they were typed. */
+/**
+ * Converts input to a number or boolean if that formats back to the same string, so that the YAML has it without
+ * quotes.
+ */
 function toScalar(typed: string): unknown {
   if (typed === 'true' || typed === 'false') return typed === 'true';
   return Number.isFinite(Number(typed)) && String(Number(typed)) === typed ? Number(typed) : typed;

@@ -4,17 +4,20 @@ import { address } from '../../data/addresses.js';
 import { follow, messageOf, useVisible } from '../../data/api.js';
 import { addToTally, type Tally } from './step-counts.js';
 
-/** The counts of a running rule. */
+/** The live counts of a running rule. */
 export interface LiveTally {
   readonly tally: Tally;
-  /** When the counting began. It is missing until a node answers. */
+  /** Time at which the counting began. Undefined until a node responds. */
   readonly sinceMs?: number;
-  /** Some entries were not counted. */
+  /** True if some activity was skipped and not counted. */
   readonly isPartial?: boolean;
   readonly error?: string;
 }
 
-/** Watches a rule while the tab is visible. The counts begin again with each connection and each `version`. An empty name watches nothing. */
+/**
+ * Follows the activity of a rule while the tab is visible. The counts restart on each reconnect, and whenever `version`
+ * changes. Does nothing if `name` is empty.
+ */
 export function useLiveTally(name: string, version: string): LiveTally {
   const [live, setLive] = useState<LiveTally>({ tally: new Map() });
   const [attempt, setAttempt] = useState(0);

@@ -20,22 +20,24 @@ import { sourceToPattern } from './sources.js';
 import { Spot } from './spot.js';
 
 interface RuleEditorProps {
-  /** Missing for a new rule. */
+  /** The rule to edit. Undefined for a new rule. */
   readonly rule?: RuleInfo;
-  /** The product whose reports a new rule begins with. */
+  /** Product whose reports are the initial source of a new rule. */
   readonly product?: string;
-  /** Given if the rule comes from a file on a node, and not from a resource. */
+  /** Set if the rule comes from a file on a node instead of a resource. */
   readonly file?: string | undefined;
   readonly session: SessionInfo;
 }
 
-/** The steps of a rule beside its text. Both edit the text, which a node checks meanwhile. */
+/**
+ * Shows the composer and the YAML editor side by side. Both edit the same text, which a node validates as it changes.
+ */
 export function RuleEditor({ rule, product = '', file, session }: RuleEditorProps): VNode {
   const { name, text: stored, from: storedFrom } = rule ?? { name: '', text: createText(product), from: [] };
   const first = useMemo(() => withTenant(`rule/${name}`, stored), [name, stored]);
   const [text, setText, began] = useDraft(session.user, `rules ${name} ${product}`, first, stored);
   const schema = useKindSchema('rule');
-  // Nodes neither check the text of a tenant nor try it on given events. It learns its mistakes in the review.
+  // Nodes neither validate a tenant's text nor dry-run it on given events. A tenant sees the errors in the review.
   const mayTry = session.tenant === undefined;
   const { faults, placed, lines, error } = useCheck(mayTry && text !== first ? text : undefined);
   const live = useLiveTally(name, stored);
@@ -115,7 +117,7 @@ function faultToLines({ line, expected, found, example }: RuleCheck['faults'][nu
 interface Checked {
   readonly faults: RuleCheck['faults'];
   readonly placed: readonly PlacedFault[];
-  /** The faults for the place below the text. */
+  /** The errors as messages to show below the editor. */
   readonly lines: readonly string[];
   readonly error: string;
 }
@@ -138,7 +140,7 @@ function placeFaults(text: string, faults: RuleCheck['faults']): Checked {
   return { faults, placed: first, lines, error: '' };
 }
 
-/** Asks a node for the mistakes of a text when the typing pauses. */
+/** Has a node validate the text whenever the user pauses typing. */
 function useCheck(text: string | undefined): Checked {
   const [checked, setChecked] = useState(noFaults);
   useEffect(() => {

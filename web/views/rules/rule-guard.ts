@@ -1,12 +1,15 @@
 /**
- * A false `raise` clears an alarm, so `raise` cannot skip an event that lacks a field. The guard does that: it is the beginning of `where`, and asks
- * for the fields that the alarm and the window read. The card of the condition shows the rest of `where`.
+ * Maintains the *guard* of a rule: presence checks that the composer generates at the beginning of `where`.
+ *
+ * A false `raise` clears an alarm, so `raise` cannot itself skip an event in which a field is missing. The guard
+ * filters such events out earlier, by checking for the fields that the alarm and the window read. The Condition card
+ * shows only the rest of `where`.
  */
 import { type Path, readTypedYaml } from '../../forms/yaml-edit.js';
 import { checksOf, type Clause, conditionToText, findCondition } from './conditions.js';
 import { Spot } from './spot.js';
 
-/** The text after a change by a form, with the guard that it needs now. */
+/** Returns the text `after` with its guard updated for the change from `before`. */
 export function keepGuard(before: string, after: string): string {
   let text = after;
   const open = (one: string): Spot => {
@@ -16,7 +19,7 @@ export function keepGuard(before: string, after: string): string {
   const [old, rule] = [open(before), open(after)];
   const where = rule.field('where');
   const isSame = JSON.stringify(inputsOf(old)) === JSON.stringify(inputsOf(rule));
-  // Nobody knows what an expression needs, so the guard stays, as a part of the condition.
+  // The fields that a free-form `raise` needs are unknown. The old guard then stays, as part of the user's condition.
   if (isSame || !where.isPlain || findCondition(inputsOf(rule).raise) === undefined) return after;
   const [oldGuard, guard] = [guardOf(old), guardOf(rule)];
   const own = findRest(where.text, oldGuard) ?? findRest(where.text, guard) ?? where.text;
@@ -24,25 +27,28 @@ export function keepGuard(before: string, after: string): string {
   return text;
 }
 
-/** `where` without the guard. */
+/** Returns the user's own part of `where`, without the guard. */
 export function ownCondition(rule: Spot): string {
   const { text } = rule.field('where');
   return findRest(text, guardOf(rule)) ?? text;
 }
 
-/** True if `where` is more than the guard. */
+/** Whether `where` contains more than the guard. */
 export function hasOwnCondition(rule: Spot): boolean {
   const where = rule.field('where');
   return where.isGiven && (where.text === '' || ownCondition(rule) !== '');
 }
 
-/** Sets `where`, and keeps a guard that it has. */
+/** Sets the user's part of `where`, and preserves the guard if there is one. */
 export function setOwnCondition(rule: Spot, own: string | undefined): void {
   const [where, guard] = [rule.field('where'), guardOf(rule)];
   where.set(findRest(where.text, guard) === undefined ? own : joinGuard(guard, own ?? ''));
 }
 
-/** What a person must still type into the condition at a path; `undefined` if it is complete, or no row of comparisons. */
+/**
+ * Returns a prompt for what is still missing in the condition at `path`. Returns `undefined` if the condition is
+ * complete, or is not a list of simple comparisons.
+ */
 export function askForMissing(rule: Spot, path: Path): string | undefined {
   const isCondition = /^(?:where|having|raise|clear|if)$/.test(String(path.at(-1))) || path.at(-2) === 'severity';
   const spot = path.reduce((outer, name) => outer.entry(name), rule);
@@ -73,7 +79,7 @@ function guardOf(rule: Spot): string {
   const ofAlarm = new Set(clauses.flatMap(({ field, comparison }) => (comparison === 'has' ? [] : checksOf(field))));
   const complete = clauses.filter(isComplete);
   const isEither = join === '||' && ofAlarm.size > 0 && new Set(complete.map(({ field }) => field)).size > 1;
-  // One true comparison raises the alarm, also if the event lacks the fields of the others.
+  // With `||`, one true comparison must raise the alarm even if the fields of the others are missing.
   if (isEither && !rule.field('window').isGiven) {
     return `(${[...ofAlarm].join(' && ')} || ${conditionToText({ join, clauses: complete }, true)})`;
   }
@@ -85,7 +91,7 @@ function joinGuard(guard: string, own: string): string {
   return `${guard} && ${needsBrackets(own) ? `(${own})` : own}`;
 }
 
-/** What follows the guard; `undefined` if the text does not begin with it. */
+/** Returns the part of `where` after the guard, or `undefined` if `where` does not begin with the guard. */
 function findRest(where: string, guard: string): string | undefined {
   if (guard === '') return undefined;
   if (where === guard) return '';

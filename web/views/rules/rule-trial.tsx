@@ -13,7 +13,7 @@ import { Table } from '../../ui/table.js';
 
 const shownMax = 300;
 
-/** Runs the text of a rule on events from a stream, from the bus, or typed by hand. */
+/** Dry-runs a rule's text on events that are loaded from a stream, recorded from the bus, or typed by hand. */
 export function RuleTrial({
   text,
   from,

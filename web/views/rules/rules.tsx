@@ -15,7 +15,7 @@ import { Flow } from './flow.js';
 
 const RuleEditor = lazy(async () => (await import('./rule-editor.js')).RuleEditor);
 
-/** The list of rules, one rule, or a new one. */
+/** The Rules page: the list of rules, one rule, or the editor for a new one. */
 export function Rules({ session }: ViewProps): VNode {
   const name = parameter('name');
   const mayAdd = session.manage.includes('rules') && session.modules.includes('resources');
@@ -45,7 +45,10 @@ function maySeeAlarms({ view, modules }: SessionInfo): boolean {
   return view.includes('alarms') && modules.includes('alarms');
 }
 
-/** The count is that of all devices, so an account with only some of them gets a plain link. */
+/**
+ * The column of active alarms. The count covers all devices, so an account that is limited to some gets a link without
+ * it.
+ */
 function alarmsColumn(session: SessionInfo): Column<RuleRow> | false {
   const toLink = ({ name, counters: { alarms = 0 } }: RuleRow): VNode | undefined =>
     alarms === 0 ? undefined : (
@@ -99,7 +102,8 @@ function List({ mayAdd, session }: { mayAdd: boolean; session: SessionInfo }): V
 function Rule({ name, session }: { name: string; session: SessionInfo }): VNode {
   const loaded = useApi(address('rules/info', { name }), 2000);
   const mayChange = session.manage.includes('rules');
-  // A change of only comments restarts nothing, so the rule that runs does not have it.
+  // Prefer the resource's text. An edit that changes only comments does not restart the rule, so the running text can
+  // be stale.
   const mayRead =
     mayChange && session.view.includes('resources') && loaded.data !== undefined && isResource(loaded.data);
   const applied = useApi(mayRead ? address('resources', { filter: `rule/${name}` }) : undefined, 2000).data?.rows[0];

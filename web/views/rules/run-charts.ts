@@ -13,7 +13,10 @@ interface RunChart {
   readonly showsSums?: boolean;
 }
 
-/** The charts of a run over the history. They end where the run was cut, because a 0 after that would be invented. */
+/**
+ * Builds the charts of a dry run over the history. They end where the run was cut off, because zeros after that would
+ * be misleading.
+ */
 export function runToCharts(
   { timesMs, periodMs, reachedMs, edited, stored, counts, alarms, series }: PastRun,
   product?: ProductModel,

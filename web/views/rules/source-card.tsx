@@ -6,12 +6,12 @@ import { type DeviceSource, deviceSources, findDeviceSource, sourceToPattern, us
 import { StepCard } from './step-card.js';
 import { countStage } from './step-counts.js';
 
-/** The fields of a rule that its source shows. */
+/** The fields of a rule that the Source card edits. */
 export const sourceFields = ['from', 'at', 'timeZone', 'each', 'time', 'late'];
 
 const kinds: readonly Choice[] = [...Object.entries(deviceSources), ['topic', 'Any topic'], ['at', 'A schedule']];
 
-/** Where the events of a rule come from. */
+/** The Source card, which selects the events or the schedule that trigger a rule. */
 export function SourceCard(): VNode {
   const { rule, running } = useComposing();
   const [from, at] = [rule.field('from'), rule.field('at')];
@@ -35,7 +35,7 @@ export function SourceCard(): VNode {
 function SourceForm(): VNode {
   const { rule } = useComposing();
   const [from, at, each] = [rule.field('from'), rule.field('at'), rule.field('each')];
-  // A total takes only reports, and has its own key and time.
+  // A `total` accepts only reports, and defines its own key and time.
   const hasTotal = rule.field('total').isGiven;
   const found = findDeviceSource(from.value);
   const [wantsTopic, setWish] = useState(found === undefined);
@@ -130,7 +130,7 @@ function DeviceInputs({
   );
 }
 
-/** A name is typed if no model offers one. */
+/** A select for a name, or a free input if the models offer no choices. */
 function NameChoice({ all, choices, ...props }: Parameters<typeof Select>[0] & { all: string }): VNode {
   return choices.length === 0 ? (
     <Input {...props} hint={all} />

@@ -4,7 +4,7 @@ import { unitOf } from '../devices/model-values.js';
 import { comparisons, findCondition, literalToTyped } from './conditions.js';
 import type { Spot } from './spot.js';
 
-/** What devices send, by the end of its topic. */
+/** Labels of the kinds of device messages, keyed by topic suffix. */
 export const deviceSources = {
   'message/property/report': 'Reports of devices',
   'message/event': 'Events of devices',
@@ -13,14 +13,14 @@ export const deviceSources = {
   offline: 'Devices that go offline',
 } as const;
 
-/** A pattern for the devices of a product. An empty product or event stands for all. */
+/** The parts of a topic pattern that selects device messages. An empty product or event matches all. */
 export interface DeviceSource {
   readonly kind: string;
   readonly product: string;
   readonly event: string;
 }
 
-/** The parts of a pattern; `undefined` if the form for devices would not write it. */
+/** Parses a topic pattern. Returns `undefined` if it is not one that `sourceToPattern` produces. */
 export function findDeviceSource(from: unknown): DeviceSource | undefined {
   const form =
     /^\/device\/(?:\{product\}|([^/*{,+#]+))\/\{device\}\/(?:(message\/event)\/(?:\{event\}|([^/*{,+#]+))|(.+))$/;
@@ -30,7 +30,7 @@ export function findDeviceSource(from: unknown): DeviceSource | undefined {
   return { kind, product: segmentToName(product), event: segmentToName(event) };
 }
 
-/** The pattern of a source. */
+/** The inverse of `findDeviceSource`. */
 export function sourceToPattern({ kind, product, event }: DeviceSource): string {
   const end = kind === 'message/event' ? `${kind}/${nameToSegment(event) || '{event}'}` : kind;
   return `/device/${nameToSegment(product) || '{product}'}/{device}/${end}`;
@@ -44,46 +44,54 @@ function segmentToName(segment: string): string {
   return segment.replaceAll(/%([\dA-F]{2})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 16)));
 }
 
-/** The names in braces that all patterns have. */
+/** Returns the capture names, such as `device` for `{device}`, that occur in every pattern. */
 export function capturesOf(from: unknown): string[] {
   const lists = [from].flat().map((one) => (typeof one === 'string' && one.match(/(?<=\{)\w+(?=\})/g)) || []);
   return (lists[0] ?? []).filter((name) => lists.every((list) => list.some((one) => one === name)));
 }
 
-/** The patterns whose captures the steps know. A total makes its own events, which have none. */
+/**
+ * Returns the patterns whose captures the steps can use. A `total` generates its own events, which have no captures.
+ */
 export function eventPatternsOf(rule: Spot): unknown {
   return rule.field('total').isGiven ? undefined : rule.field('from').value;
 }
 
-/** The key that gives each device its own alarm or window. An id is unique only within its product. */
+/**
+ * Returns the default key expression, which gives each device its own alarm or window. It joins the captures, because
+ * an id is unique only within its product.
+ */
 export function usualKeyOf(from: unknown): string | undefined {
   const names = capturesOf(from).filter((name) => name !== 'event');
   return names.length === 0 ? undefined : names.join(' + "/" + ');
 }
 
-/** A value that an expression can read. */
+/** A value that an expression can read, offered to the user as a suggestion. */
 export interface Offer {
   readonly expression: string;
   readonly label: string;
   readonly model: ValueModel | undefined;
 }
 
-/** What the expressions of a step know. */
+/** The values that the expressions of one phase can read. */
 export interface Offers {
   readonly list: readonly Offer[];
-  /** What stands before the name of a field that a person types. */
+  /** Prefix for a field name that the user types, such as `value.properties.`. */
   readonly base: string;
-  /** False if the event may have other fields than those of the list. */
+  /** False if no model describes the event, so it may have fields that are not in `list`. */
   readonly hasModel: boolean;
 }
 
-/** Each phase knows more than the one before. */
+/**
+ * The position of an expression in a rule. `window` adds the aggregates to the values of `event`, and `action` adds the
+ * alarm.
+ */
 export type Phase = 'event' | 'window' | 'action';
 
 const offersMax = 500;
 const text = { type: 'text' } as const;
 
-/** The values that a rule has in a phase, the most useful first. */
+/** Returns the values that a rule can read in a phase, the most useful first. */
 export function findOffers(rule: Spot, products: readonly ProductModel[], phase: Phase): Offers {
   const total = rule.field('total');
   const { base, own } = total.isGiven ? findTotalFields(total) : findEventFields(rule.field('from'), products);
@@ -154,7 +162,7 @@ function toOffer(expression: string, label: string, model: ValueModel | undefine
   return { expression, label, model };
 }
 
-/** A condition in words if it is simple, and otherwise as it is written. */
+/** Describes a simple condition in words. Returns any other expression unchanged. */
 export function conditionToWords(expression: string, { list, base }: Offers): string {
   const condition = findCondition(expression);
   const words = condition?.clauses.map(({ field, comparison, literal }) => {

@@ -2,15 +2,20 @@ import { simplify } from '../../../src/config/similar-names.js';
 import { moveInYaml, type Path, setInYaml, valueAt } from '../../forms/yaml-edit.js';
 import { renameInYaml } from '../../forms/yaml-places.js';
 
-/** Changes the newest text, so that several changes can follow one click. */
+/** Applies an edit to the latest YAML text, so that one event handler can make several edits in a row. */
 export type ChangeText = (edit: (text: string) => string) => void;
 
-/** The order in which the fields of a rule work. A new field gets its place by it. */
+/**
+ * The top-level fields of a rule in processing order. A new field is inserted into the YAML according to this order.
+ */
 const ruleOrder =
   `kind name from at timeZone total each time late with where window aggregate having alarm every everyMs select
   to command call http notify stream bridge set steps parallel escalate retry onFailure`.split(/\s+/);
 
-/** A place in the text of a rule, with the value that it had when the page was drawn. */
+/**
+ * A path into the YAML of a rule, with the value that it had at the last render. Methods such as `set` edit the text,
+ * and do not update `value`: the next render creates new cursors.
+ */
 export class Spot {
   readonly path: Path;
   readonly value: unknown;
@@ -30,12 +35,12 @@ export class Spot {
     return typeof this.value === 'object' && this.value !== null && !Array.isArray(this.value);
   }
 
-  /** True if one line can show it. */
+  /** Whether the value is a scalar or absent, and so fits a single-line input. */
   get isPlain(): boolean {
     return typeof this.value !== 'object' || this.value === null;
   }
 
-  /** True if it is or holds a secret that the cluster does not show. */
+  /** Whether the value is or contains a secret that the cluster has redacted. */
   get hasSecret(): boolean {
     return /"!hidden(?: secret)?"/.test(JSON.stringify(this.value ?? null));
   }
@@ -48,23 +53,23 @@ export class Spot {
     return this.isMap ? Object.keys(this.value ?? {}) : [];
   }
 
-  /** The items of a list. As in a rule, any other value is a list with one item. */
+  /** The items of a list. As in the rule language, a single value counts as a list of one item. */
   get items(): Spot[] {
     if (Array.isArray(this.value)) return this.value.map((_, index) => this.entry(index));
     return (this.value ?? null) === null ? [] : [this];
   }
 
-  /** A field of the language, in any spelling that a node accepts. */
+  /** Returns a field that the rule language defines, in any spelling that a node accepts. */
   field(name: string): Spot {
     return this.entry(this.names.find((given) => toFieldName(given) === toFieldName(name)) ?? name);
   }
 
-  /** An item, or a field whose name the author chooses. */
+  /** Returns a list item, or a field with a user-chosen name, which must match exactly. */
   entry(name: string | number): Spot {
     return new Spot(valueAt(this.value, [name]), this.#change, [...this.path, name]);
   }
 
-  /** The names of the fields that are none of these. */
+  /** Returns the field names that are not in `known`, ignoring differences in spelling. */
   namesBeside(known: readonly string[]): string[] {
     const simple = new Set(known.map(toFieldName));
     return this.names.filter((name) => !simple.has(toFieldName(name)));
@@ -80,7 +85,7 @@ export class Spot {
     else this.set([...this.items.map(({ value }) => value), item]);
   }
 
-  /** The last item takes its list along. */
+  /** Removes a list item. Removing the last one also removes the list. */
   removeItem(index: number): void {
     (this.items.length > 1 ? this.entry(index) : this).set(undefined);
   }
@@ -94,7 +99,7 @@ export class Spot {
   }
 }
 
-/** A value as a short text for people. */
+/** Formats a value on one line for display. */
 export function valueToLine(value: unknown): string {
   if (value === undefined || value === null) return '';
   if (typeof value === 'string') return value;
@@ -105,7 +110,7 @@ export function valueToLine(value: unknown): string {
   return Object.entries(value).map(toPair).join(', ');
 }
 
-/** `on_failure` is `onFailure`, and `timeoutMs` is `timeout`. */
+/** Normalizes a field name, so that `on_failure` equals `onFailure`, and `timeoutMs` equals `timeout`. */
 function toFieldName(name: string): string {
   return simplify(name).replace(/ms$/, '');
 }

@@ -16,10 +16,10 @@ interface StageKind {
   readonly title: string;
   readonly tone: 'warn' | 'bad' | 'info';
   readonly fields: readonly string[];
-  /** It remembers something for each key. */
+  /** Set if the stage has state for each key. */
   readonly hasState?: true;
   readonly Form: () => VNode;
-  /** Sets the fields that a new one has. Without it, the stage is added in the text. */
+  /** Sets the initial fields of a new stage. If undefined, the stage can be added only in the YAML. */
   readonly create?: (composing: Composing) => void;
   readonly describe: (composing: Composing) => string;
 }
@@ -124,7 +124,7 @@ function joinWords(parts: readonly string[]): string {
 const aboutLastEvent =
   'This alarm reads only the last event of each window. To judge the whole window, compare one of its results.';
 
-/** The card of a stage, or the button that adds it. */
+/** The card of a stage or, if the rule does not have the stage, the button that adds it. */
 export function StageItem({ kind }: { kind: StageKind }): VNode | null {
   const composing = useComposing();
   const { rule, open, setOpen, announce } = composing;
@@ -173,14 +173,14 @@ function toChange(sample: Sample): Sample {
   return { ...sample, outcome: valueToLine(valueAt(sample.value, ['change'])) || sample.outcome };
 }
 
-/** Only a stage that the running version has too has counts. */
+/** Returns the live counts of a stage, if the running version of the rule also has that stage. */
 function findCounts({ id, fields }: StageKind, { running }: Composing): StepCounts | undefined {
   if (running === undefined || id === 'total') return undefined;
   const { value, tally } = running;
   const rule = new Spot(value, () => undefined);
   if (!fields.some((name) => rule.field(name).isGiven)) return undefined;
   const counts = countStage(tally, id === 'window' && rule.field('alarm').isGiven ? 'windowOfAlarm' : id);
-  // The step `to` publishes each change of an alarm, also if the text does not name it.
+  // Even without an explicit `to`, that step publishes each change of the alarm, so its samples show the changes.
   const isAlarm = id === 'alarm' && valueAt(value, ['to']) === undefined;
   return isAlarm ? { ...counts, samples: countAction(tally, 'to').samples.map(toChange) } : counts;
 }

@@ -17,13 +17,13 @@ const windowKinds: readonly Choice[] = [
 ];
 const firstWindows: Readonly<Record<string, unknown>> = { size: '5m', count: { count: 20 }, idle: { idle: '30s' } };
 
-/** What a new window computes. */
+/** Returns the name and definition of the initial aggregate of a new window. */
 export function firstAggregate({ list }: Offers): readonly [string, unknown] {
   const number = list.find(({ model }) => isNumeric(model));
   return number === undefined ? ['count', 'count'] : ['average', { avg: number.expression }];
 }
 
-/** What a total computes, and of which devices. */
+/** Form of the `total` stage: what it computes, and over which devices. */
 export function TotalForm(): VNode {
   const total = useComposing().rule.field('total');
   return (
@@ -52,12 +52,12 @@ function TotalInputs({ of }: { of: Spot }): VNode {
   );
 }
 
-/** When a window ends, and what it computes. */
+/** Form of the `window` stage: when a window ends, and what it computes. */
 export function WindowForm(): VNode {
   const { rule, offers } = useComposing();
   const window = rule.field('window');
   const kind = window.isMap ? (['size', 'count'].find((name) => window.field(name).isGiven) ?? 'idle') : 'size';
-  /** A time alone is the size, and becomes a map when it gets a second field. */
+  /** Input for a field next to `size`. Typing in it expands the short form of `window`, a plain duration, to a map. */
   const besideSize = (label: string, name: string, hint: string): VNode => (
     <Input
       label={label}
@@ -142,7 +142,7 @@ const alarmKinds: readonly Choice[] = [
   ['silent', 'No event comes'],
 ];
 
-/** What raises and clears an alarm. */
+/** Form of the `alarm` stage: what raises and clears the alarm. */
 export function AlarmForm(): VNode {
   const { rule, offers } = useComposing();
   const alarm = rule.field('alarm');
@@ -217,7 +217,7 @@ function SeverityInputs({ of }: { of: Spot }): VNode {
   );
 }
 
-/** A map of expressions that an action sends. */
+/** Edits a map of expressions that an action sends. */
 export function ValuesField({ label, of }: { label: string; of: Spot }): VNode {
   const [first] = useComposing().offers.action.list;
   const name = /\w+$/.exec(first?.expression ?? '')?.[0] ?? 'field';
@@ -228,7 +228,7 @@ export function ValuesField({ label, of }: { label: string; of: Spot }): VNode {
   );
 }
 
-/** What the actions get, and how often. */
+/** Form of the output stage: the value that the actions receive (`select`), and how often (`every`). */
 export function OutputForm(): VNode {
   const { rule } = useComposing();
   const every = rule.field('every');

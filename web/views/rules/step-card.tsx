@@ -11,21 +11,21 @@ interface StepCardProps {
   readonly title: string;
   readonly tone: 'info' | 'warn' | 'bad' | 'good';
   readonly summary: string;
-  /** The fields whose mistakes it shows. */
+  /** The fields whose validation errors this card shows. */
   readonly fields: readonly Spot[];
   readonly counts?: StepCounts | undefined;
   readonly tools?: ComponentChildren;
-  /** Makes its head a handle. */
+  /** If set, the card's header is a drag handle. */
   readonly onDragStart?: ((event: DragEvent) => void) | undefined;
-  /** What it shows also while its form is closed. */
+  /** Content that is shown even while the form is closed. */
   readonly below?: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
-/** The fields of a step that hold other steps, which have their own cards. */
+/** Matches the fields that contain nested steps. Those steps show their errors on their own cards. */
 const listField = /^(?:steps|parallel|else|on[_-]?failure)$/i;
 
-/** One step: what it does in a line, its counts, its mistakes, and its form while it is open. */
+/** The card of one step: a one-line summary, its counts, its errors and, while it is open, its form. */
 export function StepCard({
   id,
   title,
@@ -91,7 +91,7 @@ function Counts({ figures, samples }: StepCounts): VNode {
   );
 }
 
-/** The samples stand still under the pointer and the focus, so that a person can read them. */
+/** Lists samples. The list is frozen while it has the pointer or the focus, so that the user can read it. */
 function Samples({ samples }: { samples: readonly Sample[] }): VNode {
   const [held, hold] = useState<readonly Sample[]>();
   if (samples.length === 0) return <p class="muted">Nothing has come here yet.</p>;

@@ -1,6 +1,6 @@
 import type { RuleActivity } from '../../../src/features/rules/rule-view.js';
 
-/** An event or a result that a step has seen. */
+/** A recent event or result of a step, shown as an example. */
 export interface Sample {
   readonly atMs: number;
   readonly outcome: string;
@@ -11,14 +11,17 @@ export interface Sample {
 
 interface Counted {
   readonly count: number;
-  /** The newest first. */
+  /** The latest samples, newest first. */
   readonly samples: readonly Sample[];
 }
 
-/** What a rule has done since the page began to watch, by `step outcome`. The step of an event is empty. */
+/**
+ * Counts and samples of a rule's activity since the page began to follow it. The key is `STEP OUTCOME`, and `STEP` is
+ * empty for events.
+ */
 export type Tally = ReadonlyMap<string, Counted>;
 
-/** What the card of a step shows. */
+/** The counts and samples on the card of a step. */
 export interface StepCounts {
   readonly figures: readonly (readonly [word: string, count: number])[];
   readonly samples: readonly Sample[];
@@ -26,7 +29,10 @@ export interface StepCounts {
 
 const samplesMax = 3;
 
-/** Adds entries of a tap. Each outcome keeps its own samples, so that a rare one stays in sight. */
+/**
+ * Returns the tally with new activity added. Each outcome has its own samples, so that a frequent outcome does not
+ * displace a rare one.
+ */
 export function addToTally(tally: Tally, entries: readonly RuleActivity[]): Tally {
   const next = new Map(tally);
   for (const entry of entries) {
@@ -47,6 +53,7 @@ type Words = Readonly<Record<string, readonly string[]>>;
 
 const passed = ['out', 'held', 'late', 'throttled'];
 const outputs = ['out', 'fired'];
+/** For each stage, the labels of its counts, and the event outcomes that each count includes. */
 const stageWords = {
   from: { received: [...passed, 'filtered', 'failed'], failed: ['failed'] },
   at: { fired: outputs },
@@ -57,20 +64,23 @@ const stageWords = {
   output: { passed: outputs, 'held back': ['throttled'] },
 } satisfies Record<string, Words>;
 
-/** A part of a rule before its actions. A window before an alarm has no outputs of its own. */
+/**
+ * A stage of a rule that precedes its actions. `windowOfAlarm` is a window that feeds an alarm, and has no outputs of
+ * its own.
+ */
 export type Stage = keyof typeof stageWords;
 
-/** The counts of a stage follow from the outcomes of the events. */
+/** Derives the counts of a stage from the outcomes of the events. */
 export function countStage(tally: Tally, stage: Stage): StepCounts {
   return countWords(tally, '', stageWords[stage]);
 }
 
-/** The counts of an action, whose id is such as `steps.2`. */
+/** Returns the counts of the action with the given id, such as `steps.2`. */
 export function countAction(tally: Tally, id: string): StepCounts {
   return countWords(tally, id, { done: ['done'], skipped: ['skipped'], retried: ['retried'], failed: ['failed'] });
 }
 
-/** Only the first figure is shown while it is 0. */
+/** Sums the outcomes for each label. Counts of zero are omitted, except for the first label. */
 function countWords(tally: Tally, step: string, words: Words): StepCounts {
   const find = (outcomes: Iterable<string>): Counted[] =>
     [...outcomes].flatMap((one) => tally.get(`${step} ${one}`) ?? []);

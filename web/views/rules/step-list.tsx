@@ -12,17 +12,17 @@ import { StepCard } from './step-card.js';
 import { countAction, type StepCounts } from './step-counts.js';
 
 interface StepListProps {
-  /** As a node names it, such as `steps.2.else`. */
+  /** Id of the list in the notation that nodes use, such as `steps.2.else`. */
   readonly id: string;
   readonly of: Spot;
   readonly label: string;
-  /** The words of the button that adds a step. */
+  /** Label of the button that adds a step. */
   readonly add: string;
-  /** Its title and its button show only while it has steps, or if this is true. */
+  /** Whether an empty list shows its add button. If false, an empty list renders nothing. */
   readonly isOffered?: boolean;
 }
 
-/** Steps that can be added, removed and moved, by buttons or by dragging. */
+/** An editable list of steps, which can be added, removed, and reordered by buttons or by dragging. */
 export function StepList({ id, of, label, add, isOffered = true }: StepListProps): VNode | null {
   const composing = useComposing();
   const { open, setOpen, announce } = composing;
@@ -33,7 +33,7 @@ export function StepList({ id, of, label, add, isOffered = true }: StepListProps
   const move = (from: number, to: number, button: string): void => {
     if (to < 0 || to >= items.length || to === from) return;
     of.move(from, to);
-    // The times of an escalation must rise, so they keep their places.
+    // The `after` times of escalations must increase, so they stay in place while the steps move.
     for (const [index, item] of id === 'escalate' ? items.entries() : []) {
       of.entry(index).field('after').set(item.field('after').value);
     }
@@ -134,7 +134,7 @@ interface ListedProps {
   readonly of: Spot;
   readonly number: number;
   readonly onDragStart: () => void;
-  /** Its buttons. */
+  /** The buttons in the card's header. */
   readonly children: ComponentChildren;
 }
 
@@ -190,7 +190,10 @@ function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNo
   );
 }
 
-/** A step of the program, or one with only `name` and `select`. */
+/**
+ * Returns the kind of a step that is not built in: a custom step of the application, or one with only `name` and
+ * `select`.
+ */
 function toOwnKind(step: Spot): ActionKind {
   const [name] = step.namesBeside(stepFields);
   return { name: name ?? 'select', title: name ?? 'Compute a value', create: () => undefined };
@@ -235,7 +238,10 @@ function StepOptions({ of }: { of: Spot }): VNode {
   );
 }
 
-/** A step that was changed or moved has no counts, because those of its place belong to another step. */
+/**
+ * Returns the live counts of an action. A step that was edited or moved has none, because the counts at its position
+ * belong to a different step.
+ */
 export function findActionCounts(id: string, of: Spot, { running }: Composing): StepCounts | undefined {
   const isRunning =
     running !== undefined && JSON.stringify(valueAt(running.value, of.path)) === JSON.stringify(of.value);

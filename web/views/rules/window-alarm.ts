@@ -1,7 +1,10 @@
 import { checksOf, conditionToText, findCondition } from './conditions.js';
 import type { Spot } from './spot.js';
 
-/** Adds a window. If the alarm compares a property with a limit, it then compares the average. Otherwise the window computes `usual`. */
+/**
+ * Adds a window to a rule. If the alarm compares a property with a limit, the window computes its average, and the
+ * alarm is rewritten to compare that. Otherwise the window computes `usual`.
+ */
 export function addWindow(rule: Spot, usual: readonly [string, unknown]): void {
   const limited = findCondition(rule.field('alarm').field('raise').text)?.clauses.find(
     ({ field, comparison }) => /^[<>]/.test(comparison) && checksOf(field).length > 0,
@@ -13,23 +16,26 @@ export function addWindow(rule: Spot, usual: readonly [string, unknown]): void {
   if (limited !== undefined) replaceFields(rule, (field) => (field === limited.field ? 'average' : undefined));
 }
 
-/** Before a window is removed: the alarm compares the properties that its results were computed from. */
+/**
+ * Prepares the removal of a window: rewrites the alarm to compare the properties from which the aggregates were
+ * computed.
+ */
 export function leaveWindow(rule: Spot): void {
   replaceFields(rule, (name) => {
     const result = rule.field('aggregate').entry(name);
     const [kind = ''] = result.names;
     const { text } = result.entry(kind);
-    // The limit of a sum or a count means nothing for one reading.
+    // A limit on a sum or a count makes no sense for a single reading.
     return /^(?:avg|min|max|first|last)$/.test(kind) && checksOf(text).length > 0 ? text : undefined;
   });
 }
 
-/** True if the alarm of a window reads the event, which is only the last one of that window. */
+/** Whether the rule has a window and its alarm reads `value`, which is then only the last event of each window. */
 export function readsLastEvent(rule: Spot): boolean {
   return rule.field('window').isGiven && conditionsOf(rule).some(({ text }) => /(?<![\w."'])value\b/.test(text));
 }
 
-/** `raise` is the first. */
+/** Returns the conditions of the alarm, with `raise` first. */
 function conditionsOf(rule: Spot): Spot[] {
   const alarm = rule.field('alarm');
   const severity = alarm.field('severity');

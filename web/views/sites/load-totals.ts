@@ -9,18 +9,18 @@ import { answerToSeries, chartsMax, describeProperty, findHistory, type Series }
 import { choosePeriod, findSpan, type TimeRange } from '../history/time-range.js';
 import { type ChartKind, listSums, toChartKind } from './total-kinds.js';
 
-/** What the page of a site asks for. */
+/** Parameters for loading the totals of a site. */
 export interface TotalsWish extends TimeRange {
   readonly label: string;
-  /** The products of its devices. */
+  /** Products of the site's devices. */
   readonly used: readonly string[];
-  /** The device that has the totals of rules, if the session may ask for it. */
+  /** The device under which rules publish the site's totals. Undefined if the session may not query it. */
   readonly totalDevice: string | undefined;
-  /** Without it, the unit of each property decides. */
+  /** Kind of all charts. If undefined, it is chosen from the unit of each property. */
   readonly kind: ChartKind | undefined;
 }
 
-/** One property of all devices of one product. */
+/** The aggregates and chart of one property, over the site's devices of one product. */
 export interface Total {
   readonly key: string;
   readonly title: string;
@@ -31,7 +31,7 @@ export interface Total {
   readonly data: Lines;
 }
 
-/** The answer to a wish. */
+/** The result of `loadTotals`. */
 export interface Totals {
   readonly span: Span;
   readonly totals: readonly Total[];
@@ -41,7 +41,7 @@ export interface Totals {
 
 interface Source {
   readonly title: string;
-  /** A name by which its model and its history are found. */
+  /** A device name, used to look up the product model and the history. */
   readonly device: string;
   readonly devices: { readonly product: string; readonly label: string } | { readonly device: string };
 }
@@ -50,7 +50,10 @@ const productsMax = 8;
 const spread = ['mean', 'min', 'max'] as const;
 const lineNames = { mean: 'Mean', min: 'Minimum', max: 'Maximum', sumOfLast: 'Sum', increase: 'Increase' } as const;
 
-/** Asks the history once for each product, because the same name can have another unit in another one. The failure of one must not cost the others. */
+/**
+ * Queries the history separately for each product, because a property name can have different units in different
+ * products. An error becomes a note, so that one product cannot break the others.
+ */
 export async function loadTotals(wish: TotalsWish, products: readonly ProductModel[]): Promise<Totals> {
   const { label, used, totalDevice } = wish;
   const histories = await get(address('readings/histories'));
@@ -92,14 +95,17 @@ export async function loadTotals(wish: TotalsWish, products: readonly ProductMod
   return { span, totals, notes: [...notes], hasHistory };
 }
 
-/** An increase gets periods that are ten times longer, because a meter may report less often than the others last. */
+/**
+ * Chooses the period of each kind of chart. `increase` gets periods about ten times as long, because a meter may report
+ * less than once per normal period.
+ */
 function choosePeriods({ fromMs, toMs }: Span, hoursUntilMs: number): Readonly<Record<ChartKind, string>> {
   const every = choosePeriod({ fromMs, toMs }, hoursUntilMs);
   const increase = choosePeriod({ fromMs, toMs: fromMs + 10 * (toMs - fromMs) }, hoursUntilMs);
   return { mean: every, sumOfLast: every, increase };
 }
 
-/** A mean has more digits than any device has measured. */
+/** Rounds a value for display, because a mean has more digits than any device measured. */
 function round(value: number): number {
   return Number(Math.abs(value) < 1 ? value.toPrecision(3) : value.toFixed(2));
 }
@@ -128,7 +134,7 @@ async function readSource(
     const summed = known.filter(({ sums }) => sums.includes(kind)).map(({ property }) => property);
     const drawn = known.filter((one) => one.kind === kind).map(({ property }) => property);
     if (kind !== 'mean' && summed.length > 0) whole.push(...(await ask([kind], { property: summed })));
-    // One device has no spread worth three lines.
+    // For a single device, draw only the mean, without minimum and maximum.
     const lines = kind === 'mean' && 'product' in devices ? spread : [kind];
     const every = periods[kind];
     const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;

@@ -5,17 +5,20 @@ import { findLabel } from '../../../src/features/devices/directory/device-info.j
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import { compareNames } from '../../data/format.js';
 
-/** What the pages of sites know of a device. */
+/** The fields of a device that the site pages need. */
 export type SiteDevice = Pick<DeviceInfo, 'device' | 'state' | 'labels'>;
 
-/** The devices with one value of a label. */
+/** A site: the devices that have the same value for a label. */
 export interface SiteRow {
   readonly site: string;
   readonly devices: ReadonlySet<string>;
   readonly counts: Readonly<Record<DeviceState, number>>;
 }
 
-/** The labels by which devices can be grouped: `site` first, and then those that most devices have. Filters ignore the case of a name, and so does this. */
+/**
+ * Returns the label names by which devices can be grouped: `site` first, then the most common. Names are
+ * case-insensitive, as in filters.
+ */
 export function listLabelNames(devices: readonly SiteDevice[]): readonly string[] {
   const counts = new Map<string, { readonly name: string; count: number }>();
   for (const [name] of devices.flatMap(({ labels }) => listOtherLabels(labels))) {
@@ -25,7 +28,10 @@ export function listLabelNames(devices: readonly SiteDevice[]): readonly string[
   return [...counts.values()].toSorted((left, right) => right.count - left.count).map(({ name }) => name);
 }
 
-/** Each tenant chooses its own labels, so the operator sees its sites under names such as `tenant--acme.north`. */
+/**
+ * Returns the site name for a label value. Each tenant chooses its own labels, so an operator sees a tenant's sites
+ * under names such as `tenant--acme.north`.
+ */
 export function toSite(device: string, value: string): string {
   return toClusterName(findTenant(device), value);
 }
@@ -49,7 +55,10 @@ export function toSiteRows(devices: readonly SiteDevice[], by: string): readonly
   return [...rows.values()].toSorted((left, right) => compareNames(left.site, right.site));
 }
 
-/** An alarm belongs to the site of its device. That of a total has the site as its key, or is about the device `LABEL/SITE`. */
+/**
+ * Whether an alarm belongs to a site. A device's alarm belongs to the device's site. The alarm of a total has the site
+ * as its key, or `LABEL/SITE` as its device.
+ */
 export function isOfSite(
   { rule, key }: Pick<Alarm, 'rule' | 'key'>,
   device: string | undefined,
@@ -61,7 +70,7 @@ export function isOfSite(
     : devices.has(device) || device === toTotalDevice(by, site);
 }
 
-/** The device as which a rule usually publishes the totals of a site. */
+/** Returns the device name under which a rule conventionally publishes the totals of a site. */
 export function toTotalDevice(by: string, site: string): string {
   return toClusterName(findTenant(site), `${by.toLowerCase()}/${toOwnName(site)}`);
 }

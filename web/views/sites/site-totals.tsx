@@ -27,7 +27,7 @@ const notes = {
   increase: 'Increase of all devices in each',
 };
 
-/** The totals of a site in a range of time, as a table and as charts. */
+/** Shows the totals of a site for a time range, as a table and as charts. */
 export function SiteTotals({
   products,
   ...site

@@ -28,7 +28,7 @@ interface SiteProps {
 const none: readonly ProductModel[] = [];
 const cutText = `Alarms and products are those of the first ${numberToText(siteDevicesMax)} devices.`;
 
-/** All that the session may see of the devices with one label. */
+/** The page of one site: the alarms, totals and devices for one label value, as far as the session may see them. */
 export function Site({ by, site, session }: SiteProps): VNode {
   const label = `${by}=${toOwnName(site)}`;
   const isOwn = ({ device }: SiteDevice): boolean => findTenant(device) === findTenant(site);

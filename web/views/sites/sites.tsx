@@ -16,7 +16,7 @@ import { siteDevicesMax, useDevices } from './use-devices.js';
 
 const [rowsMax, namesMax] = [500, 100];
 
-/** The values of a label, or the page of one of them. */
+/** The Sites page: the list of a label's values, or the site that the URL names. */
 export function Sites({ session }: ViewProps): VNode {
   const [by, site] = [parameter('by') || 'site', parameter('site')];
   return site === '' ? (

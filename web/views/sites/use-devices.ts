@@ -3,10 +3,10 @@ import { get, type Loaded } from '../../data/api.js';
 import { useLoad } from '../../data/use-load.js';
 import type { SiteDevice } from './site-rows.js';
 
-/** The devices that a page of sites reads. It says so if there are more. */
+/** Maximum number of devices that a site page loads. The page shows a notice if there are more. */
 export const siteDevicesMax = 10_000;
 
-/** The first devices that the session may see; with `label`, only those that have it. */
+/** Polls up to `siteDevicesMax` devices that the session may see, optionally only those with `label`. */
 export function useDevices(label = ''): Loaded<{ readonly devices: readonly SiteDevice[]; readonly isCut: boolean }> {
   const load = async (): Promise<{ devices: readonly SiteDevice[]; isCut: boolean }> => {
     const devices: SiteDevice[] = [];
