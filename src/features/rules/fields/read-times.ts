@@ -7,7 +7,7 @@ import { findEpochMs } from '../../../base/time/epoch.js';
 import type { RuleField, RuleValue } from '../api.js';
 import { ruleFields } from '../options.js';
 
-/** Reads `timeZone`. */
+/** Reads `timeZone` and returns the canonical name of the zone. The default is UTC. */
 export function readTimeZone(field: RuleField | undefined): string {
   const what = expectedOf(ruleFields.shape.timeZone);
   const timeZone = field?.literal(what) ?? '';
@@ -20,13 +20,14 @@ export function readTimeZone(field: RuleField | undefined): string {
   }
 }
 
-/** Reads `at`, and returns a function that gives its first time after a time. */
+/** Reads the cron expression `at`. The returned function gives the first scheduled time after `afterMs`. */
 export function readSchedule(field: RuleField, timezone: string): (afterMs: number) => number {
   const what = expectedOf(ruleFields.shape.at);
   const text = field.literal(what).trim();
   let cron: Cron | undefined;
   const nextAt = (afterMs: number): number => {
-    // In the hour that comes twice, the library gives times of its first round.
+    // In the hour that repeats when daylight saving time ends, the cron library returns times of the first occurrence,
+    // which may not be after `afterMs`.
     for (let fromMs = afterMs; ; fromMs += 60_000) {
       const nextMs = cron?.nextRun(toDate(fromMs))?.getTime() ?? Infinity;
       if (nextMs > afterMs) return nextMs;
@@ -42,11 +43,11 @@ export function readSchedule(field: RuleField, timezone: string): (afterMs: numb
   return nextAt;
 }
 
-/** Makes milliseconds of what the expression of `time` gives. */
+/** Wraps the `time` expression of a rule, and converts its result to milliseconds since 1970. */
 export function toEventTime(timeOf: RuleValue): RuleValue<number> {
   return (message) => {
     const given = timeOf(message);
-    // Without a zone the result would depend on the node.
+    // A date string must have a zone offset, or the result would depend on the time zone of the node.
     const time =
       typeof given === 'string' && /^\d{4}-.{12,24}(?:Z|[+-]\d\d:?\d\d)$/.test(given) ? toDate(given) : given;
     const timeMs = typeof time === 'object' && time !== null && isDate(time) ? time.getTime() : countToMs(time);
@@ -63,7 +64,10 @@ function toDate(time: number | string): Date {
   return new Date(time);
 }
 
-/** A number that is no time in any unit counts as milliseconds, such as those since the start of a device. */
+/**
+ * Converts a numeric timestamp to milliseconds. A number that is not a plausible date in any unit, such as the uptime
+ * of a device, is taken as milliseconds.
+ */
 function countToMs(count: unknown): number | undefined {
   if (typeof count === 'number') return findEpochMs(count) ?? count;
   return typeof count === 'string' && isLongInteger(count) ? findEpochMs(Number(count)) : undefined;

@@ -6,10 +6,10 @@ import { totalFields, totalResultFields, totalWhat } from '../options.js';
 import type { FileField } from './file-field.js';
 import type { RuleMap } from './plan-reader.js';
 
-/** As many as a window has aggregates. */
+/** Maximum number of results of a total. It equals the maximum number of aggregates of a window. */
 const resultsMax = 64;
 
-/** Reads `total`, if the rule has it. `from` are its valid patterns. */
+/** Reads `total`, if the rule has it. `from` holds the valid topic patterns of the rule. */
 export function readTotal(rule: RuleMap, from: readonly string[]): TotalPlan | undefined {
   const fields = rule.optional('total')?.open(totalFields);
   if (fields === undefined) return undefined;

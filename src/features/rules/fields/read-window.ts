@@ -7,14 +7,20 @@ import type { FileField } from './file-field.js';
 import { checkName } from './read-joins.js';
 import { readTimeZone } from './read-times.js';
 
-/** When the windows of a rule end. `meaning` is equal for equal windows, however they are written. */
+/**
+ * The settings that decide when the windows of a rule close. `meaning` is their normalized form: it is equal for
+ * equivalent windows, however they are written.
+ */
 export type WindowEnds = Omit<WindowPlan, 'aggregates' | 'having'> & { readonly meaning: readonly unknown[] };
 
-/** Without it the last events of a device that stops would never be reported. */
+/**
+ * Default idle timeout of a window that only has `count`. Without a timeout, the last events of a device that stops
+ * sending would never be reported.
+ */
 const countIdleMs = 3_600_000;
 const aggregatesMax = 64;
 
-/** Reads `window`. `zone` is the field `timeZone` of the rule. */
+/** Reads `window`. `zone` is the `timeZone` field of the rule. */
 export function readWindow(field: FileField, zone: FileField | undefined): WindowEnds {
   if (!field.isMap) return readRoundWindow(field, undefined, zone);
   const fields = field.open(windowFields);
@@ -30,6 +36,7 @@ export function readWindow(field: FileField, zone: FileField | undefined): Windo
   return { calendar: undefined, count, idleMs, maxMs, meaning: [count, idleMs, maxMs] };
 }
 
+/** Reads a calendar-aligned window of length `size`. A new one starts at each multiple of `every`. */
 function readRoundWindow(size: FileField, every: FileField | undefined, zone: FileField | undefined): WindowEnds {
   const sizeMs = size.read(windowFields.shape.size);
   const everyMs = every?.read(windowFields.shape.every) ?? sizeMs;
@@ -44,7 +51,7 @@ function readRoundWindow(size: FileField, every: FileField | undefined, zone: Fi
   return { calendar, count: Infinity, idleMs: Infinity, maxMs: Infinity, meaning: [sizeMs, everyMs, timeZone] };
 }
 
-/** Reads `aggregate`. `text` is the expression as it is written. */
+/** Reads `aggregate`. In each result, `text` is the source of the expression. */
 export function readAggregates(field: FileField | undefined): (Aggregate & { readonly text: string })[] {
   if (field === undefined) return [countAll('count')];
   const what = aggregateWhat;

@@ -10,23 +10,25 @@ import { textOf } from './yaml-nodes.js';
 
 type Kind<Out> = Field<unknown, Out, 'optional'>;
 
-/** `written` is what editors accept for the field. */
+/**
+ * Defines a field kind that the rule reader compiles. `written` describes the syntax that editors accept for the field.
+ */
 function compiled<Out>(written: Field, expected: string, compile: (field: FileField, what: string) => Out): Kind<Out> {
   const form: Field['form'] & Compiled = { ...written.form, compile };
   return { form, traits: { expected } };
 }
 
-/** An expression that gives true or false. */
+/** Field kind for a boolean expression. */
 export function condition(expected: string): Kind<RuleValue<boolean>> {
   return compiled(data(), expected, (field, what) => field.condition(what));
 }
 
-/** An expression. */
+/** Field kind for an expression of any type. */
 export function expression(expected: string): Kind<RuleValue> {
   return compiled(data(), expected, (field, what) => field.expression(what));
 }
 
-/** A time, or an expression that gives one as a text. */
+/** Field kind for a duration, or for an expression that returns a duration as a string. */
 export function wait(expected: string): Kind<AlarmWait> {
   return compiled(text(), expected, (field, what): AlarmWait => {
     if (!/^[a-z_(].*[.([?]/is.test(textOf(field.node))) return field.read(duration({ expected, bare: 'refused' }));
@@ -40,27 +42,30 @@ export function wait(expected: string): Kind<AlarmWait> {
   });
 }
 
-/** A text that may contain `{expressions}`. */
+/** Field kind for a string that may contain `{expressions}`. */
 export function template(expected: string): Kind<RuleValue<string>> {
   return compiled(text(), expected, (field, what) => field.text(what));
 }
 
-/** A topic to publish on. Each `{expression}` becomes one segment. */
+/** Field kind for a topic to publish on. Each `{expression}` becomes one segment. */
 export function topic(expected: string): Kind<RuleValue<string>> {
   return compiled(text(), expected, (field, what) => field.topic(what));
 }
 
-/** Maps, lists, numbers, true, false and null; each text in them is an expression. */
+/** Field kind for structured data: maps, lists, numbers, booleans and null. Each string in it is an expression. */
 export function value(): Kind<RuleValue> {
   return compiled(data(), 'a value with expressions', (field) => field.value());
 }
 
-/** A text that may be a secret, or hold some. With `escape` it may contain `{expressions}`, whose results go through that function. */
+/**
+ * Field kind for a string that may be a secret or contain secrets. With `escape` it may also contain `{expressions}`,
+ * whose results are passed through that function.
+ */
 export function secret(expected: string, escape?: (text: string) => string): Kind<SecretText> {
   return compiled(lateSecret(), expected, (field, what) => readSecret(field, what, escape));
 }
 
-/** The same field, which must be given. */
+/** Marks a field as required. */
 export function required<In, Out>(field: Field<In, Out>): Field<In, Out, 'required'> {
   return { form: field.form, traits: { ...field.traits, required: true } };
 }

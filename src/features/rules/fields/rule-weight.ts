@@ -1,11 +1,11 @@
-/** Heap from which one rule takes its share, or several at once. */
+/** A heap budget from which one or more rules reserve memory. */
 export interface HeapPool {
   freeBytes: number;
-  /** What a person can do if it is too small. */
+  /** Advice for the error message when the pool is too small. */
   readonly remedy: string;
 }
 
-/** What the rules of one text have taken from a pool. */
+/** The bytes that the rules of one document have reserved from a pool. */
 export class HeapShare {
   readonly pool: HeapPool;
   #bytes = 0;
@@ -14,7 +14,7 @@ export class HeapShare {
     this.pool = pool;
   }
 
-  /** Takes nothing if the pool has less. */
+  /** Reserves `bytes`. Returns false and reserves nothing if the pool has too few. */
   take(bytes: number): boolean {
     if (bytes > this.pool.freeBytes) return false;
     this.pool.freeBytes -= bytes;
@@ -30,20 +30,20 @@ export class HeapShare {
 
 type Refuse = (expected: string, found: string) => void;
 
-/** Estimates the heap of one rule while it is read. Each part is added before it takes its memory. */
+/** Estimates the heap usage of one rule while it is parsed. Each part must be added before its memory is allocated. */
 export class RuleWeight {
   bytes = 0;
   readonly #share: HeapShare | undefined;
   readonly #refuse: Refuse;
   #isRefused = false;
 
-  /** Without a share every rule fits. */
+  /** If `share` is undefined, there is no limit. */
   constructor(share: HeapShare | undefined, refuse: Refuse) {
     this.#share = share;
     this.#refuse = refuse;
   }
 
-  /** Returns false once the rule is too large, which it reports the first time. */
+  /** Returns false once the rule is too large. The error is reported only the first time. */
   add(bytes: number): boolean {
     if (this.#isRefused) return false;
     if (this.#share?.take(bytes) === false) {

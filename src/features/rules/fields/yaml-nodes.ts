@@ -4,7 +4,7 @@ import { findSpelling } from '../../../config/similar-names.js';
 import type { YamlDocument } from '../../../config/yaml.js';
 import type { TextPlace } from '../../../expression/api.js';
 
-/** The fields of a map; none for anything else. */
+/** Returns the entries of a map, or an empty list for any other node. */
 export function pairsOf(node: ParsedNode | null | undefined): readonly (readonly [string, ParsedNode])[] {
   if (!isMap(node)) return [];
   return node.items.flatMap(({ key, value }) =>
@@ -12,18 +12,18 @@ export function pairsOf(node: ParsedNode | null | undefined): readonly (readonly
   );
 }
 
-/** A field of a map, in any spelling that rules accept. */
+/** Finds a field of a map, in any spelling that rules accept. */
 export function findChild(node: ParsedNode | null | undefined, name: string): ParsedNode | undefined {
   return pairsOf(node).find(([given]) => findSpelling(given, [name]) !== undefined)?.[1];
 }
 
-/** The items of a list. Anything else counts as one item. */
+/** Returns the items of a list. Any other node counts as a list of one item. */
 export function itemsOf(node: ParsedNode | undefined): readonly ParsedNode[] {
   if (node === undefined) return [];
   return isSeq(node) ? node.items : [node];
 }
 
-/** All single values in a node, at any depth. */
+/** Returns all scalar values in a node, at any depth. */
 export function scalarsOf(node: ParsedNode | null | undefined): readonly Scalar.Parsed[] {
   const scalars: Scalar.Parsed[] = [];
   const visit = (one: ParsedNode | null | undefined): void => {
@@ -35,18 +35,21 @@ export function scalarsOf(node: ParsedNode | null | undefined): readonly Scalar.
   return scalars;
 }
 
-/** The text of a single value; empty for anything else. */
+/** Returns the source string of a scalar, or an empty string for any other node. */
 export function textOf(node: ParsedNode | undefined): string {
   return isScalar(node) ? node.source : '';
 }
 
-/** The position of a character in the text of a node. It is exact unless an escape comes before the offset. */
+/**
+ * Maps `offset` in the string of a node to a position in the document. The result is exact unless an escape sequence
+ * precedes the offset.
+ */
 export function placeIn(document: YamlDocument, node: ParsedNode, text: string, offset: number): TextPlace {
   const [begin] = node.range;
   const type = isScalar(node) ? node.type : undefined;
   const start = type === Scalar.QUOTE_DOUBLE || type === Scalar.QUOTE_SINGLE ? begin + 1 : begin;
   if (document.text.startsWith(text, start)) return document.placeAt(start + Math.min(offset, text.length));
-  // A text over several lines differs from the file only in its white space.
+  // A multi-line string differs from its source in the file only in white space.
   const visible = /\S/g;
   const isBlock = type === Scalar.BLOCK_LITERAL || type === Scalar.BLOCK_FOLDED;
   visible.lastIndex = isBlock ? document.text.indexOf('\n', begin) : start;
@@ -58,12 +61,12 @@ export function placeIn(document: YamlDocument, node: ParsedNode, text: string, 
   return document.placeAt(visible.lastIndex);
 }
 
-/** The position of the tag of a node. */
+/** Returns the position of the YAML tag of a node. */
 export function placeOfTag(document: YamlDocument, node: ParsedNode): TextPlace {
   return document.placeAt(document.text.lastIndexOf('!', node.range[0]));
 }
 
-/** A node as an error message shows it. With `isSecret`, it shows only the type. */
+/** Describes a node for an error message. With `isSecret`, only the type is shown. */
 export function describe(node: ParsedNode | null | undefined, isSecret = false): string {
   if (node === null || node === undefined) return 'nothing';
   if (isMap(node)) return node.items[0]?.value === null ? 'a map; a string that begins with { needs quotes' : 'a map';

@@ -2,27 +2,27 @@ import { ClusterError, errorText } from '../../../base/errors.js';
 import type { Retry } from '../../../base/time/backoff.js';
 import type { RuleContext, RuleField, RuleNode, RuleStep, RuleValue } from '../api.js';
 
-/** The actions of a rule, as they were read. */
+/** The parsed actions of a rule. */
 export interface FlowPlan {
-  /** They run side by side. */
+  /** The top-level actions, which run concurrently. */
   readonly actions: readonly StepPlan[];
-  /** Runs for each of them that fails. */
+  /** Steps that run once for each top-level action that fails. */
   readonly onFailure: readonly StepPlan[] | undefined;
   /** The names of all named steps. */
   readonly names: readonly string[];
-  /** The times of the items of `escalate`, ascending. */
+  /** The delays of the `escalate` items, in ascending order. */
   readonly escalateMs: readonly number[];
-  /** True if the program has defined one of the steps. */
+  /** True if any step is a custom step, which the application has defined. */
   readonly hasProgramStep: boolean;
 }
 
-/** One step with what stands around its work. */
+/** One step: its work, and modifiers such as condition, loop and retry. */
 export interface StepPlan {
-  /** Its place in the rule, such as `steps.2.parallel.1`. */
+  /** Position of the step in the rule, such as `steps.2.parallel.1`. */
   readonly path: string;
   readonly work: StepWork;
   readonly name?: string | undefined;
-  /** It and `items` give a promise if their work pauses. */
+  /** The `if` expression. Like `items`, it returns a promise if its evaluation pauses. */
   readonly condition?: RuleValue<boolean | Promise<boolean>> | undefined;
   readonly otherwise?: readonly StepPlan[] | undefined;
   readonly items?: RuleValue | undefined;
@@ -30,7 +30,7 @@ export interface StepPlan {
   readonly retry?: Retry | undefined;
   readonly onFailure?: readonly StepPlan[] | undefined;
   readonly isOptional?: boolean;
-  /** It runs only for this escalation of an alarm. The first one is 1. */
+  /** If set, the step runs only for this escalation level of an alarm. Levels start at 1. */
   readonly escalation?: number;
 }
 
@@ -40,24 +40,36 @@ export type StepWork =
       readonly kind: 'action' | 'filter';
       readonly create: CreateNode;
       readonly wait: StepWait;
-      /** It may have an effect before it evaluates an expression, so it is never repeated after a pause. */
+      /**
+       * True for a custom step. It may have a side effect before it evaluates an expression, so it is never rerun after
+       * a pause.
+       */
       readonly isOfProgram?: boolean;
     }
   | { readonly kind: 'steps' | 'parallel'; readonly steps: readonly StepPlan[] };
 
-/** `none`: the step ends in the turn in which it begins. `kept`: it waits, and so does the acknowledgement of its event. `open`: only the step waits. */
+/**
+ * How long a step waits.
+ *
+ * - `none`: the step completes synchronously.
+ * - `kept`: the step waits until its output is stored, and so does the acknowledgement of its event.
+ * - `open`: the step waits, but the acknowledgement does not wait for it.
+ */
 export type StepWait = 'none' | 'kept' | 'open';
 
-/** Makes a running step. */
+/** Instantiates a step for a running rule. */
 export type CreateNode = (context: RuleContext) => RuleNode;
 
-/** Reads the field of a step; without a field the step gets its default. */
+/** Parses the settings of a step from `field`. If `field` is undefined, the step uses its default. */
 export function readStep(name: string, step: RuleStep, field: RuleField | undefined): CreateNode {
   const settings = field === undefined ? step.default : readSettings(step, field);
   return (context) => toNode(name, step.compile(settings, context));
 }
 
-/** A step of the program that throws while it reads its field is a fault of the rule file, with its place. */
+/**
+ * If a custom step throws while it parses its field, the exception is reported as an error at that position of the rule
+ * file.
+ */
 function readSettings(step: RuleStep, field: RuleField): unknown {
   try {
     return step.read(field);

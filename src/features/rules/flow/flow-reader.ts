@@ -14,28 +14,31 @@ import { waitOfStep } from './flow-waits.js';
 /** Finds a field of a rule or of a step. */
 type FindField = (name: string) => FileField | undefined;
 
-/** The fields of a rule that `readFlow` reads. */
+/** Returns the names of the rule fields that `readFlow` reads. */
 export function flowFields(steps: RuleSteps): string[] {
   const actions = Object.keys(steps).filter((name) => steps[name]?.role !== 'filter');
   return [...new Set([...actions, ...listFields, 'escalate', 'retry', 'onFailure'])];
 }
 
-/** Reads the actions of a rule. It yields after each step. */
+/** Parses the actions of a rule. The generator yields after each step. */
 export function readFlow(steps: RuleSteps, find: FindField): Sliced<FlowPlan> {
   return new FlowReader(steps).read(find);
 }
 
 const listFields = ['steps', 'parallel'] as const;
+/** Fields that any step may have besides its action. */
 const stepNames = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailure', 'optional'];
 const depthMax = 8;
 const escalationsMax = 10;
 
+/** Recursive parser for the steps of one rule. It tracks the variables and the retry policy that are in scope. */
 class FlowReader {
   readonly #steps: RuleSteps;
+  /** Names of all named steps so far. They are unique within a rule. */
   readonly #names: string[] = [];
-  /** Results and other names that the next step can use. */
+  /** Variables in scope for the next step: the results of named steps, `item` and `error`. */
   #visible: readonly string[] = [];
-  /** The `retry` of the nearest step or rule that has one. */
+  /** The `retry` of the nearest enclosing step, or else of the rule. */
   #retry: Retry | undefined;
   #hasProgramStep = false;
 
@@ -75,7 +78,7 @@ class FlowReader {
     return { actions, onFailure, names: this.#names, escalateMs, hasProgramStep: this.#hasProgramStep };
   }
 
-  /** Adds the items of `escalate` to the actions, and returns their times. */
+  /** Appends the items of `escalate` to `actions`, and returns their delays. */
   *#readEscalations(field: FileField | undefined, hasAlarm: boolean, actions: StepPlan[]): Sliced<number[]> {
     const items = field?.items('a list of steps with times') ?? [];
     if (!hasAlarm) field?.refuse('escalate together with alarm', 'it alone');
@@ -104,7 +107,7 @@ class FlowReader {
     return { wait: waitOfStep(step), isOfProgram };
   }
 
-  /** Steps that run side by side cannot use each other's results. */
+  /** Parses a list of steps. In a `parallel` list, the steps cannot use each other's results. */
   *#readList(field: FileField, path: string): Sliced<StepPlan[]> {
     if (path.split('.').length > depthMax * 2) {
       field.refuse(`steps that are nested at most ${depthMax} deep`, 'more');
@@ -123,7 +126,7 @@ class FlowReader {
     return steps;
   }
 
-  /** The caller reads the fields `others`. */
+  /** Parses one step. `others` names additional fields of the item, which the caller reads itself. */
   *#readItem(item: FileField, path: string, others: readonly string[] = []): Sliced<StepPlan> {
     const kinds = this.#kinds.filter((name) => !others.includes(name));
     const fields = item
@@ -200,7 +203,7 @@ class FlowReader {
   }
 }
 
-/** A step with only `name` and `select`. */
+/** The work of a step that has only `name` and `select`. */
 const computeValue: StepWork = {
   kind: 'action',
   wait: 'none',
@@ -222,7 +225,7 @@ function readRetry(field: FileField | undefined): Retry | undefined {
   }
   const fields = field.open(retryFields);
   const retry = fields.all();
-  // The default must not shorten a pause that the rule asks for.
+  // The default maximum must not shorten a backoff that the rule sets explicitly.
   const backoffMaxMs = Math.max(retry.backoffMs, retry.backoffMaxMs);
   return fields.optional('backoffMaxMs') === undefined ? { ...retry, backoffMaxMs } : retry;
 }

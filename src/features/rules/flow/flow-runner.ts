@@ -14,10 +14,10 @@ import { withSpans } from './step-spans.js';
 /** Runs all actions of a rule. It never throws or rejects, and returns a promise only if a step waits. */
 export type RunActions = (message: RuleMessage) => Promise<void> | undefined;
 
-/** Gets each step that has failed for good, also if a failure path follows. */
+/** Called for each step that has failed after all retries, even if an `onFailure` path follows. */
 export type OnFailure = (error: ClusterError, message: RuleMessage) => void;
 
-/** Makes the running actions of a rule. */
+/** Compiles the plan of a rule's actions into a function that runs them for one message. */
 export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure): RunActions {
   const notifying = new Map<string, Run>();
   const builder = new FlowBuilder(context, fail, notifying);
@@ -25,7 +25,7 @@ export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure)
   const run = sideBySide(plan.actions.map((step) => withFailurePath(builder.step(step), onFailure)));
   const results = plan.names.length === 0 ? undefined : Object.fromEntries(plan.names.map((name) => [name, null]));
   const isOfAlarm = AlarmMessages.of(context) !== undefined;
-  // A later version of the rule may lack the step of a delayed message, or have it in another place.
+  // Resumes a delayed message at its `notify` step. A later version of the rule may have moved or removed that step.
   const resume = (message: RuleMessage): End | Promise<End> | undefined => {
     const delay = findDelay(message);
     if (delay === undefined) return undefined;
@@ -46,25 +46,41 @@ export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure)
   };
 }
 
-/** How a step ended. `stop`: a filter ends the list that it stands in. */
+/**
+ * The outcome of a step. `next` continues with the following step. `stop` means that a filter has ended its enclosing
+ * list.
+ */
 type End = 'next' | 'stop' | Failure;
 
-/** The variable `error` of a failure path. */
+/** The value of the `error` variable in an `onFailure` path. */
 interface Failure {
   readonly step: string;
   readonly code: ErrorCode;
   readonly message: string;
 }
 
-/** Never throws or rejects. */
+/** Runs a step or a list of steps. Never throws or rejects. */
 type Run = (message: RuleMessage) => End | Promise<End>;
 
 const itemsMax = 10_000;
 
+/**
+ * Compiles step plans into `Run` closures. `buildFlow` uses it when a rule starts, and the closures then run for every
+ * output of that rule.
+ *
+ * Each step is wrapped in layers. From the inside out they are: tracing span, retries, `if` and `else`, `onFailure` and
+ * `optional`, `forEach`, and the check of the escalation level.
+ *
+ * Invariants:
+ * - A `Run` never throws or rejects. A failure is passed to `#fail` where it occurs, and then propagates as a value.
+ * - A `Run` returns a promise only if a step or an expression waits, so the common case stays synchronous.
+ * - A failure ends the enclosing sequences, even after its `onFailure` path has run, unless the step is `optional`. A
+ *   filter ends only its own list.
+ */
 class FlowBuilder {
   readonly #context: RuleContext;
   readonly #fail: OnFailure;
-  /** The steps `notify` by their paths, without their conditions. */
+  /** The `notify` steps by path, without their `if` conditions. Delayed messages resume there. */
   readonly #notifying: Map<string, Run>;
 
   constructor(context: RuleContext, fail: OnFailure, notifying: Map<string, Run>) {
@@ -96,7 +112,7 @@ class FlowBuilder {
       const inner = new FlowBuilder(context, this.#fail, this.#notifying);
       return (work.kind === 'steps' ? inOrder : sideBySide)(work.steps.map((step) => inner.step(step)));
     }
-    // The event has been counted already, so a filter between steps must not count it again.
+    // The event has already been counted, so a filter between steps gets throwaway counters.
     if (work.kind === 'filter') return this.#node(plan, work.create({ ...context, counters: createRuleCounters() }));
     const node = withSpans(work.create(context), context, plan.name ?? path);
     const run = this.#node(plan, retry === undefined ? node : this.#withRetries(plan, node, retry));
@@ -156,7 +172,7 @@ class FlowBuilder {
       }
       return node.handle(message, output);
     };
-    // Publishing fails only for good, and must stay synchronous.
+    // Publishing fails only permanently and must stay synchronous, so it is not retried.
     return node.kind === 'publish' || node.kind === 'select' ? node : { kind: node.kind, handle };
   }
 
@@ -172,7 +188,7 @@ class FlowBuilder {
     return withValue(condition, choose, (message, error) => this.#failed(plan, message, error));
   }
 
-  /** The result of a step with `forEach` is the list of its results. */
+  /** Implements `forEach`. The result of such a step is the list of the results for its items. */
   #withItems(plan: StepPlan, run: Run, guard: (run: Run) => Run): Run {
     const { items, name = '' } = plan;
     if (items === undefined) return run;
@@ -196,7 +212,8 @@ class FlowBuilder {
     const cause = ClusterError.from(thrown, 'handler-failed');
     const failure = { step: plan.name ?? plan.path, code: cause.code, message: withoutCode(cause.message) };
     const missing = findMissingField(cause);
-    // A missing property takes the failure path, but counts as no failure. The change of an alarm must reach people, so there it does.
+    // A missing property takes the `onFailure` path, but does not count as a failure. In a rule with an alarm it does
+    // count, because an alarm change must reach people.
     if (missing !== undefined && AlarmMessages.of(this.#context) === undefined) {
       this.#report(plan, { outcome: 'skipped', why: `${missing} is missing` });
       this.#fail(cause, message);
@@ -222,7 +239,10 @@ const conditionIsFalse = { outcome: 'skipped', why: 'if is false' } as const;
 
 type Continue<Value> = (message: RuleMessage, value: Value) => End | Promise<End>;
 
-/** Goes on with the value of an expression, which is a promise if its work has paused. `fail` gets the errors of both. */
+/**
+ * Evaluates `valueOf` and passes the value to `use`. The value is a promise if the evaluation has paused. Errors of
+ * both functions go to `fail`.
+ */
 function withValue<Value>(
   valueOf: RuleValue<Value | Promise<Value>>,
   use: Continue<Value>,
@@ -260,7 +280,7 @@ function inOrder(steps: readonly Run[]): Run {
   };
 }
 
-/** Waits for all steps, and ends with the first failure. */
+/** Runs steps concurrently and waits for all of them. The outcome is the first failure in list order, if any. */
 function sideBySide(steps: readonly Run[]): Run {
   if (steps.length === 1) return inOrder(steps);
   return (message) => {
@@ -306,7 +326,10 @@ function withVariables(message: RuleMessage, more: Readonly<Record<string, unkno
   return { ...message, variables: { ...message.variables, ...more } };
 }
 
-/** In a rule with named steps, `buildFlow` has given each message its own variables. */
+/**
+ * Stores the result of a named step. Mutation is safe: in a rule with named steps, `buildFlow` gives each message its
+ * own `variables` object.
+ */
 function setResult({ name }: StepPlan, { variables }: RuleMessage, result: unknown): void {
   if (name !== undefined && variables !== undefined) Reflect.set(variables, name, result);
 }

@@ -5,13 +5,13 @@ import { to } from '../steps/to.js';
 import { where } from '../steps/where.js';
 import type { FlowPlan, StepPlan, StepWait } from './flow-plan.js';
 
-/** A step of the program may wait, and does not say so. */
+/** Classifies how long a step waits. A custom step does not declare this, so it counts as `open`. */
 export function waitOfStep(step: RuleStep): StepWait {
   if (step === to || step === where || step === everyMs) return 'none';
   return step === stream || step === bridge ? 'kept' : 'open';
 }
 
-/** True if some work of the actions can be left when all that they sent at once is kept. */
+/** True if the actions can still have work left after all the outputs that they sent synchronously are stored. */
 export function outlastsOutputs({ actions, onFailure }: FlowPlan): boolean {
   return followedBy(longest(actions.map(waitOfPlan)), onFailure) === 'open';
 }
@@ -35,7 +35,10 @@ function waitOfList(steps: readonly StepPlan[]): StepWait {
   return 'none';
 }
 
-/** Steps behind one that waits have not begun when the acknowledgement is decided. */
+/**
+ * Combines a wait with the steps that follow it. Steps after a waiting step have not started when the acknowledgement
+ * is decided, so the result is then `open`.
+ */
 function followedBy(wait: StepWait, next: readonly StepPlan[] = []): StepWait {
   if (next.length === 0) return wait;
   return wait === 'none' ? waitOfList(next) : 'open';

@@ -5,21 +5,25 @@ import { withQuota } from '../quota/shared-times.js';
 import { TenantQuota } from '../quota/tenant-quota.js';
 import type { CreateNode, FlowPlan, StepPlan, StepWork } from './flow-plan.js';
 
+/** Fixed cost of running one action, in budget steps. */
 const actionSteps = 30;
 
-/** What it costs to report that a step has failed for an item. */
+/** Cost of reporting that a step has failed for one `forEach` item, in budget steps. */
 const failureSteps = 200;
 
-/** The promises and the timer of a step that waits. */
+/** Estimated heap size of the promises and the timer of a waiting step. */
 const waitBytes = 1000;
 
-/** Makes the actions of a tenant's rule pay, because `forEach` repeats also those that have no expression. */
+/**
+ * Charges the actions of a tenant's rule to its budget. Charging expressions alone is not enough, because `forEach`
+ * also repeats actions that have none.
+ */
 export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
   const meterList = (steps: readonly StepPlan[]): StepPlan[] => steps.map(meterStep);
   const meterStep = (step: StepPlan): StepPlan => ({
     ...step,
     work: 'steps' in step.work ? { ...step.work, steps: meterList(step.work.steps) } : meterAction(step.work, budget),
-    // Each item gets a copy of all variables.
+    // Each item copies all variables, so the number of named steps adds to its cost.
     items: step.items && meterItems(step.items, countSteps(step) * failureSteps + flow.names.length, budget),
     otherwise: step.otherwise && meterList(step.otherwise),
     onFailure: step.onFailure && meterList(step.onFailure),
@@ -27,7 +31,7 @@ export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
   return { ...flow, actions: meterList(flow.actions), onFailure: flow.onFailure && meterList(flow.onFailure) };
 }
 
-/** Makes a filter of a tenant's rule keep its keys in the memory of that tenant. */
+/** Makes a filter of a tenant's rule count its keys against the memory quota of that tenant. */
 export function meterFilter(create: CreateNode, budget: Budget): CreateNode {
   return (context) => create(withQuota(context, TenantQuota.of(budget)));
 }
@@ -41,20 +45,21 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
       const node = work.create(
         withQuota({ ...context, select: context.select && meterValue(context.select, budget) }, quota),
       );
-      // The step behind a delay may publish at once. Other steps have had their effect, and must end.
+      // After a `delay`, the next step may publish synchronously, so the delay waits out a suspension. Other steps have
+      // already had their effect, and must complete.
       const outlastSuspension = () => (suspension.isOn ? suspension.whenOver(context.cancel) : undefined);
       return {
         kind: node.kind,
         handle: (message, output) => {
           budget.take(actionSteps);
           budget.weigh(message.headers);
-          // Without `select` the action sends the value of the event, which no expression has paid for.
+          // Without `select` the action sends the value of the event, which no expression has been charged for.
           if (context.select === undefined) budget.weigh(message.value);
           if (work.wait === 'none') return node.handle(message, output);
-          // A step that waits holds the event and the results of all steps before it.
+          // A waiting step retains the event and the results of all earlier steps.
           const bytes = waitBytes + messageToHeapBytes(message);
           if (!steps.hasCapacity(bytes)) throw steps.refuse();
-          // An action that has begun before a suspension waits at its next step.
+          // An action that started before a suspension waits at its next step.
           const running = suspension.isOn
             ? suspension.whenOver(context.cancel).then(() => node.handle(message, output))
             : node.handle(message, output);
@@ -69,7 +74,7 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
   };
 }
 
-/** A map or a list of YAML joins many expressions and constants, so the whole value is limited too. */
+/** Limits the size of the whole value, because a YAML map or list can combine many expressions and constants. */
 function meterValue(valueOf: RuleValue, budget: Budget): RuleValue {
   return (message) => {
     const value = valueOf(message);
@@ -79,7 +84,9 @@ function meterValue(valueOf: RuleValue, budget: Budget): RuleValue {
   };
 }
 
-/** The items are paid before the first one runs, because optional steps go on when the quota is used up. */
+/**
+ * Charges for all items before the first one runs, because optional steps continue even when the quota is exhausted.
+ */
 function meterItems(itemsOf: RuleValue, stepsForEach: number, budget: Budget): RuleValue {
   return (message) => {
     const items = itemsOf(message);

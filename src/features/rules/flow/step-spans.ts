@@ -1,7 +1,7 @@
 import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
 import type { Tracing } from '../../../io/metrics/tracing.js';
 
-/** Gives each attempt of an action a span, while the node makes spans. */
+/** Wraps each attempt of an action in a tracing span, if tracing is enabled for the message. */
 export function withSpans(node: RuleNode, { bus, rule }: RuleContext, step: string): RuleNode {
   const name = `rule ${rule} ${step}`;
   const attributes = { 'scalebus.rule.name': rule, 'scalebus.rule.step': step };

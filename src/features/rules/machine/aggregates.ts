@@ -3,7 +3,7 @@ import { isLongInteger } from '../../../base/parse-json.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { type OpenWindow, valueBytesMax, weigh } from './key-state.js';
 
-/** What a window can keep. */
+/** The aggregate functions of a window. */
 export const aggregateKinds = [
   'avg',
   'sum',
@@ -17,14 +17,14 @@ export const aggregateKinds = [
   'collect',
 ] as const;
 
-/** One result of a window. It skips the events for which `of` gives `null`. */
+/** One named result of a window. Events for which `of` returns `null` are skipped. */
 export interface Aggregate {
   readonly name: string;
   readonly kind: (typeof aggregateKinds)[number];
   readonly of: RuleValue;
 }
 
-/** What an event gives for each aggregate. */
+/** Evaluates and validates the input of each aggregate for one event. */
 export function readInputs(aggregates: readonly Aggregate[], message: RuleMessage): unknown[] {
   const inputs: unknown[] = [];
   for (const aggregate of aggregates) inputs.push(checkInput(aggregate, aggregate.of(message) ?? null));
@@ -44,12 +44,17 @@ function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
   throw new ClusterError('handler-failed', `aggregate ${name}: ${kind} needs ${needed}, and got ${given}`);
 }
 
-/** An integer above 2^53 is a text in messages. */
+/** Messages carry integers above 2^53 as strings. */
 function isLongNumber(input: unknown): boolean {
   return typeof input === 'string' && isLongInteger(input) && Number.isFinite(Number(input));
 }
 
-/** Adds an event. The two numbers of an aggregate are its count, and its result or the bytes of its list. `isBehind`: the window has a newer event. Returns false if a list is full. */
+/**
+ * Adds the inputs of one event to a window. Returns false if a `collect` or `distinct` list is full.
+ *
+ * Each aggregate has two entries in `window.numbers`: its count, and either its running result or the byte size of its
+ * list. `isBehind` means that the window already contains a newer event.
+ */
 export function addInputs(
   aggregates: readonly Aggregate[],
   window: OpenWindow,
@@ -75,7 +80,7 @@ export function addInputs(
   return fits;
 }
 
-/** Behind a newer event, `last` takes a value only if it has none, as `first` does. */
+/** Returns the kind to apply to an out-of-order event: `last` then takes a value only if it has none, like `first`. */
 function toBehind(kind: string | undefined): string | undefined {
   return kind === 'last' ? 'first' : kind;
 }
@@ -98,7 +103,7 @@ function addValue(window: OpenWindow, index: number, kind: string | undefined, i
   return true;
 }
 
-/** The aggregates of a window by their names. */
+/** Returns the results of a window, by aggregate name. */
 export function windowToResults(aggregates: readonly Aggregate[], window: OpenWindow): Record<string, unknown> {
   const results: Record<string, unknown> = {};
   for (const [index, { name, kind }] of aggregates.entries()) results[name] = resultOf(kind, window, index);

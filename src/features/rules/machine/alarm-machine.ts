@@ -9,13 +9,30 @@ import type { AlarmPlan, AlarmWait, RulePlan } from './rule-plan.js';
 
 type Timer = RuleKeyInfo['timers'][number]['kind'];
 
-/** An event with its key time, and what `raise` gives for it. */
+/** An event with its key time. `isHit` is the result of `raise`, or `undefined` if that is unknown. */
 type Judged = Readonly<{ message: RuleMessage; isHit: boolean | undefined; timeMs: number }>;
 
-/** The timers of an alarm. Of two with the same deadline the earlier one in this list goes first. */
+/** The timers of an alarm. If two have the same deadline, the one listed first fires first. */
 export const alarmTimers: readonly Timer[] = ['for', 'silent', 'clearFor', 'within', 'mute', 'escalate', 'repeat'];
 
-/** Raises, repeats, escalates and clears the alarm of a key. Each method returns the change, if there is one. No action may run for a change with `muted`. */
+/**
+ * State machine for the alarm of one key. `RuleMachine` feeds it events, window results, timers and user requests. All
+ * state is in the `KeyState`. A method that changes the alarm returns the change as an output.
+ *
+ * States:
+ * - Inactive: no alarm, or a cleared one. It is raised when `raise` is true (for the time `for`, or `times` times), or
+ *   after `silent` without events.
+ * - Active: it repeats and escalates until it is acknowledged (`seen`), and its severity can change. It clears when its
+ *   cause ends (for the time `clearFor`), or on request.
+ * - Active and muted: nothing repeats or escalates. The end of the mute announces the alarm.
+ *
+ * Invariants:
+ * - `atMs` increases with each change of a key, so output ids are unique.
+ * - No action may run for an output that has `muted`.
+ * - Deadlines are derived from the state by `dueMs`.
+ *
+ * `nowMs` is the clock of the node. *Key time* is the event time of the key, see `KeyState.skewMs`.
+ */
 export class AlarmMachine {
   readonly #rule: RulePlan;
   readonly #plan: AlarmPlan;
@@ -27,14 +44,17 @@ export class AlarmMachine {
     this.#effects = effects;
   }
 
-  /** Takes an event, or the result of a window. `timeMs` is its key time. `unknown`: it says nothing about the alarm. */
+  /**
+   * Evaluates an event or the result of a window, whose key time is `timeMs`. Returns `unknown` if the conditions have
+   * no result for it.
+   */
   judge(state: KeyState, message: RuleMessage, timeMs: number, nowMs: number): KeyOutput | 'unknown' | undefined {
     const { raise, times, silentMs } = this.#plan;
     const { alarm } = state;
     state.isQuiet = false;
     if (silentMs !== undefined) {
       if (this.#leavesSilence(state, message)) return undefined;
-      // The device is not silent, even if the expression fails.
+      // Record the sign of life first: the device is not silent, even if the `silent` expression throws.
       if (state.waitMs !== undefined) state.heardMs = nowMs;
       measure(state, silentMs, message);
       state.heardMs = nowMs;
@@ -50,7 +70,10 @@ export class AlarmMachine {
     return this.#judgeActive(state, alarm, judged, nowMs);
   }
 
-  /** Whether an `unknown` event would move the alarm or its wait with `ifMissing: evaluate`; `undefined` if it would stay unknown. */
+  /**
+   * Whether an `unknown` event would affect the alarm or its wait under `ifMissing: evaluate`. Returns `undefined` if
+   * it would still be unknown.
+   */
   wouldCount({ alarm, holdsMs }: KeyState, message: RuleMessage): boolean | undefined {
     const { raise, clear } = this.#plan.evaluated;
     const isActive = alarm?.active === true;
@@ -86,13 +109,19 @@ export class AlarmMachine {
     return isOver === undefined ? 'unknown' : undefined;
   }
 
-  /** True if a window without events could end the alarm, or the wait of `for`. With `times`, the end of `within` does that. */
+  /**
+   * True if an empty window could clear the alarm or cancel the `for` wait. With `times` and no `clear`, the `within`
+   * timer clears the alarm instead.
+   */
   awaitsWindow({ alarm, holdsMs, isQuiet }: KeyState): boolean {
     const { times, clear } = this.#plan;
     return !isQuiet && (alarm?.active === true ? times === undefined || clear !== undefined : holdsMs !== undefined);
   }
 
-  /** Takes the results of the first window without events. The alarm ends unless they say that it stays; it never begins. */
+  /**
+   * Evaluates the results of the first empty window. An active alarm clears unless the conditions say that it stays. An
+   * empty window never raises an alarm.
+   */
   judgeEmpty(state: KeyState, results: Record<string, unknown>, bounds: object, nowMs: number): KeyOutput | undefined {
     const { alarm } = state;
     const { raise, clear } = this.#plan;
@@ -103,7 +132,7 @@ export class AlarmMachine {
       output: results,
     });
     const empty = withResults(results);
-    // A missing average does not end the wait of `for`: the device may only report less often than its window ends.
+    // A missing average does not cancel the `for` wait: the device may simply report less often than once per window.
     if (alarm?.active !== true) state.isQuiet = !gives(raise, empty, false);
     else state.isQuiet = clear === undefined ? gives(raise, empty, true) : gives(clear, empty, false);
     if (state.isQuiet) return undefined;
@@ -111,7 +140,7 @@ export class AlarmMachine {
       state.holdsMs = undefined;
       return undefined;
     }
-    // An action that names an average must not fail for the lack of one.
+    // Omit null results, so that the variables keep their last values and an action that uses an average does not fail.
     const message = withResults(Object.fromEntries(Object.entries(results).filter(([, result]) => result !== null)));
     if (this.#plan.clearForMs !== undefined) {
       state.isQuiet = true;
@@ -122,7 +151,7 @@ export class AlarmMachine {
     return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, nowMs));
   }
 
-  /** When a timer ends, by the clock; `Infinity` if it does not run. */
+  /** Returns the deadline of a timer on the clock of the node, or `Infinity` if the timer is not running. */
   dueMs(state: KeyState, timer: Timer): number {
     const { forMs, clearForMs, silentMs, times, clear } = this.#plan;
     const lagMs = this.#rule.lateMs - (state.skewMs ?? 0);
@@ -135,14 +164,20 @@ export class AlarmMachine {
     return this.#callDueMs(state, state.alarm, timer);
   }
 
-  /** A message of the device would stop these timers, so they run only while it can send one. */
+  /**
+   * Deadline of the `for` or `silent` timer. A message from the device would stop these timers, so cluster downtime,
+   * during which it cannot send one, does not count.
+   */
   #raiseDueMs(state: KeyState, sinceMs: number, wait: AlarmWait | undefined): number {
     const dueMs = endOfWait(state, sinceMs, wait);
     if (dueMs === Infinity || !this.#rule.isOfDevices) return dueMs;
     return this.#effects.extendWait?.(dueMs, dueMs - sinceMs, state.cause) ?? dueMs;
   }
 
-  /** When the first timer ends. Most keys have no active alarm, and each event asks. */
+  /**
+   * Returns the earliest deadline of all timers. This runs for every event, so it has a fast path for keys without an
+   * active alarm.
+   */
   firstDueMs(state: KeyState): number {
     if (state.alarm?.active !== true) {
       const hasTimers = (this.#plan.forMs ?? this.#plan.silentMs) !== undefined;
@@ -153,7 +188,7 @@ export class AlarmMachine {
     return dueMs;
   }
 
-  /** The timers of an active alarm that tell people of it. */
+  /** Deadline of the timers that notify people of an active alarm: `mute`, `escalate` and `repeat`. */
   #callDueMs(state: KeyState, { muted, seen, escalation = 0, raisedMs }: Alarm, timer: Timer): number {
     if (muted !== undefined) return timer === 'mute' ? this.#findMuteEnd(state, muted) : Infinity;
     if (seen) return Infinity;
@@ -161,14 +196,17 @@ export class AlarmMachine {
     return timer === 'repeat' ? endOf(state.toldMs, this.#plan.repeatMs) : Infinity;
   }
 
-  /** The alarm as a list shows it. A mute that begins changes no key, so it is looked up. */
+  /**
+   * Returns the alarm as it appears in a list. The start of a mute does not update any key, so the current mute is
+   * looked up here.
+   */
   show(state: KeyState, nowMs: number): Alarm | undefined {
     const { alarm } = state;
     const muted = alarm?.active === true ? this.#effects.findMute?.(state, nowMs) : undefined;
     return alarm && muted ? { ...alarm, muted } : alarm;
   }
 
-  /** Ends the timer that was due at `dueMs`. */
+  /** Fires the timer that was due at `dueMs`. */
   fire(state: KeyState, dueMs: number, nowMs: number): KeyOutput | undefined {
     const { alarm } = state;
     const { repeatMs = 1 } = this.#plan;
@@ -187,17 +225,17 @@ export class AlarmMachine {
     if (alarm.muted !== undefined) return this.#endMute(state, alarm, message, nowMs);
     if (this.dueMs(state, 'escalate') === dueMs) {
       const escalation = (alarm.escalation ?? 0) + 1;
-      // The escalation stands for a reminder of the same moment.
+      // The escalation replaces a reminder that is due at the same time.
       if (this.dueMs(state, 'repeat') === dueMs) state.toldMs = dueMs;
       return change(state, { ...alarm, change: 'escalated', escalation }, message, dueMs);
     }
-    // After a long outage one repetition stands for all that were missed.
+    // After a long outage, one reminder replaces all the missed ones.
     const untilMs = Math.min(nowMs, this.dueMs(state, 'within'));
     state.toldMs = untilMs - ((untilMs - dueMs) % repeatMs);
     return change(state, { ...alarm, change: 'repeated' }, message, state.toldMs);
   }
 
-  /** Throws `not-found`. A second request changes nothing. */
+  /** Acknowledges or clears the alarm on behalf of a user. Idempotent. Throws `not-found`. */
   request(state: KeyState, wish: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): KeyOutput | undefined {
     const { alarm } = state;
     const { id, by, note } = request;
@@ -208,12 +246,15 @@ export class AlarmMachine {
     const signed = { ...alarm, ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
     const message = this.#causeOf(state);
     if (wish === 'acknowledge') return answer(state, { ...signed, change: 'seen', seen: true }, message, nowMs);
-    // A device that was taken away is not watched until it speaks again.
+    // Stop the silence timer: a device that was taken out of service is not monitored until it sends again.
     state.heardMs = undefined;
     return this.#clear(state, signed, message, nowMs);
   }
 
-  /** Announces the end of `state.ended`. The alarm that stays comes last, for receivers that remember one alarm for each key. */
+  /**
+   * Emits `cleared` for each alarm in `state.ended`. An active alarm is then repeated last, for receivers that track
+   * only one alarm per key.
+   */
   announceEnded(state: KeyState, nowMs: number): KeyOutput[] {
     const { alarm, ended = [] } = state;
     const message = this.#causeOf(state);
@@ -225,12 +266,19 @@ export class AlarmMachine {
     return outputs;
   }
 
-  /** When a change that events have caused counts. In a backlog that is the time of the device, if its clock has a real date. */
+  /**
+   * Returns the timestamp for a change caused by events. While a backlog is replayed this is the time of the device, if
+   * its clock has a plausible date. Otherwise it is `nowMs`.
+   */
   #toEventMs({ skewMs = 0 }: KeyState, nowMs: number): number {
     const isBacklog = skewMs < -this.#rule.lateMs && this.#plan.silentMs === undefined;
     return isBacklog && nowMs + skewMs >= unsetBeforeMs ? Math.round(nowMs + skewMs) : nowMs;
   }
 
+  /**
+   * True if a message does not end the silence, because a node published it about the device, such as `offline`. Such a
+   * message can still start the first silence of a key, or satisfy `clear`.
+   */
   #leavesSilence({ heardMs, alarm }: KeyState, message: RuleMessage): boolean {
     const { isSignOfLife, clear } = this.#plan;
     if ((heardMs ?? alarm) === undefined || isSignOfLife(message.topic)) return false;
@@ -252,7 +300,10 @@ export class AlarmMachine {
     return timeMs < endOfWait(state, state.holdsMs, clearForMs);
   }
 
-  /** True for a wait that began without its length: for a row of a table, or under an earlier version of the rule. It gets one now, or ends. */
+  /**
+   * Handles a wait that started before its length was computed: for a row of a table, or under an earlier version of
+   * the rule. Computes the length now, or cancels the wait if that fails. Returns false for any other wait.
+   */
   #measuresLate(state: KeyState, message: RuleMessage): boolean {
     const { forMs, clearForMs, silentMs } = this.#plan;
     const [wait, sinceMs] =
@@ -263,7 +314,10 @@ export class AlarmMachine {
     return true;
   }
 
-  /** `hit` is the event, if `raise` is true for it. */
+  /**
+   * Updates the `for` wait, and returns true if the alarm must be raised now. `hit` is the event if `raise` is true for
+   * it.
+   */
   #isRaised(state: KeyState, hit: RuleMessage | undefined, timeMs: number): boolean {
     const { forMs, times } = this.#plan;
     const isHit = hit !== undefined;
@@ -283,12 +337,15 @@ export class AlarmMachine {
     return change(state, this.#withValue(changed, message), message, this.#toEventMs(state, nowMs));
   }
 
-  /** A mute that was ended early, or no longer holds for the device, is over at once. */
+  /** Returns when the mute ends, or 0 (due immediately) if it was ended early or no longer matches the device. */
   #findMuteEnd(state: KeyState, { id, untilMs }: NonNullable<Alarm['muted']>): number {
     return this.#effects.findMute?.(state, untilMs - 1, id) === undefined ? 0 : untilMs;
   }
 
-  /** Announces what the mute has held back. The next escalation gets its whole time again, because nobody was called. */
+  /**
+   * Announces the change that the mute suppressed. The delay of the next escalation restarts, because nobody was
+   * notified during the mute.
+   */
   #endMute(state: KeyState, held: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
     const { muted: _ended, unannounced, ...alarm } = held;
     const { escalateMs } = this.#plan;
@@ -298,7 +355,10 @@ export class AlarmMachine {
     return change(state, { ...alarm, change: unannounced === true ? 'raised' : again }, message, nowMs);
   }
 
-  /** A timer that ends late raises the alarm at its own time, but the mute of `presentMs` counts. */
+  /**
+   * Raises the alarm. A timer that fires late passes its deadline as `nowMs`, but mutes are checked at the current
+   * time, `presentMs`.
+   */
   #raise(state: KeyState, message: RuleMessage, nowMs: number, presentMs: number = nowMs): KeyOutput {
     const { key } = state;
     const rule = this.#rule.name;
@@ -342,7 +402,10 @@ export class AlarmMachine {
     return message;
   }
 
-  /** An alarm of a shared key can pass to another device. Its reason would then blame that one, and show its accounts a foreign reading. */
+  /**
+   * Updates the alarm from an event. With a shared key, the event may be from another device or tenant. `reason` and
+   * `readings` are then dropped: they would blame the wrong device, and show another device's readings to its accounts.
+   */
   #withValue(before: Alarm, message: RuleMessage): Alarm {
     const alarm = this.#withEvent(before, message);
     if (alarm.tenant === before.tenant && (before.device ?? alarm.device) === alarm.device) return alarm;
@@ -350,11 +413,14 @@ export class AlarmMachine {
     return bare;
   }
 
-  /** The key and the value have the names that the tenant of the event uses, so the alarm says which tenant that is. */
+  /**
+   * Sets `value`, `tenant` and `device` from an event. The key and the value use names local to the tenant of the
+   * event, so the alarm records that tenant.
+   */
   #withEvent({ tenant: _tenant, device: _device, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
     const [value, tenant] = [this.#valueOf(message), findEventTenant(this.#rule, message)];
     if (tenant !== undefined) return this.#withDevice({ ...alarm, value, tenant }, undefined);
-    // A window may also hold the events of other devices than that of its last event.
+    // A window may contain events of several devices, so its last event does not identify the device.
     return this.#withDevice({ ...alarm, value }, this.#rule.window === undefined ? message : undefined);
   }
 
@@ -370,7 +436,10 @@ export class AlarmMachine {
     return weigh(value) > valueBytesMax ? null : (value ?? null);
   }
 
-  /** An alarm must not be lost because an expression that only describes it fails. */
+  /**
+   * Evaluates an expression that only describes the alarm. A failure is reported but not thrown, so that it cannot lose
+   * the alarm.
+   */
   #attempt<T>(compute: RuleValue<T>, message: RuleMessage): T | undefined {
     try {
       return compute(message);
@@ -381,12 +450,18 @@ export class AlarmMachine {
   }
 }
 
-/** See `Alarm.tenant`. The rule of a tenant sees only that tenant's own topics, whatever they begin with. */
+/**
+ * Returns the value for `Alarm.tenant`. It is undefined in a tenant's own rule, which sees only that tenant's topics,
+ * whatever their prefix.
+ */
 export function findEventTenant({ name }: RulePlan, { topic }: RuleMessage): string | undefined {
   return findTenant(name) === undefined ? findBusTenant(topic) : undefined;
 }
 
-/** A condition that needs the average of an empty window gives nothing, and that is not a mistake of the rule. */
+/**
+ * True if a condition evaluates to `result`. Errors are ignored: a condition may need the average of an empty window,
+ * and that is not a mistake in the rule.
+ */
 function gives(condition: AlarmPlan['raise'], message: RuleMessage, result: boolean): boolean {
   try {
     return condition?.(message) === result;
@@ -395,11 +470,12 @@ function gives(condition: AlarmPlan['raise'], message: RuleMessage, result: bool
   }
 }
 
+/** Stores the length of a wait in `state.waitMs`, if an expression defines it. */
 function measure(state: KeyState, wait: AlarmWait, message: RuleMessage): void {
   state.waitMs = typeof wait === 'number' ? undefined : wait(message);
 }
 
-/** A wait without its length is due at once, see `#measuresLate`. */
+/** Returns the deadline of a wait. A wait whose length is not computed yet is due immediately, see `#measuresLate`. */
 function endOfWait({ waitMs = 0 }: KeyState, sinceMs: number | undefined, wait: AlarmWait | undefined): number {
   return endOf(sinceMs, typeof wait === 'function' ? waitMs : wait);
 }
@@ -408,7 +484,10 @@ function endOf(sinceMs = Infinity, durationMs = Infinity): number {
   return sinceMs + durationMs;
 }
 
-/** No two changes of a key have the same time, so that their ids differ. */
+/**
+ * Returns the timestamp for the next change. Timestamps of a key strictly increase, so that the ids of its changes
+ * differ.
+ */
 function nextMs({ alarm }: KeyState, nowMs: number): number {
   return alarm === undefined ? nowMs : Math.max(nowMs, alarm.atMs + 1);
 }
@@ -418,14 +497,17 @@ function change(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: numb
   return toOutput(state.alarm, message);
 }
 
-/** Those who were told of an alarm also hear in a mute that it is acknowledged or over. */
+/**
+ * Removes `muted` if the alarm has been announced: people who were notified of it also learn during a mute that it is
+ * acknowledged or cleared.
+ */
 function toAnswer(alarm: Alarm): Alarm {
   if (alarm.muted === undefined || alarm.unannounced === true) return alarm;
   const { muted: _passed, ...told } = alarm;
   return told;
 }
 
-/** A change that passes a mute, and does not end it. */
+/** Records a change that is announced despite a mute. The stored alarm stays muted. */
 function answer(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
   state.alarm = { ...alarm, atMs: nextMs(state, nowMs) };
   return toOutput(toAnswer(state.alarm), message);

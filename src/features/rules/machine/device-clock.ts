@@ -4,19 +4,21 @@ import type { RuleMessage } from '../api.js';
 import type { KeyState, Reading } from './key-state.js';
 import { dayMs } from './window-calendar.js';
 
-/** Clocks without a battery start again at 1970 or 2000. This is the beginning of 2001. */
+/**
+ * The start of 2001. An earlier time indicates an unset clock, because clocks without a battery restart at 1970 or 2000.
+ */
 export const unsetBeforeMs = 978_307_200_000;
 const yearMs = 365 * dayMs;
-/** This many late events in a row, over this time, come from a clock that was set back. */
+/** A device clock counts as set back after `lateRunMin` consecutive late events over at least `lateRunMsMin`. */
 const lateRunMin = 3;
 const lateRunMsMin = 60_000;
 
-/** The newest time that a key has seen or reported; `-Infinity` for a new key. */
+/** Returns the newest time that a key has seen or reported, or `-Infinity` for a new key. */
 export function newestMs({ held, eventMs = -Infinity, closedMs = -Infinity, reading }: KeyState): number {
   return Math.max(held?.at(-1)?.[0] ?? -Infinity, eventMs, closedMs, reading?.[1][3] ?? -Infinity);
 }
 
-/** `undefined` for anything but a report or an event of a device. */
+/** Returns the ordering information of a device report or device event, or `undefined` for any other message. */
 export function findReading(message: RuleMessage, nowMs: number): Reading | undefined {
   const order = findOrder(message, nowMs);
   if (order === undefined) return undefined;
@@ -26,25 +28,26 @@ export function findReading(message: RuleMessage, nowMs: number): Reading | unde
   return [hashText(topic.slice(0, topic.indexOf('/message/'))), order, saysSomething && !isInDirectory];
 }
 
-/** True if both are readings of one device, and `next` is the older one. */
+/** True if both readings are from the same device, and `next` is older than `last`. */
 export function isOlderReading(next: Reading | undefined, last: Reading | undefined): boolean {
   return next !== undefined && next[0] === last?.[0] && isOlder(next[1], last[1]);
 }
 
-/** The reading, with an arrival that is not after `limitMs`. */
+/** Returns the reading with its arrival time capped at `limitMs`. */
 export function limitArrival(reading: Reading, limitMs: number): Reading {
   const [source, [connection, arrival, arrivedMs, ...rest], mustStore] = reading;
   return arrivedMs <= limitMs ? reading : [source, [connection, arrival, limitMs, ...rest], mustStore];
 }
 
-/** True if the clock of a key, which had a real date, has started again. */
+/** True if `timeMs` shows that the device clock of a key, which had a real date before, has been reset. */
 export function isUnset(state: KeyState, timeMs: number): boolean {
   return timeMs < unsetBeforeMs && timeMs < newestMs(state) - yearMs;
 }
 
 /**
- * Notes a late event. True if the late events of the key come from a clock that was set back: their times go on, and do not catch up. The
- * times of a backlog go on much faster, and those of a repeated event stand still.
+ * Records a late event. Returns true if the late events of the key indicate a clock that was set back: their timestamps
+ * advance at about the speed of real time. The timestamps of a backlog advance much faster, and those of a repeated
+ * event do not advance.
  */
 export function noteLate(state: KeyState, timeMs: number, nowMs: number): boolean {
   const [sinceMs, firstMs, count] = state.lateRun ?? [nowMs, timeMs, 0];

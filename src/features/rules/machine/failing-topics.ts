@@ -1,15 +1,21 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
-/** Fewer failures in a row may be chance. */
+/** Minimum number of failures to report. Fewer may be a coincidence. */
 const failuresMin = 3;
-/** A device that has stopped to send is no longer a fault of the rule. */
+/**
+ * Failures are ignored after this time, because a device that has stopped sending no longer indicates a problem in the
+ * rule.
+ */
 const forgetMs = 3_600_000;
 
-/** Finds the sources for which a rule keeps failing, while it may work for all others. */
+/** Tracks the topics for which a rule keeps failing, although it may work for all others. */
 export class FailingTopics {
+  /** Consecutive failures by topic. A success deletes the entry. */
   readonly #runs: BoundedMap<string, { readonly count: number; readonly lastMs: number }>;
 
-  /** With more than `topicsMax`, the one that has failed longest ago is forgotten. The others still show the fault. */
+  /**
+   * Beyond `topicsMax`, the topic with the oldest failure is evicted. The remaining topics still reveal the problem.
+   */
   constructor(topicsMax: number) {
     this.#runs = new BoundedMap(topicsMax);
   }
@@ -22,12 +28,15 @@ export class FailingTopics {
     if (this.#runs.size > 0) this.#runs.delete(topic);
   }
 
-  /** True if the last event of a topic has failed. */
+  /** True if the last event on this topic failed. */
   has(topic: string): boolean {
     return this.#runs.get(topic) !== undefined;
   }
 
-  /** The topics whose last events have failed; none while these failures are so few that they may be chance. */
+  /**
+   * Returns the topics whose last event failed recently, or none if they have fewer than `failuresMin` failures in
+   * total.
+   */
   list(nowMs: number): readonly string[] {
     const runs = [...this.#runs].filter(([, { lastMs }]) => nowMs - lastMs < forgetMs);
     return runs.reduce((sum, [, { count }]) => sum + count, 0) < failuresMin ? [] : runs.map(([topic]) => topic);

@@ -1,20 +1,31 @@
-/** Fewer failures may be chance. As many later tries without one are a recovery. */
+/**
+ * Minimum number of failures to report, because fewer may be a coincidence. The same number of later attempts without a
+ * failure counts as a recovery.
+ */
 const failuresMin = 3;
-/** An action is counted when it begins, and may fail much later. */
+/** Time without a failure that a recovery requires. An action is counted when it starts, but may fail much later. */
 const recoveryMs = 60_000;
-/** Old failures then count half, so that a long outage does not outweigh what has worked since. */
+/** At this many failures the counts are halved, so that a long outage does not outweigh the successes since. */
 const failuresMax = 1000;
-/** A quiet rule has no try that could show its recovery. The run is remembered, so that its next failure counts at once. */
+/**
+ * An idle rule makes no attempt that could show a recovery, so it stops counting as failing after this time. The streak
+ * is retained, so that its next failure counts immediately.
+ */
 const quietMs = 3_600_000;
 
-/** Finds out whether about half or more of the recent tries have failed. A success costs nothing here: each call gives the number of all `tries` so far. */
+/**
+ * Detects whether about half or more of the recent attempts have failed. Successes need no call: each method takes
+ * `tries`, the total number of attempts so far.
+ */
 export class FailureRun {
   #failures = 0;
+  /** Total number of attempts before the current streak began. */
   #triesBefore = 0;
+  /** Total number of attempts at the last failure. */
   #triesAtLast = 0;
   #lastAtMs = 0;
 
-  /** One of the tries has failed. */
+  /** Records a failed attempt. */
   add(tries: number, nowMs: number): void {
     if (this.#hasEnded(tries, nowMs)) [this.#failures, this.#triesBefore] = [0, tries - 1];
     if (this.#failures >= failuresMax) {
@@ -24,7 +35,10 @@ export class FailureRun {
     [this.#triesAtLast, this.#lastAtMs] = [tries, nowMs];
   }
 
-  /** False also while the last try has worked. */
+  /**
+   * Also returns false if an attempt was made after the last failure, and `recoveryMs` has passed without another
+   * failure.
+   */
   isFailing(tries: number, nowMs: number): boolean {
     if (tries > this.#triesAtLast && nowMs - this.#lastAtMs >= recoveryMs) return false;
     return this.#failures >= failuresMin && nowMs - this.#lastAtMs < quietMs && !this.#hasEnded(tries, nowMs);

@@ -1,16 +1,20 @@
+/** The reorder buffer of a key (`KeyState.held`), which passes events to their windows in order of event time. */
 import { type HeldEvent, KeyState, OpenWindow, weigh } from './key-state.js';
 import { addToWindows } from './open-windows.js';
 import type { WindowPlan } from './rule-plan.js';
 
-/** They are part of the record of their key, which is written again and again. Beyond a limit the oldest one goes into its windows early. */
+/**
+ * Limits of the buffer. It is part of the key's record, which is rewritten often. Beyond a limit, the oldest event is
+ * released to its windows early.
+ */
 const heldMax = 1000;
 const heldBytesMax = 131_072;
 
-/** Events with the same time keep the order of their arrival. */
+/** Inserts an event in order of time. Events with the same time stay in order of arrival. */
 export function hold(state: KeyState, timeMs: number, inputs: HeldEvent[2], message: HeldEvent[3]): void {
   let bytes = message === undefined ? 0 : weigh(message);
   for (const input of inputs ?? []) bytes += typeof input === 'number' ? 8 : weigh(input);
-  // What a record cannot hold weighs `Infinity`, and leaves at once.
+  // A value that cannot be stored weighs `Infinity`. Capped, it still exceeds the limit and is released immediately.
   bytes = Math.min(bytes, heldBytesMax + 1);
   const held = (state.held ??= []);
   let index = held.length;
@@ -19,12 +23,12 @@ export function hold(state: KeyState, timeMs: number, inputs: HeldEvent[2], mess
   state.heldBytes += bytes;
 }
 
-/** The time of the oldest held event; `Infinity` without one. */
+/** Returns the time of the oldest held event, or `Infinity` if there is none. */
 export function oldestHeldMs({ held }: KeyState): number {
   return held?.[0]?.[0] ?? Infinity;
 }
 
-/** Removes the oldest event, if its time is at most `untilMs` or too many are held. */
+/** Removes and returns the oldest event, if its time is at most `untilMs` or the buffer exceeds a limit. */
 export function takeHeld(state: KeyState, untilMs: number): HeldEvent | undefined {
   const { held } = state;
   if (held === undefined) return undefined;
@@ -35,7 +39,7 @@ export function takeHeld(state: KeyState, untilMs: number): HeldEvent | undefine
   return event;
 }
 
-/** The open windows as they will be with the held events. The state is not changed. */
+/** Returns the open windows as they will be once the held events are added. Does not modify `state`. */
 export function previewWindows(plan: WindowPlan, state: KeyState): readonly OpenWindow[] {
   const { key, held = [], windows, readings, eventMs, skewMs } = state;
   const copy = Object.assign(new KeyState(key), { eventMs, skewMs, readings: readings && [...readings] });

@@ -3,20 +3,20 @@ import { ClusterError } from '../../../base/errors.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { KeyState, OpenWindow } from './key-state.js';
 
-/** The first byte of every record of a rule. */
+/** Format version, which is the first byte of every record of a rule. */
 export const recordVersion = 1;
 
-/** Who wrote a record. */
+/** The header of a record. It identifies the version of the rule and the node that wrote it. */
 export interface RecordHead {
-  /** See `RulePlan.shape`. */
+  /** The `RulePlan.shape` of the rule version that wrote the record. */
   readonly shape: number;
-  /** The hash of the name of the node on whose clock the times are. */
+  /** Hash of the name of the node whose clock the times in the record refer to. */
   readonly clock: number;
 }
 
 const headBytes = 9;
 
-/** Appends the state of a key. Throws `invalid-value` if it holds something that is no data. */
+/** Encodes the state of a key. Throws `invalid-value` if the state contains a value that is not plain data. */
 export function writeKeyRecord(writer: ByteWriter, head: RecordHead, state: KeyState, codec: Codec): void {
   const { usedMs, windows } = state;
   writer.u8(recordVersion);
@@ -44,20 +44,19 @@ export function writeKeyRecord(writer: ByteWriter, head: RecordHead, state: KeyS
   if (hasValues) writer.bytes(codec.encode(stateToValues(state)));
 }
 
-/** See `RecordHead`. */
 export function readRecordHead(bytes: Uint8Array): RecordHead {
   const reader = new ByteReader(bytes, 1);
   return { shape: reader.u32(), clock: reader.u32() };
 }
 
-/** The times that decide whether a key is forgotten. It decodes no value. */
+/** Reads only the times that decide whether a key can be evicted, without decoding any value. */
 export function readRecordTimes(bytes: Uint8Array): Pick<KeyState, 'usedMs' | 'wakeMs'> {
   const reader = new ByteReader(bytes, headBytes);
   const usedMs = readNumber(reader, 0) ?? 0;
   return { usedMs, wakeMs: readNumber(reader, usedMs) };
 }
 
-/** Throws `invalid-value`. */
+/** Decodes the state of a key. Throws `invalid-value` if the record is corrupt or has an unknown version. */
 export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): KeyState {
   const reader = new ByteReader(bytes);
   reader.skip(headBytes);
@@ -90,6 +89,7 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
   return state;
 }
 
+/** Fields that were added to the format later. They are stored as one more list after those of the windows. */
 type EventOrder = [
   KeyState['held'],
   KeyState['lateRun'],
@@ -102,7 +102,8 @@ type EventOrder = [
 function stateToValues(state: KeyState) {
   const { windows, readings, hits, previous, published, event, cause, alarm, ended } = state;
   const lists = windows.map(({ values }) => values);
-  // An earlier release reads one list for each window, and refuses a record that grows anywhere else.
+  // Newer fields go into an extra list. An earlier release reads only one list per window, and rejects a record that
+  // grows anywhere else.
   if (state.hasEventOrder) lists.push(stateToOrder(state));
   return [lists, readings, hits, previous, published, event, cause, alarm, ended] as const;
 }
@@ -137,7 +138,10 @@ function readWindow(reader: ByteReader, usedMs: number): OpenWindow {
 
 const double = new DataView(new ArrayBuffer(8));
 
-/** A varint: 0 for no number, 1 before a double, and from 2 on a small whole distance from `base` in zigzag form. */
+/**
+ * Writes a varint: 0 for `undefined`, 1 followed by a double, or 2 plus the zigzag encoding of a small integer offset
+ * from `base`.
+ */
 function writeNumber(writer: ByteWriter, value: number | undefined, base: number): void {
   if (value === undefined) return writer.u8(0);
   const distance = value - base;
