@@ -4,21 +4,25 @@ import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 
 /**
- * Decoded keys are made without literals. They live until the next write, so a collection of young objects can find nearly all of them
- * alive. V8 then puts every later object of such a literal into the old space, where it stays long after that write.
+ * Template that is sliced instead of using an array literal, to avoid V8's allocation-site pretenuring. Decoded keys
+ * survive until the next write, so a young-generation collection can find nearly all of them alive. V8 would then
+ * allocate every later object of that literal in the old space, where it stays long after the write.
  */
 const noWindows: readonly OpenWindow[] = [];
-/** It begins with NaN, so that V8 stores doubles in it and in its parts. */
+/**
+ * Template for `OpenWindow.numbers`. It is first filled with NaN, so that V8 stores unboxed doubles in it and in its
+ * slices.
+ */
 const zeros: readonly number[] = Array.from({ length: 255 }, () => Number.NaN).fill(0);
 
-/** A window that still takes events. */
+/** A window that still accepts events. */
 export class OpenWindow {
   startMs: number;
   endMs: number;
   count: number = 0;
-  /** Two for each aggregate. */
+  /** Two entries per aggregate: its count, and its running result or the byte size of its list. */
   readonly numbers: number[];
-  /** One for each aggregate, if one of them keeps values. */
+  /** One entry per aggregate. Allocated only if an aggregate stores values, as `first` and `collect` do. */
   values: unknown[] | undefined = undefined;
 
   /** `numberCount` is at most 255. */
@@ -29,116 +33,134 @@ export class OpenWindow {
   }
 }
 
-/** An event that waits for older ones before it goes into its windows. */
+/** An event in the reorder buffer, which waits for older events before it is added to its windows. */
 export type HeldEvent = readonly [
   timeMs: number,
   bytes: number,
-  /** What it adds to the aggregates; `undefined` if that depends on the event before it. */
+  /** The inputs of the aggregates, or `undefined` if they depend on the previous event and are computed on release. */
   inputs: unknown[] | undefined,
   message: RuleMessage | undefined,
 ];
 
-/** Late events in a row: when the first one came, its own time, and their number. */
+/**
+ * A streak of consecutive late events: the arrival time of the first one, its own timestamp, and the number of events.
+ */
 export type LateRun = readonly [sinceMs: number, timeMs: number, count: number];
 
-/** The order of a report or event. */
+/** Ordering information of a device report or device event. */
 export type Reading = readonly [
-  /** A hash of its device, because devices of two products can share a key. */
+  /** Hash of the device, because devices of two products can share a key. */
   source: number,
   order: ReportOrder,
-  /** The latest values of the device cannot tell this order to the next owner of the key, so the record must. */
+  /**
+   * True if the next owner of the key cannot recover this order from the latest values of the device, so the record
+   * must store it.
+   */
   mustStore: boolean,
 ];
 
-/** What a rule remembers of one key. Times are by the clock of the owner, or else marked as *key time*: see `skewMs`. */
+/**
+ * The state of one key of a rule. Times are on the clock of the owner node, unless they are marked as *key time*, which
+ * is the event time of this key (see `skewMs`).
+ */
 export class KeyState {
   readonly key: string;
-  /** False if no record has this key yet. */
+  /** False if the key has no record yet. */
   isStored: boolean = false;
-  /** When the last event came. */
+  /** When the last event arrived. */
   usedMs: number = 0;
-  /** When the timer looks at the key again. Never after its next deadline. */
+  /** When the timer next checks the key. Never later than its next deadline. */
   wakeMs: number | undefined = undefined;
-  /** The key time is the clock plus this. Only rules with `time` have it. */
+  /** Offset of the key time: key time = node clock + `skewMs`. Set only in rules with `time`. */
   skewMs: number | undefined = undefined;
-  /** Key time: the end of the last window that ended, or the last time of `at`. */
+  /** Key time: the end of the last closed window, or the last time that `at` fired. */
   closedMs: number | undefined = undefined;
   /** Key time of the newest event that is not held. */
   eventMs: number | undefined = undefined;
-  /** The newest reading that the alarm could judge. See `RulePlan.ordersReadings`. */
+  /** The newest reading that the alarm could evaluate. See `RulePlan.ordersReadings`. */
   reading: Reading | undefined = undefined;
-  /** Key time since which `raise` holds, or since which the end of an active alarm holds. */
+  /**
+   * Key time since which `raise` has been true or, for an active alarm, since which its clear condition has been true.
+   */
   holdsMs: number | undefined = undefined;
-  /** The length of the running wait, if an expression gives it. */
+  /** Length of the running `for`, `clearFor` or `silent` wait, if an expression defines it. */
   waitMs: number | undefined = undefined;
-  /** The beginning of the silence. */
+  /** When the key was last seen, which is the start of the `silent` wait. */
   heardMs: number | undefined = undefined;
-  /** When the alarm was last announced, or when `everyMs` last let an output pass. */
+  /** When the alarm was last announced, or when the `everyMs` throttle last let an output pass. */
   toldMs: number | undefined = undefined;
-  /** The time from which the escalations of the alarm count. Without it they count from `alarm.raisedMs`, which does not follow the clock of a new owner. */
+  /**
+   * Base time for the escalations of the alarm. If undefined, they count from `alarm.raisedMs`, which is not shifted to
+   * the clock of a new owner.
+   */
   unseenMs: number | undefined = undefined;
-  /** Counts the outputs whose time does not make their id unique. */
+  /** Counter for output ids, used when the time alone does not make an id unique. */
   serial: number | undefined = undefined;
-  /** In the order of their ends. */
+  /** The open windows, sorted by end time. */
   windows: OpenWindow[] = noWindows.slice();
-  /** In the order of their times, and never empty. */
+  /** The reorder buffer, sorted by event time. It is `undefined` rather than empty. */
   held: HeldEvent[] | undefined = undefined;
-  /** The sum of their bytes. */
+  /** Total size of the events in `held`. */
   heldBytes: number = 0;
   lateRun: LateRun | undefined = undefined;
-  /** The alarm has judged an empty window since the last full one. */
+  /** True if the alarm has evaluated an empty window since the last non-empty one. */
   isQuiet: boolean = false;
-  /** Three numbers for each `delta` aggregate, see `toIncreases`. */
+  /** Meter state of the `delta` aggregates: five numbers per aggregate, see `toIncreases`. */
   readings: (number | undefined)[] | undefined = undefined;
   /** Key times of the last events for which `raise` was true. */
   hits: number[] | undefined = undefined;
+  /** Value of the previous event, for the variable `previous`. */
   previous: unknown = undefined;
+  /** The last output, for the variable `published`. */
   published: unknown = undefined;
-  /** The last event of a window. */
+  /** The last event of the open windows. */
   event: RuleMessage | undefined = undefined;
-  /** What the alarm judged last. A timer hands it to the actions. */
+  /** The message that the alarm last evaluated. A timer passes it to the actions. */
   cause: RuleMessage | undefined = undefined;
   alarm: Alarm | undefined = undefined;
-  /** Active alarms that a merge or a change of the rule has ended. Their end is not announced yet. */
+  /** Alarms that were active until a merge or a rule change ended them, and whose end has not been announced yet. */
   ended: Alarm[] | undefined = undefined;
 
   constructor(key: string) {
     this.key = key;
   }
 
-  /** True if it holds more than numbers. */
+  /** True if the record needs the codec-encoded part after its fixed numeric fields. */
   get hasValues(): boolean {
     if (this.previous !== undefined || this.published !== undefined || this.isQuiet) return true;
     if ((this.held ?? this.lateRun ?? this.unseenMs) !== undefined) return true;
     return (this.readings ?? this.hits ?? this.event ?? this.cause ?? this.alarm ?? this.ended) !== undefined;
   }
 
-  /** True if it holds something that version 1 of the record does not know. */
+  /** True if the state has a field that the original layout of the record does not have. */
   get hasEventOrder(): boolean {
     return this.isQuiet || (this.held ?? this.lateRun ?? this.unseenMs ?? this.reading ?? this.waitMs) !== undefined;
   }
 
-  /** True if it says no more than a key that was never seen. */
+  /** True if the state is equivalent to that of a new key, and so needs no record. */
   get isBlank(): boolean {
     const number = this.wakeMs ?? this.closedMs ?? this.eventMs ?? this.toldMs ?? this.serial;
     return number === undefined && !this.hasValues && this.reading?.[2] !== true;
   }
 
-  /** True if it has a record only for its `reading`. */
+  /** True if the key needs a record only because of its `reading`. */
   get hasOnlyReading(): boolean {
     return this.reading?.[2] === true && Object.assign(new KeyState(this.key), this, { reading: undefined }).isBlank;
   }
 
-  /** True if the key may be forgotten. */
+  /** True if the key may be evicted. */
   get isIdle(): boolean {
     return this.wakeMs === undefined && this.alarm?.active !== true;
   }
 }
 
-/** Most bytes of one value that a key remembers. */
+/** Maximum size of one value that a key stores. */
 export const valueBytesMax = 16_384;
 
-/** About the bytes of a value; it stops counting above the limit. `Infinity` for what a record cannot hold. */
+/**
+ * Estimates the size of a value in bytes, and stops counting above `valueBytesMax`. Returns `Infinity` for a value that
+ * a record cannot store.
+ */
 export function weigh(value: unknown): number {
   const depth = dataDepthMax / 2;
   return isData(value, depth) || isData(toOwnData(value), depth) ? weighData(value, valueBytesMax) : Infinity;
@@ -149,7 +171,7 @@ function weighData(value: unknown, leftBytes: number): number {
   if (typeof value !== 'object' || value === null) return 8;
   if (ArrayBuffer.isView(value)) return value.byteLength;
   let bytes = 2;
-  // `isMap` and `isSet` are slow when they say no.
+  // Check `Symbol.iterator` first, because `isMap` and `isSet` are slow when they return false.
   const isList = Array.isArray(value) || (Symbol.iterator in value && (isMap(value) || isSet(value)));
   if (!isList) for (const name of Object.keys(value)) bytes += name.length;
   for (const item of isList ? value : Object.values(value)) {
@@ -159,7 +181,10 @@ function weighData(value: unknown, leftBytes: number): number {
   return bytes;
 }
 
-/** A message as a key remembers it. A large value is left out, because the event must count all the same. */
+/**
+ * Returns a message in the form in which a key stores it. An oversized value is replaced by null, because the event
+ * must still count.
+ */
 export function toKept(message: RuleMessage): RuleMessage {
   return weigh(message.value) > valueBytesMax ? { ...message, value: null } : message;
 }

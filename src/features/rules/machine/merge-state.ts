@@ -3,20 +3,23 @@ import { isOlderReading } from './device-clock.js';
 import type { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
-/** What one side of a partition has of a key. */
+/** The state of a key on one side of a network partition. */
 export interface StateSide {
   readonly state: KeyState;
-  /** The side began without what the key had before. */
+  /** True if this side started without the earlier state of the key. */
   readonly isPartial: boolean;
 }
 
-/** The state that stays. `hasDropped`: it lacks events that another side has counted. */
+/** The result of a merge. `hasDropped` is true if `state` is missing events that another side has counted. */
 export interface MergedState {
   readonly state: KeyState;
   readonly hasDropped: boolean;
 }
 
-/** A whole side stays before a partial one, and among equals the side with the newest event. */
+/**
+ * Merges the states of a key after a partition. A complete side wins over a partial one, and among equals the side with
+ * the newest event wins. Alarms are merged from all sides.
+ */
 export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedState | undefined {
   const lacks = ({ isPartial }: StateSide): number => Number(isPartial && needsPast(plan));
   const age = ({ state: left }: StateSide, { state: right }: StateSide): number =>
@@ -27,27 +30,30 @@ export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedS
   const hasDropped = others.some((other) => (other.usedMs > state.usedMs && needsPast(plan)) || hasCounted(other));
   const wasActive = state.alarm?.active;
   for (const other of others) mergeAlarms(state, other);
-  // The wait of `clearFor` must not become one of `for`.
+  // A running `clearFor` wait must not turn into a `for` wait.
   if (wasActive === true && state.alarm?.active === false) state.holdsMs = undefined;
   return { state, hasDropped };
 }
 
-/** Above 0 if `left` has the older reading, and 0 if the readings do not tell. */
+/** Returns a positive number if `left` has the older reading, and 0 if the readings cannot be compared. */
 function compareReadings({ reading: left }: KeyState, { reading: right }: KeyState): number {
   return Number(isOlderReading(left, right)) - Number(isOlderReading(right, left));
 }
 
-/** A silence and a schedule depend only on their last event, so a side that began later lacks nothing. */
+/**
+ * True if the state depends on earlier events. A `silent` alarm and a schedule depend only on their last event, so a
+ * side that started later misses nothing.
+ */
 export function needsPast({ alarm, nextAt }: RulePlan): boolean {
   return alarm?.silentMs === undefined && nextAt === undefined;
 }
 
-/** True if a later event does not replace all that a state has. */
+/** True if a state has accumulated data that a later event would not replace. */
 function hasCounted({ windows, held, hits, holdsMs }: KeyState): boolean {
   return windows.length > 0 || (held ?? hits ?? holdsMs) !== undefined;
 }
 
-/** Both halves of a partition changed a key. The state that `stays` takes over what `other` knows of the alarm. */
+/** Merges the alarm of `other` into `stays`, the winning state, after both sides of a partition changed a key. */
 export function mergeAlarms(stays: KeyState, other: KeyState): void {
   const { alarm: ours } = stays;
   const { alarm: theirs } = other;
@@ -55,7 +61,7 @@ export function mergeAlarms(stays: KeyState, other: KeyState): void {
   if (theirs === undefined) return;
   if (ours?.id === theirs.id) {
     stays.alarm = mergeSame(ours, theirs);
-    // One half has not heard of the end.
+    // Only one side knows that the alarm has cleared.
     if (ours.active !== theirs.active) announceEnd(stays, stays.alarm);
     return;
   }
@@ -78,7 +84,10 @@ export function mergeAlarms(stays: KeyState, other: KeyState): void {
   });
 }
 
-/** The cause has ended after the last event that this side has heard, and the device may never say so again. */
+/**
+ * Clears the alarm of the winning side. The other side saw the cause end after this side's last event, and the device
+ * may never report that again.
+ */
 function endOwn(state: KeyState): void {
   const { alarm } = state;
   if (alarm?.active !== true) return;

@@ -2,7 +2,10 @@ import { advance, type Meter, undo } from '../../history/api/machine/meter.js';
 import type { Aggregate } from './aggregates.js';
 import type { KeyState } from './key-state.js';
 
-/** Replaces the readings of `delta` by their increases. An event behind a newer one adds nothing: that one has counted it. */
+/**
+ * Replaces each meter reading of a `delta` aggregate in `inputs` by its increase. An out-of-order event adds nothing,
+ * because the newer event has already counted that increase.
+ */
 export function toIncreases(
   aggregates: readonly Aggregate[],
   state: KeyState,
@@ -13,7 +16,7 @@ export function toIncreases(
   for (let index = 0; index < length; index += 1) {
     const reading = inputs[index];
     if (aggregates[index]?.kind !== 'delta' || typeof reading !== 'number') continue;
-    // An earlier release reads only the first fifth.
+    // The array has five sections, one per `Meter` field. An earlier release reads only the first section.
     const readings = (state.readings ??= []);
     while (readings.length < 5 * length) readings.push(undefined);
     const from = readings[index];
@@ -38,7 +41,10 @@ export function toIncreases(
   }
 }
 
-/** A window that began after the wrong reading has counted nothing yet, and stays at 0. */
+/**
+ * Subtracts the usage of a wrong reading from the open windows. A window that began after that reading has counted
+ * nothing yet, and stays at 0.
+ */
 function takeBack({ windows }: KeyState, index: number, use: number, timeMs: number): void {
   const at = 2 * index + 1;
   for (const { endMs, numbers } of windows) if (endMs > timeMs) numbers[at] = Math.max(0, (numbers[at] ?? 0) - use);

@@ -1,7 +1,10 @@
 import { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
-/** Converts a state to a clock that is `shiftMs` ahead. Each timer keeps its remaining time, and round times stay round. */
+/**
+ * Converts a state to a clock that is `shiftMs` ahead. Each timer keeps its remaining time, and calendar-aligned times
+ * stay aligned.
+ */
 export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): void {
   state.usedMs += shiftMs;
   if (state.heardMs !== undefined) state.heardMs += shiftMs;
@@ -16,7 +19,8 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
   if (state.holdsMs !== undefined) state.holdsMs += shiftMs;
   state.hits &&= state.hits.map((hitMs) => hitMs + shiftMs);
   const isRound = plan.nextAt !== undefined || plan.window?.calendar !== undefined;
-  // A clock that was far ahead must not stop the key until the right one gets there.
+  // Aligned times are shifted only for a large step back. Otherwise a clock that was far ahead would stall the key
+  // until the correct clock catches up.
   if (isRound && shiftMs > -behindMsMax) return;
   if (state.closedMs !== undefined) state.closedMs += shiftMs;
   for (const window of state.windows) {
@@ -27,7 +31,10 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
 
 const behindMsMax = 60_000;
 
-/** The state of a key under another version of its rule. `shape` is that of the version that wrote it. */
+/**
+ * Adapts the state of a key to another version of its rule. `shape` is the `RulePlan.shape` of the version that wrote
+ * the state.
+ */
 export function adaptState(plan: RulePlan, state: KeyState, shape: number): KeyState {
   const { alarm, keeps } = plan;
   if (shape !== plan.shape) {

@@ -3,11 +3,14 @@ import { type KeyState, OpenWindow } from './key-state.js';
 import { toIncreases } from './meters.js';
 import type { WindowPlan } from './rule-plan.js';
 
-/** Adds an event to each window that contains its time, and opens the missing ones. It uses up `inputs`. Returns false if a list is full. */
+/**
+ * Adds an event to each window that contains its time, and opens missing windows. Modifies `inputs`. Returns false if
+ * the list of an aggregate is full.
+ */
 export function addToWindows(plan: WindowPlan, state: KeyState, timeMs: number, inputs: unknown[]): boolean {
   const { calendar, aggregates } = plan;
   const { windows } = state;
-  // Only with `time` can an event come behind a newer one.
+  // Events can be out of order only in a rule with `time`.
   const newestMs = state.skewMs === undefined ? timeMs : (state.eventMs = Math.max(state.eventMs ?? timeMs, timeMs));
   const isBehind = timeMs < newestMs;
   toIncreases(aggregates, state, inputs, { timeMs, isBehind });
@@ -29,7 +32,10 @@ export function addToWindows(plan: WindowPlan, state: KeyState, timeMs: number, 
   return fits;
 }
 
-/** The end of the first window behind the last one that was reported, if no event comes. */
+/**
+ * Returns the end of the empty window that follows the last closed one if no event arrives, or `Infinity` if there is
+ * none.
+ */
 export function findEmptyEnd({ calendar, idleMs }: WindowPlan, { windows, closedMs }: KeyState): number {
   if (closedMs === undefined) return Infinity;
   if (calendar !== undefined) return calendar.spansAt(closedMs)[0]?.endMs ?? Infinity;
@@ -47,7 +53,7 @@ function extendWindow(plan: WindowPlan, windows: OpenWindow[], timeMs: number): 
   return window;
 }
 
-/** A window without events. */
+/** Creates an empty window. */
 export function createWindow({ aggregates }: WindowPlan, startMs: number, endMs: number): OpenWindow {
   return new OpenWindow(startMs, endMs, 2 * aggregates.length);
 }

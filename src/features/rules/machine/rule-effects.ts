@@ -3,51 +3,65 @@ import type { Alarm } from '../api/rule-state.js';
 import type { KeyState } from './key-state.js';
 import type { Raise, RulePlan } from './rule-plan.js';
 
-/** A message for the actions of a rule with state. */
+/** A message for the actions of a stateful rule. */
 export interface KeyOutput extends RuleMessage {
   readonly id: string;
 }
 
-/** A message whose variables the rule still has to set. */
+/** A message whose variables the rule has yet to set. */
 export interface RuleEvent extends RuleMessage {
   variables: Record<string, unknown> | undefined;
 }
 
-/** What the state machine of a rule asks of its driver. */
+/** The callbacks that the driver provides to the state machine of a rule. */
 export interface RuleEffects {
   /** Adds the values of `with` to the variables of a message. */
   join(message: RuleMessage, variables: Record<string, unknown>): void;
-  /** The actions MUST run when the state of the key is confirmed, and not before. `isFired`: it is not the outcome of an event. */
+  /**
+   * Emits an output. Its actions MUST run only after the state of the key is confirmed. `isFired` is true unless the
+   * output is the direct result of an event.
+   */
   output(key: string, output: KeyOutput, isFired: boolean): void;
-  /** An expression failed, and no event can be blamed. */
+  /** Reports a failed expression whose error cannot be thrown to the sender of an event. */
   failed(error: unknown, message: RuleMessage): void;
   count(event: 'matched' | 'future' | 'truncated' | 'unknown'): void;
-  /** In place of `count('unknown')`, if the field is known. */
+  /** Called instead of `count('unknown')` when the name of the missing field is known. */
   readonly lacked?: ((field: string) => void) | undefined;
-  /** An event lacks a field, so that the rule has no result for it with any `ifMissing`. */
+  /**
+   * Called when an event is missing a field, and the rule would have no result for it under any `ifMissing` setting.
+   */
   readonly unjudged?: (() => void) | undefined;
-  /** The alarm does not set `ifMissing`, and has ignored an event that would count with `evaluate`. */
+  /** Called when an alarm without `ifMissing` has ignored an event that would count with `ifMissing: evaluate`. */
   readonly ignored?: ((event: RuleMessage) => void) | undefined;
-  /** An alarm has judged an event, or a window has taken one. */
+  /** Called when an alarm has evaluated an event, or a window has accepted one. */
   readonly worked?: ((event: RuleMessage) => void) | undefined;
-  /** The clock of a key was reset and shows `timeMs`, so its event happens now. */
+  /** Called when the device clock of a key was reset and shows `timeMs`. Its event is treated as happening now. */
   behind(key: string, timeMs: number): void;
-  /** False while a node of an earlier release may take a key over. It would not see the held events. */
+  /**
+   * Whether events may be held for reordering. False while a node of an earlier release could take over a key, because
+   * it would not see the held events.
+   */
   mayHold(): boolean;
-  /** See `Alarm.device`. Without `cause`, the key alone must tell the device. */
+  /** Finds the value for `Alarm.device`. If `cause` is undefined, the device must follow from the key alone. */
   readonly findDevice?: ((alarm: Alarm, cause: RuleMessage | undefined) => string | undefined) | undefined;
-  /** Without it the reason of an alarm has no titles and units. */
+  /** Finds the model of a product. If undefined, the reason of an alarm has no titles and units. */
   readonly findModel?: Raise['findModel'];
-  /** When a wait for a device ends, if the downtime of the cluster does not count. Without it that is `dueMs`. */
+  /**
+   * Returns the deadline of a wait for a device, extended by the downtime of the cluster. If undefined, the deadline is
+   * `dueMs`.
+   */
   readonly extendWait?: ((dueMs: number, waitMs: number, cause: RuleMessage | undefined) => number) | undefined;
-  /** Without it no alarm is muted. */
+  /** Finds the mute of an alarm. If undefined, no alarm is muted. */
   readonly findMute?: FindMute | undefined;
 }
 
-/** The mute that holds for the alarm of a key at a time, and ends last. With `id` it asks only whether that mute still holds. */
+/**
+ * Finds the mute that applies to the alarm of a key at `atMs`; of several, the one that ends last. With `id`, it checks
+ * only whether that mute still applies.
+ */
 export type FindMute = (state: KeyState, atMs: number, id?: string) => Alarm['muted'];
 
-/** The message of a key for which no event is remembered. */
+/** Creates a placeholder message for a key that has no stored event. */
 export function keyToMessage({ keyCapture }: RulePlan, key: string): RuleEvent {
   const captures = keyCapture === undefined ? {} : { [keyCapture]: key };
   const variables = { key, previous: null, elapsedMs: 0, published: null };

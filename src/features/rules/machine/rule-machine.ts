@@ -12,15 +12,31 @@ import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from '
 import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.js';
 import { dayMs } from './window-calendar.js';
 
-/** Times of `at` that were missed by more than this fire only once together. */
+/** If `at` is overdue by more than this, all missed times fire only once. */
 const catchUpMs = 60_000;
 
-/** Decides what events and the passing time do to one key of a rule. Times are whole milliseconds since 1970. */
+/**
+ * Pure state machine of a stateful rule. The driver passes it the `KeyState` of one key with an event (`take`) or with
+ * the current time (`advance`). It mutates that state and emits outputs through `RuleEffects`. It has no mutable state
+ * of its own.
+ *
+ * Depending on the plan, an event goes into windows, to the `AlarmMachine`, or through `where` and `select`. Window
+ * results can feed the alarm. A rule with `at` runs on its schedule.
+ *
+ * Times are whole milliseconds since 1970. In a rule with `time`, each key has its own *key time*, which is the node
+ * clock plus `KeyState.skewMs`. Events are then held for `late`, so that windows get them in order of event time. An
+ * event is late, and is dropped, if it precedes the end of the last closed window or, without windows, the newest
+ * event.
+ *
+ * Invariants:
+ * - Timers that are due fire in order of deadline, and before the next event is processed.
+ * - Deadlines are derived from the state by `dueMs`. The driver schedules them.
+ */
 export class RuleMachine {
   readonly plan: RulePlan;
   readonly #effects: RuleEffects;
   readonly #alarm: AlarmMachine | undefined;
-  /** What an event gives depends on the event before it. */
+  /** True if the result of an event depends on the previous event, through `previous` or `elapsedMs`. */
   readonly #needsOrder: boolean;
 
   constructor(plan: RulePlan, effects: RuleEffects) {
@@ -30,7 +46,7 @@ export class RuleMachine {
     this.#alarm = plan.alarm === undefined ? undefined : new AlarmMachine(plan, plan.alarm, effects);
   }
 
-  /** Takes an event, after the timers that are due. Throws if an expression fails. */
+  /** Fires the timers that are due, and then processes an event. Throws if an expression fails. */
   take(state: KeyState, event: RuleEvent, nowMs: number): RuleOutcome {
     const { window } = this.plan;
     this.advance(state, nowMs);
@@ -46,7 +62,7 @@ export class RuleMachine {
     return this.#filter(state, event, timeMs);
   }
 
-  /** Ends all timers that are due, in their order. */
+  /** Fires all timers that are due, in order of deadline. */
   advance(state: KeyState, nowMs: number): void {
     const { window, nextAt } = this.plan;
     for (let dueMs = this.dueMs(state); dueMs <= nowMs; dueMs = this.dueMs(state)) {
@@ -58,7 +74,7 @@ export class RuleMachine {
     }
   }
 
-  /** When the next timer of a key ends; `Infinity` without one. */
+  /** Returns the next deadline of a key, or `Infinity` if no timer is running. */
   dueMs(state: KeyState): number {
     const { nextAt } = this.plan;
     if (nextAt !== undefined) return state.closedMs === undefined ? Infinity : nextAt(state.closedMs);
@@ -67,35 +83,38 @@ export class RuleMachine {
     return state.ended === undefined ? Math.min(dueMs, this.#alarm.firstDueMs(state)) : 0;
   }
 
-  /** Starts the timer of a key that needs no event: the key of `at`, or a row of a table that may stay silent. */
+  /**
+   * Starts the timer of a key that needs no event: the key of an `at` rule, or a table row that is monitored for
+   * silence.
+   */
   watch(state: KeyState, nowMs: number): void {
     if (this.plan.nextAt !== undefined) state.closedMs ??= nowMs;
     else if (state.alarm === undefined) state.heardMs ??= nowMs;
   }
 
-  /** What a person does with the alarm of a key. Throws `not-found`. */
+  /** Acknowledges or clears the alarm of a key on behalf of a user. Throws `not-found`. */
   request(state: KeyState, wish: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): void {
     if (this.#alarm === undefined) throw new ClusterError('not-found', `rule ${this.plan.name} has no alarm`);
     this.#fire(state, this.#alarm.request(state, wish, request, nowMs));
   }
 
-  /** See `AlarmMachine.show`. */
+  /** Returns the alarm of a key with its current mute, as it appears in a list. */
   showAlarm(state: KeyState, nowMs: number): Alarm | undefined {
     return this.#alarm?.show(state, nowMs);
   }
 
-  /** Gives all held events to their windows now. */
+  /** Releases all held events to their windows immediately. */
   releaseAll(state: KeyState, nowMs: number): void {
     if (this.plan.window !== undefined) this.#release(state, this.plan.window, Infinity, nowMs);
   }
 
-  /** Clears the alarm of a key whose device is gone, and returns its new state, which has no timers. */
+  /** Clears the alarm of a key whose device was removed, and returns a fresh state without timers. */
   forget(state: KeyState, request: AlarmRequest, nowMs: number): KeyState {
     if (state.alarm?.active === true) this.request(state, 'clear', request, nowMs);
     return Object.assign(new KeyState(state.key), { isStored: state.isStored, ended: state.ended });
   }
 
-  /** The state of a key for a person. */
+  /** Describes the state of a key for display. */
   describe(state: KeyState, nowMs: number): Omit<RuleKeyInfo, 'pending'> {
     const { name, window, nextAt } = this.plan;
     const { key, previous, published } = state;
@@ -110,7 +129,10 @@ export class RuleMachine {
     return { rule: name, key, timers: running, windows, alarm: this.showAlarm(state, nowMs), previous, published };
   }
 
-  /** A report that does not pass and lacks a property does not become the previous one. */
+  /**
+   * Processes an event of a rule without window or alarm. A report that is rejected and is missing a property does not
+   * become `previous`.
+   */
   #filter(state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
     const { previous, eventMs, usedMs: nowMs } = state;
     let lacks = false;
@@ -139,7 +161,7 @@ export class RuleMachine {
       this.#effects.worked?.(event);
       return this.#emit(state, result, 'held');
     }
-    // The next report with the field is compared with the last one that had it.
+    // Restore `previous`, so that the next report with the field is compared with the last one that had it.
     const missing = this.plan.alarm?.findMissing(event);
     if (missing !== undefined && this.plan.alarm?.servesAsPrevious(event) !== true) {
       state.previous = previous;
@@ -157,14 +179,17 @@ export class RuleMachine {
     else if (wouldCount && this.plan.alarm?.ifMissing === undefined) this.#effects.ignored?.(event);
   }
 
-  /** After a clock was set back, the key follows it. */
+  /**
+   * True if a reading is older than the last evaluated one, and must be dropped. If the device clock was set back, the
+   * key accepts the new clock instead.
+   */
   #isOlder(state: KeyState, reading: Reading): boolean {
     if (!isOlderReading(reading, state.reading)) return false;
     const { usedMs: nowMs, reading: last } = state;
-    // The clock that noted its arrival was ahead, so that time says nothing.
+    // The clock that recorded the arrival of the last reading was ahead, so that arrival time is meaningless.
     const wasAhead = last !== undefined && last[1][2] > nowMs + skewMsMax;
     if (wasAhead && !isOlderReading(reading, limitArrival(last, 0))) return false;
-    // No gateway has checked this time, and the clock that did was ahead.
+    // No gateway has validated the time of the last reading, and the clock of the node that accepted it was ahead.
     if (last?.[1][1] === 0 && (last[1][3] ?? 0) > nowMs + skewMsMax) return false;
     const timeMs = reading[1][3] ?? reading[1][2];
     if (!isUnset(state, timeMs) && !noteLate(state, timeMs, nowMs)) return true;
@@ -173,20 +198,21 @@ export class RuleMachine {
     return false;
   }
 
-  /** Moves the key time, and returns the time of the event; `undefined` if it is late. */
+  /** Advances the key time and returns the time of the event, or `undefined` if the event is late. */
   #timeOf(state: KeyState, event: RuleEvent, nowMs: number): number | undefined {
     const { time } = this.plan;
     if (time === undefined) return Math.max(nowMs, state.closedMs ?? nowMs);
     const timeMs = this.#checkTime(state, time(event), nowMs);
     if (timeMs === undefined) return undefined;
-    // While nothing waits for the key time, it starts again at the event. So a backlog finds its windows open.
+    // If nothing depends on the key time, it restarts at this event. That keeps the windows open for the events of a
+    // backlog.
     const isWaiting = state.windows.length > 0 || (state.held ?? state.holdsMs) !== undefined;
     state.skewMs = Math.max(timeMs - nowMs, isWaiting ? (state.skewMs ?? 0) : -Infinity);
     this.advance(state, nowMs);
     return timeMs;
   }
 
-  /** The time that counts for the one that an event names; `undefined` if it is late. */
+  /** Validates the timestamp of an event. Returns the time to use for it, or `undefined` if the event is late. */
   #checkTime(state: KeyState, givenMs: number, nowMs: number): number | undefined {
     if (Math.abs(givenMs * 1000 - nowMs) < dayMs) {
       throw new ClusterError('handler-failed', 'time gives seconds, and needs milliseconds: multiply it by 1000');
@@ -195,7 +221,7 @@ export class RuleMachine {
       this.#effects.count('future');
       return Math.max(nowMs, newestMs(state));
     }
-    // Without a window an old reading would undo a newer one.
+    // Without a window, any out-of-order event is late, because an old reading would undo a newer one.
     const isLate = givenMs < ((this.plan.window === undefined ? state.eventMs : state.closedMs) ?? givenMs);
     if (isUnset(state, givenMs) || (isLate && noteLate(state, givenMs, nowMs))) {
       this.#effects.behind(state.key, givenMs);
@@ -206,7 +232,7 @@ export class RuleMachine {
     return givenMs;
   }
 
-  /** Sets the variables and asks `where`. An event is the previous one for the next also if it does not pass. */
+  /** Sets the variables of an event and evaluates `where`. The event becomes `previous` even if it does not pass. */
   #passes(state: KeyState, event: RuleEvent, timeMs: number): boolean {
     const { keeps, time, window } = this.plan;
     const { key, previous = null, eventMs = timeMs } = state;
@@ -215,7 +241,7 @@ export class RuleMachine {
     event.variables = variables;
     if (time === undefined || timeMs >= eventMs) {
       if (keeps.previous) state.previous = checkSize('previous', event.value);
-      // Otherwise the time counts when the event goes into its windows.
+      // In the other cases, `addToWindows` sets `eventMs` when the event enters its windows.
       if (keeps.elapsed || (time !== undefined && (window === undefined || keeps.previous))) state.eventMs = timeMs;
     }
     this.#effects.join(event, variables);
@@ -231,11 +257,14 @@ export class RuleMachine {
     return true;
   }
 
-  /** With `time` an event is held for `late`, so that the windows get all events in the order of their times. */
+  /**
+   * Adds an event to its windows. With `time`, the event is first held for `late`, so that the windows get all events
+   * in order of event time.
+   */
   #collect(state: KeyState, plan: WindowPlan, event: RuleEvent, timeMs: number): RuleOutcome {
     const { lateMs } = this.plan;
     const { usedMs: nowMs, skewMs = 0 } = state;
-    // For `previous` the whole event is held. One that is too large for that goes in at once.
+    // A rule that needs `previous` holds the whole event. An event that is too large to hold is added immediately.
     if (lateMs === 0 || !this.#effects.mayHold() || (this.#needsOrder && weigh(event.value) > valueBytesMax)) {
       this.#release(state, plan, timeMs, nowMs);
       if (!this.#passes(state, event, timeMs)) return 'filtered';
@@ -249,7 +278,7 @@ export class RuleMachine {
     return 'held';
   }
 
-  /** Gives the held events up to a key time to their windows. */
+  /** Releases the held events up to the key time `untilMs` to their windows. */
   #release(state: KeyState, plan: WindowPlan, untilMs: number, nowMs: number): void {
     for (let held = takeHeld(state, untilMs); held !== undefined; held = takeHeld(state, untilMs)) {
       const [timeMs, , inputs, kept] = held;
@@ -266,7 +295,10 @@ export class RuleMachine {
     }
   }
 
-  /** Returns true if the oldest window is full now, and must be closed. */
+  /**
+   * Adds an event to its windows. Returns true if the oldest window has now reached `count`, and the caller must close
+   * it.
+   */
   #add(state: KeyState, plan: WindowPlan, held: HeldEvent, nowMs: number): boolean {
     const { 0: timeMs, 2: inputs = [], 3: event } = held;
     if (!addToWindows(plan, state, timeMs, inputs)) this.#effects.count('truncated');
@@ -280,7 +312,7 @@ export class RuleMachine {
     return true;
   }
 
-  /** The alarm of a window learns its tenant from the last event. */
+  /** True if the last event of a window must be stored: expressions use it, or the alarm takes its tenant from it. */
   #mustKeep(event: RuleMessage): boolean {
     return this.plan.keeps.event || (this.#alarm !== undefined && findEventTenant(this.plan, event) !== undefined);
   }
@@ -290,10 +322,11 @@ export class RuleMachine {
     return window === undefined ? Infinity : this.#nextStepMs(state, window) + lateMs - (state.skewMs ?? 0);
   }
 
-  /** The key time at which a window ends or a held event is due. */
+  /** Returns the key time at which the next window closes or the next held event is due. */
   #nextStepMs(state: KeyState, plan: WindowPlan): number {
     let heldMs = oldestHeldMs(state);
-    // In a round window a held event has no effect before the end, so it costs no timer of its own.
+    // In a calendar-aligned window, a held event has no effect before the window closes, so it needs no timer of its
+    // own.
     if (heldMs < Infinity && plan.calendar !== undefined && !this.#needsOrder) {
       heldMs = plan.calendar.spansAt(heldMs)[0]?.endMs ?? heldMs;
     }
@@ -325,7 +358,7 @@ export class RuleMachine {
     }
   }
 
-  /** Ends the oldest window. */
+  /** Closes the oldest window, and returns its output, if any. */
   #close(state: KeyState, plan: WindowPlan, last: RuleMessage, nowMs: number): KeyOutput | undefined {
     const window = state.windows.shift();
     if (window === undefined) return undefined;
@@ -353,7 +386,10 @@ export class RuleMachine {
     }
   }
 
-  /** `roundMs` is a time that every owner of the key would give this output, and no other one. */
+  /**
+   * Applies the `everyMs` throttle and `select`, and assigns the id of the output. `roundMs` is a calendar time that
+   * identifies this output, and that every owner of the key would compute alike.
+   */
   #select(state: KeyState, message: RuleMessage, nowMs: number, roundMs?: number): KeyOutput | undefined {
     const { name, everyMs, select, keeps } = this.plan;
     if (everyMs !== undefined && nowMs - (state.toldMs ?? -Infinity) < everyMs) return undefined;

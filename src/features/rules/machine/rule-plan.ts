@@ -4,43 +4,57 @@ import type { RuleMessage, RuleValue } from '../api.js';
 import type { Aggregate } from './aggregates.js';
 import type { WindowCalendar } from './window-calendar.js';
 
-/** What a rule does with an event before its actions. */
+/** The compiled part of a rule that processes an event before the actions run. */
 export interface RulePlan {
   readonly name: string;
-  /** A hash of the fields that give the state its meaning. State with another shape is dropped. */
+  /**
+   * Hash of the rule fields that determine the meaning of the state. State that was written with another shape is
+   * discarded.
+   */
   readonly shape: number;
-  /** The capture that is the key, if `each` is just its name. */
+  /** Name of the topic capture that is the key, if `each` consists of just that name. */
   readonly keyCapture: string | undefined;
   readonly time: RuleValue<number> | undefined;
-  /** In a rule without `time`, an alarm drops a reading that is older than one that it has judged. Only the readings of one device can be compared. */
+  /**
+   * If true, the alarm of a rule without `time` drops a reading that is older than one it has already evaluated. Only
+   * readings of the same device can be compared.
+   */
   readonly ordersReadings: boolean;
   /** True if each key belongs to one device or one topic. */
   readonly hasOwnKeys: boolean;
-  /** True if it takes events of devices or MQTT clients, which cannot send while the cluster is down. */
+  /** True if the rule consumes events of devices or MQTT clients, which cannot send while the cluster is down. */
   readonly isOfDevices: boolean;
-  /** 0 without `time`. */
+  /** How long to wait for out-of-order events (`late`). It is 0 without `time`. */
   readonly lateMs: number;
-  /** In a rule with an alarm, it gives `undefined` for an event that lacks a field of `where` or of an aggregate. */
+  /**
+   * The `where` filter. In a rule with an alarm, it returns `undefined` for an event that is missing a field of `where`
+   * or of an aggregate.
+   */
   readonly where: RuleValue<boolean | undefined> | undefined;
-  /** What `where` gives with `ifMissing: evaluate`, and `undefined` for a failure. Only a rule with an alarm has it. */
+  /** `where` under `ifMissing: evaluate`; it returns `undefined` on failure. Set only in a rule with an alarm. */
   readonly evaluatedWhere: RulePlan['where'];
-  /** True if a report lacks a property that `where` reads, or that the expression with this error needed, and has none that `where` reads of `previous`. */
+  /**
+   * True if a report must not become `previous`: it is missing a property that `where` reads or whose absence caused
+   * `error`, and it has none of the properties that `where` reads from `previous`.
+   */
   readonly lacksProperty: (report: RuleMessage, error: unknown) => boolean;
   readonly window: WindowPlan | undefined;
   readonly alarm: AlarmPlan | undefined;
   readonly everyMs: number | undefined;
   readonly select: RuleValue | undefined;
-  /** The first time of `at` after a time; `Infinity` if there is none. */
+  /** Returns the first time of the `at` schedule after `afterMs`, or `Infinity` if there is none. */
   readonly nextAt: ((afterMs: number) => number) | undefined;
-  /** What expressions name, and a key therefore remembers. `event` is the last event of a window. */
+  /** Which values the expressions use, and each key must therefore store. `event` is the last event of a window. */
   readonly keeps: Readonly<Record<'previous' | 'elapsed' | 'published' | 'event', boolean>>;
-  /** False if no action can see the value of `KeyState.cause`. An active alarm then need not store a newer one. */
+  /**
+   * False if no action can see the value of `KeyState.cause`. An active alarm then does not need to store a newer one.
+   */
   readonly showsCauseValue: boolean;
 }
 
-/** When windows end, and what is kept of them. Limits that a window does not have are `Infinity`. */
+/** When windows close, and what they aggregate. A limit that does not apply is `Infinity`. */
 export interface WindowPlan {
-  /** Without it a window begins with its first event. */
+  /** Aligns the windows to the calendar. If undefined, a window starts with its first event. */
   readonly calendar: WindowCalendar | undefined;
   readonly count: number;
   readonly idleMs: number;
@@ -49,74 +63,86 @@ export interface WindowPlan {
   readonly having: RuleValue<boolean> | undefined;
 }
 
-/** What a total can be. */
+/** The aggregate functions of a total. */
 export const totalKinds = ['sum', 'avg', 'min', 'max', 'count'] as const;
 
-/** The totals that a rule gets in place of its events. */
+/** The totals across devices that a rule receives instead of individual events. */
 export interface TotalPlan {
-  /** The patterns of the reports. */
+  /** Topic patterns of the reports. */
   readonly from: readonly string[];
-  /** Its value is the key. Without it all devices have one key. */
+  /** The device label whose value is the key. If undefined, all devices share one key. */
   readonly label: string | undefined;
   readonly paths: readonly { readonly path: string; readonly needsNumber: boolean }[];
-  /** `index` is that of its path. */
+  /** The results to compute. `index` refers to `paths`. */
   readonly results: readonly {
     readonly name: string;
     readonly kind: (typeof totalKinds)[number];
     readonly index: number;
   }[];
-  /** `Infinity` without a limit. */
+  /** Maximum age of a value that still counts, or `Infinity` for no limit. */
   readonly maxAgeMs: number;
   readonly everyMs: number;
 }
 
-/** Milliseconds, for all keys or for that of an event. */
+/** A duration in milliseconds: either a constant, or an expression that is evaluated for an event. */
 export type AlarmWait = number | RuleValue<number>;
 
-/** What is known when an alarm is raised. */
+/** The inputs from which `AlarmPlan.explain` describes a raised alarm. */
 export interface Raise {
   readonly rule: string;
   readonly message: RuleMessage;
   /** The length of `for` or `silent`. */
   readonly waitMs: number | undefined;
-  /** Takes the name of a product in the cluster. */
+  /** Finds the model of a product by its cluster-wide name. */
   readonly findModel: ((product: string) => ThingModel | undefined) | undefined;
 }
 
-/** When an alarm is raised and cleared. It has either `raise` or `silentMs`. */
+/** The conditions that raise and clear an alarm. Exactly one of `raise` and `silentMs` is set. */
 export interface AlarmPlan {
-  /** Both give `undefined` if the event does not tell. */
+  /** `raise` and `clear` return `undefined` if their result for the event is unknown. */
   readonly raise: RuleValue<boolean | undefined> | undefined;
   readonly clear: RuleValue<boolean | undefined> | undefined;
-  /** `undefined` if the author has not chosen, and may not know of the choice. */
+  /**
+   * How missing fields are treated. It is `undefined` if the rule does not set it, so its author may not know of the
+   * option.
+   */
   readonly ifMissing: 'unknown' | 'evaluate' | undefined;
-  /** What the conditions give with `ifMissing: evaluate`, and `undefined` for a failure. */
+  /** The conditions under `ifMissing: evaluate`. They return `undefined` on failure. */
   readonly evaluated: Pick<AlarmPlan, 'raise' | 'clear'>;
-  /** A field that `raise`, `clear` or `where` reads, and the value of an event lacks. */
+  /** Finds a field that `raise`, `clear` or `where` reads and that is missing from the value of an event. */
   readonly findMissing: RuleValue<string | undefined>;
-  /** A field that `clear` cannot do without, and the value of an event lacks. */
+  /** Finds a field that `clear` requires and that is missing from the value of an event. */
   readonly findMissingForClear: RuleValue<string | undefined> | undefined;
-  /** True if a report has a property that the conditions read of `previous`. */
+  /** True if a report has a property that the conditions read from `previous`. */
   readonly servesAsPrevious: RuleValue<boolean>;
-  /** True if `raise`, `clear` or `where` gives it a meaning that the value lacks a field. A guard, as in `has(t) && t > 80`, does so only with `ifMissing: evaluate`. */
+  /**
+   * True if the absence of a field is meaningful to `raise`, `clear` or `where`. A guard, as in `has(t) && t > 80`,
+   * counts only with `ifMissing: evaluate`.
+   */
   readonly readsAbsence: () => boolean;
   readonly forMs: AlarmWait | undefined;
   readonly clearForMs: AlarmWait | undefined;
   readonly times: { readonly count: number; readonly withinMs: number } | undefined;
   readonly silentMs: AlarmWait | undefined;
-  /** False for what a node says about a device, such as `offline`. It can begin a silence, but does not end one. */
+  /**
+   * False for a topic on which a node reports about a device, such as `offline`. Such an event can start a silence, but
+   * does not end one.
+   */
   readonly isSignOfLife: (topic: string) => boolean;
   readonly repeatMs: number | undefined;
-  /** The time from the raise to each escalation, ascending. */
+  /** Delay from the raise to each escalation, in ascending order. */
   readonly escalateMs: readonly number[];
-  /** Says why an alarm is raised. */
+  /** Describes why an alarm is raised. */
   readonly explain: (raise: Raise) => Pick<Alarm, 'reason' | 'readings'>;
-  /** The `present` severity does not fall while its condition is unknown. */
+  /**
+   * Computes the severity. It does not drop below the current one (`present`) while the condition of that severity is
+   * unknown.
+   */
   readonly severity: (message: RuleMessage, present?: AlarmSeverity) => AlarmSeverity;
 }
 
 /** The key of a rule without `each`. */
 export const singleKey = 'all';
 
-/** Windows of one key that are open at the same time. */
+/** Maximum number of open windows per key. */
 export const windowsMax = 100;

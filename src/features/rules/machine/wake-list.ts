@@ -1,7 +1,7 @@
 import { must } from '../../../base/assert.js';
 import { TimerQueue } from '../../../base/time/timer-queue.js';
 
-/** Deadlines are rounded up to this, so that keys share their entries. */
+/** Deadlines are rounded up to a multiple of this, so that many keys share one timer entry. */
 const tickMs = 50;
 
 interface DueKeys {
@@ -9,22 +9,25 @@ interface DueKeys {
   takenCount: number;
 }
 
-/** Keys by the time at which to look at them. It costs one reference for each key. Nothing is cancelled: the state of a key says if it is due. */
+/**
+ * Keys ordered by the time at which to check them. Each key costs one reference. Entries are never cancelled: the state
+ * of a key says whether it is really due.
+ */
 export class WakeList {
   readonly #keys = new Map<number, DueKeys>();
   readonly #queue = new TimerQueue<DueKeys>();
 
-  /** The time at which a deadline is looked at. */
+  /** Returns the time at which a deadline is checked. */
   static round(dueMs: number): number {
     return Math.ceil(dueMs / tickMs) * tickMs;
   }
 
-  /** `Infinity` if the list is empty. */
+  /** The earliest wake time, or `Infinity` if the list is empty. */
   get nextMs(): number {
     return this.#queue.nextMs;
   }
 
-  /** Returns the rounded time. */
+  /** Schedules a key, and returns the rounded time. */
   add(key: string, dueMs: number): number {
     const wakeMs = WakeList.round(dueMs);
     const due = this.#keys.get(wakeMs);
@@ -36,7 +39,7 @@ export class WakeList {
     return wakeMs;
   }
 
-  /** Removes the first key of the earliest time. The list MUST NOT be empty. */
+  /** Removes and returns the first key with the earliest time. The list MUST NOT be empty. */
   take(): string {
     const due = must(this.#queue.peek(), 'a key to wake');
     const key = must(due.keys[due.takenCount], 'a key to wake');

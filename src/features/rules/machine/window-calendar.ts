@@ -1,38 +1,38 @@
-/** From a start up to an end, without the end. */
+/** A time interval that includes `startMs` and excludes `endMs`. */
 export interface TimeSpan {
   readonly startMs: number;
   readonly endMs: number;
 }
 
-/** A day without a change of the clocks. */
+/** Length of a day without a daylight saving transition. */
 export const dayMs = 86_400_000;
 const hourMs = 3_600_000;
 /** Weeks begin on Monday, and 1970 began on a Thursday. */
 const firstMondayMs = 4 * dayMs;
 
-/** Windows that end on round times of a time zone. */
+/** Computes the bounds of windows that are aligned to the local time of a time zone. */
 export class WindowCalendar {
   readonly #sizeMs: number;
   readonly #everyMs: number;
   readonly #offsetAt: (timeMs: number) => number;
-  /** The last answer, and the times for which it holds. Time zones are slow. */
+  /** Cached result of `spansAt`, valid from `#fromMs` until `#untilMs`. Time zone lookups are slow. */
   #spans: readonly TimeSpan[] = [];
   #fromMs = 0;
   #untilMs = 0;
 
-  /** `everyMs` divides `sizeMs`. `offsetAt` gives the milliseconds by which local time is ahead of UTC. */
+  /** `everyMs` must divide `sizeMs`. `offsetAt` returns the milliseconds by which local time is ahead of UTC. */
   constructor(sizeMs: number, everyMs: number, offsetAt: (timeMs: number) => number) {
     this.#sizeMs = sizeMs;
     this.#everyMs = everyMs;
     this.#offsetAt = offsetAt;
   }
 
-  /** The windows that contain a time, in the order of their ends. */
+  /** Returns the windows that contain `timeMs`, sorted by end time. */
   spansAt(timeMs: number): readonly TimeSpan[] {
     if (timeMs >= this.#fromMs && timeMs < this.#untilMs) return this.#spans;
     const everyMs = this.#everyMs;
     const offsetMs = this.#offsetAt(timeMs);
-    // Short windows keep their length when the clocks change, so the hour that comes twice has its windows twice.
+    // Short windows keep their length across a daylight saving transition, so a repeated hour has its windows twice.
     const toTime = (localMs: number): number =>
       hourMs % everyMs === 0 ? localMs - offsetMs : this.#localToTime(localMs);
     let stepMs = Math.floor((timeMs + offsetMs - firstMondayMs) / everyMs) * everyMs + firstMondayMs;
@@ -47,11 +47,14 @@ export class WindowCalendar {
     return this.#spans;
   }
 
-  /** A local time that comes twice is the first one. A skipped one is the moment of the change. */
+  /**
+   * Converts a local time to UTC. An ambiguous local time maps to its first occurrence, and a skipped one to the moment
+   * of the transition.
+   */
   #localToTime(localMs: number): number {
     const before = localMs - this.#offsetAt(localMs - dayMs);
     if (before + this.#offsetAt(before) === localMs) return before;
-    // The first minute that shows this local time or a later one.
+    // Find the first minute whose local time is at or after `localMs`.
     let timeMs = localMs - this.#offsetAt(localMs + dayMs);
     while (timeMs + this.#offsetAt(timeMs) < localMs) timeMs = (Math.floor(timeMs / 60_000) + 1) * 60_000;
     return timeMs;

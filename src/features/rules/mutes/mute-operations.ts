@@ -24,7 +24,7 @@ const target = {
 const forMs = flag('--for <TIME>', 'how long, such as 2h', duration({ bare: 'refused' }));
 const note = flag('--note <TEXT>', 'reason, shown in the list of mutes');
 
-/** What people and tools can ask about maintenance windows. */
+/** The CLI and HTTP operations on mutes, which silence alarms during maintenance windows. */
 export const muteOperations = [
   defineOperation({
     ...manage,
@@ -92,7 +92,10 @@ export const muteOperations = [
   }),
 ];
 
-/** An account acts in its own name. Only the translation for a tenant may set `tenant`. */
+/**
+ * Creates a mute within the device scope of the caller. `by` is always the caller's own name, and only the `tenants`
+ * mapping may set `tenant`.
+ */
 function muteInScope(given: MuteRequest, { ask, caller }: OperationRequest): Promise<MuteChange> {
   const request = withoutUndefined({ ...given, tenant: undefined, by: caller.name });
   if (isInScope(caller.principal.scope.devices, request)) return ask(muteWire, request);
@@ -111,7 +114,9 @@ async function listInScope({ ask, caller }: OperationRequest): Promise<readonly 
   return (await ask(mutesWire, {})).filter((mute) => isInScope(caller.principal.scope.devices, mute));
 }
 
-/** All fields of a mute must match, so one that names only devices of the scope is enough. */
+/**
+ * An alarm must match all fields of a mute, so it is enough that one field restricts the mute to devices in the scope.
+ */
 function isInScope(devices: DeviceSet | undefined, { device, product, label }: MuteTarget): boolean {
   if (devices === undefined || devices.selectors.includes('*')) return true;
   if (typeof device === 'string' && devices.has(device)) return true;

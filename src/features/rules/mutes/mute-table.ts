@@ -6,24 +6,33 @@ import type { Mute } from '../api/rule-state.js';
 import type { KeyState } from '../machine/key-state.js';
 import type { FindMute } from '../machine/rule-effects.js';
 
-/** A mute as nodes keep it. An ended one stays until `untilMs`, so that a node that was away does not bring it back. */
+/**
+ * A mute as nodes store it. A mute that was ended early stays as a tombstone until `untilMs`, so that a node that was
+ * offline cannot resurrect it.
+ */
 export interface MuteRecord extends Mute {
   readonly isEnded?: true;
 }
 
-/** Says whether a device has a label of a mute; `undefined` while that is unknown. */
+/** Checks whether a device has the label of a mute. Returns `undefined` while that is unknown. */
 export type HasLabel = (device: string, label: string) => boolean | undefined;
 
-/** For the operator, and for each tenant. Ended mutes count ten times less. */
+/**
+ * Maximum number of mutes of the operator and of each tenant, and of their distinct labels. Including tombstones,
+ * `endedFactor` times as many mutes are allowed.
+ */
 const limits = { operator: 1000, tenant: 100, endedFactor: 10, labels: 16 };
 
-/** All mutes of the cluster, on one node. A mute never changes except by ending, so nodes agree whatever the order of their messages is. */
+/**
+ * One node's replica of all mutes in the cluster. The only change to a mute is that it ends, so replicas converge in
+ * any message order.
+ */
 export class MuteTable {
-  /** By tenant, and then by id. */
+  /** All records, by tenant and then by id. The tenant of the operator is `undefined`. */
   readonly #owners = new Map<string | undefined, Map<string, MuteRecord>>();
-  /** The same without the ended ones. */
+  /** The records that are not tombstones, by tenant and then by id. */
   readonly #open = new Map<string | undefined, Map<string, MuteRecord>>();
-  /** The rules whose alarms have waited for each mute on this node. */
+  /** By mute id, the rules with an alarm on this node that the mute has matched. */
   readonly #users = new Map<string, Set<string>>();
   readonly #hasLabel: HasLabel;
 
@@ -35,22 +44,22 @@ export class MuteTable {
     return this.#owners.size === 0;
   }
 
-  /** Also the ended ones. */
+  /** All records, including tombstones. */
   get records(): MuteRecord[] {
     return [...this.#owners.values()].flatMap((own) => Array.from(own.values()));
   }
 
-  /** Equal for equal tables. */
+  /** Order-independent hash of the table. Equal tables have equal digests. */
   get digest(): number {
     return this.records.reduce((sum, { id, isEnded }) => (sum + hashText(isEnded === true ? `-${id}` : id)) >>> 0, 0);
   }
 
-  /** The labels that present and planned mutes name. */
+  /** The labels that active and scheduled mutes refer to. */
   get labels(): readonly string[] {
     return toLabels([...this.#open.values()].flatMap((own) => Array.from(own.values())));
   }
 
-  /** The present and planned mutes of a tenant; without one, all. */
+  /** Returns the active and scheduled mutes of a tenant, or all of them if `tenant` is undefined. */
   list(tenant: string | undefined, nowMs: number): Mute[] {
     const owners =
       tenant === undefined ? [...this.#open.values()] : [this.#open.get(tenant) ?? new Map<string, MuteRecord>()];
@@ -60,7 +69,7 @@ export class MuteTable {
       .toSorted((left, right) => left.fromMs - right.fromMs || (left.id < right.id ? -1 : 1));
   }
 
-  /** Throws `overloaded` if the owner of a new mute has too many. */
+  /** Throws `overloaded` if a new mute would exceed a limit of its owner. */
   checkCapacity(mute: Mute): void {
     const { tenant } = mute;
     const open = [...(this.#open.get(tenant)?.values() ?? []), mute];
@@ -72,7 +81,7 @@ export class MuteTable {
     }
   }
 
-  /** Returns false if the record says nothing new. */
+  /** Adds a record. Returns false if it is expired or already known. */
   merge(record: MuteRecord, nowMs: number): boolean {
     const { id, tenant, isEnded, untilMs } = record;
     const known = this.#owners.get(tenant)?.get(id);
@@ -83,7 +92,7 @@ export class MuteTable {
     return true;
   }
 
-  /** Forgets the records whose time is over, and returns them. */
+  /** Removes and returns the expired records. */
   sweep(nowMs: number): readonly MuteRecord[] {
     const over = this.records.filter(({ untilMs }) => untilMs <= nowMs);
     for (const record of over) {
@@ -94,14 +103,19 @@ export class MuteTable {
     return over;
   }
 
-  /** The rules that must look at their alarms again when these mutes hold for fewer alarms. */
+  /**
+   * Removes and returns the rules that these mutes have matched. They must recheck their alarms when a mute ends or
+   * matches fewer devices.
+   */
   takeUsers(mutes: readonly Mute[]): readonly string[] {
     const rules = mutes.flatMap(({ id }) => Array.from(this.#users.get(id) ?? []));
     for (const { id } of mutes) this.#users.delete(id);
     return rules;
   }
 
-  /** The mutes as one rule sees them. `findDevice` gives the device that a key belongs to alone. */
+  /**
+   * Returns the mute lookup for one rule. `findDevice` returns the device of a key, if the key belongs to exactly one.
+   */
   finderFor(rule: string, findDevice: (state: KeyState) => string | undefined): FindMute {
     const tenant = findTenant(rule);
     return (state, atMs, id) => {
@@ -110,10 +124,10 @@ export class MuteTable {
       const tables = owners.flatMap((owner) => this.#open.get(owner) ?? []);
       const all = tables.flatMap((own) => (id === undefined ? Array.from(own.values()) : (own.get(id) ?? [])));
       const present = all.filter((one) => one.fromMs <= atMs && atMs < one.untilMs && (one.rule ?? rule) === rule);
-      // Of a mute that has held for the key, only the label can stop to match.
+      // Once a mute has matched a key, only its label can stop matching.
       const isSure = id !== undefined && present[0]?.label === undefined;
       const device = !isSure && present.some(namesDevices) ? findDevice(state) : undefined;
-      // In doubt an alarm stays as it is: a muted one stays muted, and a new one is announced.
+      // If the label is unknown, the alarm stays as it is: a muted alarm stays muted, and a new one is announced.
       const held = isSure ? present : present.filter((one) => this.#selects(one, device) ?? id !== undefined);
       const [last] = held.toSorted((left, right) => right.untilMs - left.untilMs);
       return last && this.#use(last, rule);

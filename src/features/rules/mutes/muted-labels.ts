@@ -6,39 +6,47 @@ import { findTenant } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { eachSelected, findStateName } from '../../devices/api/device-facts.js';
 
-/** The directory compares each record with each selector of a list. */
+/** Maximum number of selectors per directory query. The directory compares each record with each selector. */
 const selectorsPerList = 16;
 
-/** Knows the devices that have the labels of mutes, because a raise cannot wait for the directory. It does nothing while no mute names a label. */
+/**
+ * Caches which devices have the labels that mutes refer to, because raising an alarm cannot wait for the device
+ * directory. The cache is loaded by a scan and updated by device state events. It is idle while no mute has a label.
+ */
 export class MutedLabels {
   readonly #node: HostNode;
   readonly #onLoss: () => void;
-  /** The labels of mutes that each device has. */
+  /** By device, the tracked labels that it has. */
   #devices = new Map<string, readonly string[]>();
+  /** The tracked labels. */
   #labels: readonly string[] = [];
-  /** Those of them that no reading has completed yet. */
+  /** Tracked labels for which no scan has completed yet. */
   #unread: readonly string[] = [];
-  /** All of them by tenant. */
+  /** The tracked labels, by tenant. */
   #byTenant = new Map<string | undefined, readonly string[]>();
   #states: BusSubscription | undefined;
-  /** While a reading runs: the devices with an event since it began. */
+  /** Defined only during a scan: the devices that had an event since it began. The scan must not overwrite them. */
   #newer: Set<string> | undefined;
   #reading: Promise<void> = Promise.resolve();
+  /** True if the cache may be wrong, so `repair` must scan again. */
   #isInDoubt = false;
 
-  /** `onLoss` is called when a device may have lost such a label. */
+  /** `onLoss` is called when a device may have lost a tracked label. */
   constructor(node: HostNode, onLoss: () => void) {
     this.#node = node;
     this.#onLoss = onLoss;
   }
 
-  /** `undefined` if that is not known yet, as after the start of a cluster whose directory answers later than its rules. */
+  /**
+   * Returns `undefined` if the label is not loaded yet, for example after a cluster start in which the rules run before
+   * the directory responds.
+   */
   has(device: string, label: string): boolean | undefined {
     if (this.#devices.get(device)?.includes(label) === true) return true;
     return this.#unread.includes(label) ? undefined : false;
   }
 
-  /** Follows these labels. Resolves when they are read, or when that has failed; `repair` then retries. */
+  /** Sets the labels to track. Resolves when they are loaded, or when loading has failed; `repair` then retries. */
   follow(labels: readonly string[]): Promise<void> {
     const hasNew = labels.some((label) => !this.#labels.includes(label));
     this.#unread = labels.filter((label) => this.#unread.includes(label) || !this.#labels.includes(label));
@@ -54,12 +62,12 @@ export class MutedLabels {
     return this.#reading;
   }
 
-  /** Events may have been lost. */
+  /** Marks the cache as possibly stale, because events may have been lost. */
   doubt(): void {
     this.#isInDoubt = true;
   }
 
-  /** Reads the labels again if they may be wrong. */
+  /** Reloads the labels if the cache may be stale and no scan is running. */
   repair(): void {
     if (this.#isInDoubt && this.#labels.length > 0 && this.#newer === undefined) this.#reading = this.#read();
   }

@@ -2,26 +2,26 @@ import { call, defineService } from '../../../cluster/rpc/contract.js';
 import { defineWire, idempotent } from '../../../host/operations/wire.js';
 import type { Mute, MuteChange, MuteRequest } from '../api/rule-state.js';
 
-/** With `tenant`, a call reaches only the mutes of that tenant. */
+/** Adds `tenant` to the input of a call. If it is set, the call reaches only the mutes of that tenant. */
 export type OfTenant<Input = object> = Input & { readonly tenant?: string | undefined };
 
-/** It is a service of its own, so that no call goes to a node of an earlier release. */
+/** Mutes are a separate service, so that no call is routed to a node of an earlier release. */
 const service = {
   name: 'scalebus.mutes',
   version: '1.0.0',
   absent: { code: 'not-found', text: 'no node of this release runs a rule with an alarm; see scalebus rule ls' },
 } as const;
 
-/** See `Alarms.mute`. */
+/** The RPC method behind `Alarms.mute`. */
 export const muteWire = defineWire(service, 'mute', call<OfTenant<MuteRequest>, MuteChange>());
 
-/** See `Alarms.unmute`. */
+/** The RPC method behind `Alarms.unmute`. */
 export const unmuteWire = defineWire(service, 'unmute', call<OfTenant<{ readonly id: string }>, MuteChange>());
 
-/** See `Alarms.mutes`. */
+/** The RPC method behind `Alarms.mutes`. */
 export const mutesWire = defineWire(service, 'list', call<OfTenant | undefined, readonly Mute[]>(idempotent));
 
-/** The service of every node that runs a rule with state. Each instance answers for the whole cluster. */
+/** The service that every node with a stateful rule registers. Any instance responds for the whole cluster. */
 export const mutesContract = defineService(service.name, {
   version: service.version,
   methods: { mute: muteWire.method, unmute: unmuteWire.method, list: mutesWire.method },

@@ -6,15 +6,15 @@ import { toName } from '../../devices/api/device-names.js';
 import type { Mute, MuteTarget } from '../api/rule-state.js';
 import { findText } from '../state/alarm-requests.js';
 
-/** The fields that say which alarms a mute is for. */
+/** The fields that select the alarms of a mute. */
 export const targetNames = ['rule', 'device', 'product', 'label'] as const;
 
 const known: ReadonlySet<string> = new Set([...targetNames, 'fromMs', 'untilMs', 'forMs', 'by', 'note', 'tenant']);
 const aheadMsMax = 366 * 86_400_000;
 
-/** Checks a request for a mute. Throws `invalid-value`. */
+/** Validates a mute request, and returns the mute. Throws `invalid-value`. */
 export function readMute(given: unknown, id: string, nowMs: number): Mute {
-  // A misspelled field would widen the mute.
+  // Reject unknown fields, because a misspelled one would widen the mute.
   const unknown = Object.keys(given ?? {}).find((name) => !known.has(name));
   if (unknown !== undefined) throw refusal(`a mute has no field ${unknown.slice(0, 64)}`);
   const [by, note, tenant] = [findText(given, 'by', 256), findText(given, 'note', 1024), findText(given, 'tenant', 24)];

@@ -16,17 +16,20 @@ import { MutedLabels } from './muted-labels.js';
 import { mutesContract } from './mutes-contract.js';
 import { readMute } from './read-mute.js';
 
-/** The table of the state that has the mutes. */
+/** Name of the state table that stores the mutes. */
 export const mutesTable = 'alarm-mutes-1';
 
 const pageMax = 100;
 const answerMs = 4000;
-/** A change and the start of the rules wait this long for the devices of a label. */
+/** Maximum time that a mute change, or the start of the rules, waits for the devices of a label to be loaded. */
 const labelsMs = 3000;
-/** Reading the keys of a rule again is long work, so changes that follow each other share it. */
+/** Delay before waking rules. Rereading the keys of a rule is expensive, so nearby changes share one wake-up. */
 const wakeMs = 500;
 
-/** Keeps the mutes of all nodes with rule state equal, and stores them. Without mutes it has no timer. */
+/**
+ * Replicates the mutes among all nodes with stateful rules, persists them, and serves `mutesContract`. It runs no timer
+ * while there are no mutes.
+ */
 export class SharedMutes {
   readonly table: MuteTable;
   readonly #node: HostNode;
@@ -35,11 +38,13 @@ export class SharedMutes {
   readonly #map: GossipedMap<MuteRecord>;
   readonly #toWake = new Set<string>();
   #cancelWake: CancelTimer | undefined;
+  /** Names and epochs of the members in the last round, to detect membership changes. */
   #members = '';
+  /** True if a device may have lost a muted label since the last wake-up. */
   #hasLostLabel = false;
   #isStopped = false;
 
-  /** `wake` gets the rules whose muted alarms may have no mute any more. */
+  /** `wake` is called with the rules whose muted alarms may no longer have a mute. */
   constructor(node: HostNode, wake: (rules: readonly string[]) => void) {
     this.#node = node;
     this.#wake = wake;
@@ -70,7 +75,10 @@ export class SharedMutes {
     this.#map.load();
   }
 
-  /** Resolves when this node has the mutes of the others, or they do not answer. It MUST own no key before. */
+  /**
+   * Resolves when this node has the mutes of its peers, or they do not respond. The node MUST NOT own a key before
+   * then.
+   */
   async start(): Promise<void> {
     this.#node.rpc.register(
       mutesContract,
@@ -92,14 +100,14 @@ export class SharedMutes {
     void this.#labels.follow([]);
   }
 
-  /** See `readMutes` of the peers. */
+  /** Serves `readMutes` for a peer: returns the page of records after an id, or `undefined` if the digests match. */
   read({ after: afterId, digest }: { after: string; digest?: number }): readonly MuteRecord[] | undefined {
     if (digest === this.table.digest) return undefined;
     const rest = this.table.records.filter(({ id }) => id > afterId);
     return rest.toSorted((left, right) => (left.id < right.id ? -1 : 1)).slice(0, pageMax);
   }
 
-  /** Resolves when the records hold on this node, and are stored. */
+  /** Merges records from a peer. Resolves when they are in effect on this node and are stored. */
   take(records: readonly MuteRecord[]): Promise<void> {
     return this.#map.take(records);
   }
@@ -111,7 +119,7 @@ export class SharedMutes {
     return this.#followLabels();
   }
 
-  /** A mute that ends before this time is forgotten. */
+  /** Expiry threshold: a mute that ends before this time is deleted. */
   get #overMs(): number {
     return Math.floor(dueNowMs(this.#node.parts.clock));
   }
@@ -132,7 +140,7 @@ export class SharedMutes {
     this.#map.sweep();
     this.table.checkCapacity(mute);
     if (mute.label !== undefined) await this.#checkLabel(mute.label);
-    // Other requests may have come meanwhile.
+    // Check again, because other requests may have added mutes during the await.
     this.table.checkCapacity(mute);
     return { ...mute, missing: await this.#map.spread(mute) };
   }
@@ -166,13 +174,13 @@ export class SharedMutes {
 
   #repairLabels(): void {
     const members = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
-    // A node can die between the change of a label and its announcement.
+    // A node can die after changing a label and before announcing it, so a membership change triggers a reload.
     if (this.#members !== members.join()) this.#labels.doubt();
     this.#members = members.join();
     this.#labels.repair();
   }
 
-  /** Gives both nodes the records of both. */
+  /** Synchronizes the records with a peer, in both directions. */
   async #compare(node: string): Promise<void> {
     const client = this.#node.rpc.client(peersContract);
     const options = { node, timeoutMs: answerMs };

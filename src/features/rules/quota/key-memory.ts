@@ -1,13 +1,13 @@
 import { decodedFactor } from '../state/state-capacity.js';
 import type { TenantQuota } from './tenant-quota.js';
 
-/** What a key takes beside its record: its entries in placement, in the timers and here. */
+/** Overhead of a key besides its record: its entries in placement, in the timers and in `KeyMemory`. */
 const keyBytes = 300;
 
-/** Above both, a rule writes its decoded keys at once. */
+/** When the decoded keys exceed both limits, a rule writes them immediately. */
 const decodedBytesMax = { tenant: 4 * 1024 * 1024, rule: 20_000 };
 
-/** New keys leave capacity, so that the windows of known keys can grow. */
+/** New keys are refused at this fill ratio, so that the windows of existing keys can still grow. */
 const newKeysFillMax = 0.75;
 
 interface SlotMemory {
@@ -15,7 +15,7 @@ interface SlotMemory {
   decodedBytes: number;
 }
 
-/** Counts the keys of one rule in the memory of its tenant. */
+/** Charges the keys of one rule to the memory quota of its tenant. */
 export class KeyMemory {
   readonly #quota: TenantQuota;
   readonly #slots = new Map<object, SlotMemory>();
@@ -25,7 +25,7 @@ export class KeyMemory {
     this.#quota = quota;
   }
 
-  /** True if the next write should not wait. */
+  /** True if the decoded keys use so much heap that the next write should not be delayed. */
   get isHeavy(): boolean {
     return this.#decodedBytes > decodedBytesMax.rule && this.#quota.decodedBytes > decodedBytesMax.tenant;
   }
@@ -34,7 +34,10 @@ export class KeyMemory {
     return this.#of(slot).keys.has(key);
   }
 
-  /** Throws `overloaded` unless there is capacity for an event of a key. `forgetOne` makes space, if it can. */
+  /**
+   * Throws `overloaded` unless there is capacity for an event of a key. `forgetOne` evicts a key, and returns false if
+   * it cannot.
+   */
   checkCapacity(isNew: boolean, forgetOne: () => boolean): void {
     const { keys } = this.#quota;
     while (keys.fill >= (isNew ? newKeysFillMax : 1)) {
@@ -43,7 +46,7 @@ export class KeyMemory {
     }
   }
 
-  /** Sets the size of the record of a key; `undefined` if it has gone. */
+  /** Sets the record size of a key. `undefined` means that the key was deleted. */
   set(slot: object, key: string, recordBytes: number | undefined): void {
     const { keys } = this.#of(slot);
     const bytes = recordBytes === undefined ? 0 : keyBytes + 2 * key.length + recordBytes;
@@ -52,12 +55,12 @@ export class KeyMemory {
     else keys.set(key, bytes);
   }
 
-  /** A key stays decoded until the next write. */
+  /** Charges for a decoded key, which stays decoded until the next write. */
   onDecoded(slot: object, key: string): void {
     this.hold(slot, Math.max(0, (this.#of(slot).keys.get(key) ?? 0) - keyBytes) * decodedFactor);
   }
 
-  /** Decoded keys may hold this heap until the next write. */
+  /** Charges `bytes` of heap that decoded keys may retain until the next write. */
   hold(slot: object, bytes: number): void {
     this.#of(slot).decodedBytes += bytes;
     this.#decodedBytes += bytes;

@@ -4,7 +4,10 @@ import type { RuleRunnerDeps } from '../runner-options.js';
 
 type Bus = RuleRunnerDeps['bus'];
 
-/** Each event that a rule of a tenant gets uses up its turn, even if it waits or is dropped. That takes no steps, or a flood would leave none for alarms. */
+/**
+ * Wraps a bus so that each event for a tenant's rule counts against that tenant's time slice, even if it is queued or
+ * dropped. It costs no budget steps, because a flood would otherwise leave none for alarms.
+ */
 export function meterDeliveries(bus: Bus, clock: RuleRunnerDeps['clock'], tenant: string): Bus {
   const turns = tenantTurnsOf(clock);
   return {

@@ -3,11 +3,14 @@ import { type Live, LiveList } from '../../../base/collections/live-list.js';
 import { tenantWaitingMax, tenantWaitingOf } from '../../../cluster/access/tenant-waiting.js';
 import type { TenantQuota } from './tenant-quota.js';
 
-/** The open events of all rules of a tenant. More than a healthy load has. */
+/** Limit on the open events of all rules of a tenant. A healthy load stays below it. */
 const keepingMax = 8192;
-/** A rule with an event of this age is one of the causes. */
+/** A rule whose oldest open event has this age counts as stuck, and so as a cause of the overload. */
 const oldMs = 1000;
-/** A rule can always have so many for each number of hops. Otherwise rules that feed each other could wait for ever, once the tenant is above every limit. */
+/**
+ * Number of open events that a rule may always have for each hop count. Otherwise rules that feed each other could
+ * deadlock once the tenant exceeds every limit.
+ */
 const fewEvents = 4;
 
 class OpenEvent implements Live<OpenEvent> {
@@ -21,11 +24,14 @@ class OpenEvent implements Live<OpenEvent> {
   }
 }
 
-/** The acknowledged events of one rule of a tenant whose outputs are not stored yet. `fillMax` is the result of `findFillMax` for an event. */
+/**
+ * Tracks the open events of one rule of a tenant: events that require an acknowledgement and whose outputs are not
+ * stored yet. `fillMax` is the result of `findFillMax` for an event.
+ */
 export class OpenEvents {
   readonly #clock: Clock;
   readonly #ofTenant: { count: number };
-  /** Those since `forgetAges`. */
+  /** The open events that were added since the last `forgetAges`, oldest first. */
   readonly #events = new LiveList<OpenEvent>();
   readonly #countByFill = new Map<number, number>();
 
@@ -34,7 +40,10 @@ export class OpenEvents {
     this.#ofTenant = tenantWaitingOf(clock, quota.budget.tenant).openEvents;
   }
 
-  /** True if the rule must refuse a further event. A rule whose outputs flow is not held back for the others. */
+  /**
+   * True if the rule must refuse another event. A rule whose outputs make progress is not throttled because of other
+   * rules.
+   */
   isFull(fillMax: number): boolean {
     if (this.#ofTenant.count < keepingMax * fillMax) return false;
     if ((this.#countByFill.get(fillMax) ?? 0) < fewEvents) return false;
@@ -42,7 +51,7 @@ export class OpenEvents {
     return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= oldMs;
   }
 
-  /** Returns what MUST be called once, at the end of the event. */
+  /** Registers an event. The returned function MUST be called exactly once, when the event completes. */
   add(fillMax: number): () => void {
     const event = new OpenEvent(this.#clock.now());
     this.#events.add(event);
@@ -53,7 +62,10 @@ export class OpenEvents {
     };
   }
 
-  /** For a new version of the rule. The events of the versions before still count for the tenant, or each new version of a stuck rule would add more. */
+  /**
+   * Resets the age of the oldest event for a new version of the rule. Events of earlier versions still count for the
+   * tenant, or each new version of a stuck rule would add more.
+   */
   forgetAges(): void {
     if (this.#ofTenant.count < tenantWaitingMax) this.#events.clear();
   }

@@ -2,10 +2,10 @@ import type { Clock } from '../../../base/clock.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { hashText } from '../../../base/hash.js';
 
-/** A table that may forget keys. */
+/** A map that may evict keys. */
 export type SharedTable<Value> = Pick<BoundedMap<string, Value>, 'get' | 'has' | 'set' | 'delete'>;
 
-/** Where the entries are counted. */
+/** The memory account to which the entries are charged. */
 interface TableAccount {
   readonly bytesMax: number;
   bytes: number;
@@ -14,10 +14,10 @@ interface TableAccount {
 
 const entryBytes = 256;
 const keyLengthMax = 64;
-/** A node repeats its attempt to hand over a report for this long. */
+/** How long an id must be retained: a node retries the delivery of a report for this long. */
 const neededMs = 20_000;
 
-/** Tables of the rules of one tenant. They lie in one map, which forgets its oldest key. */
+/** Tables of the rules of one tenant. They share one bounded map, which evicts its oldest key. */
 export class SharedTables<Value> {
   readonly #account: TableAccount;
   readonly #fillMax: number;
@@ -25,17 +25,23 @@ export class SharedTables<Value> {
   #entriesMax = 0;
   #bytes = 0;
   #tableCount = 0;
-  /** When the last keys were added, as a ring. So the place of a new key has the time of the one that it replaces. */
+  /**
+   * Ring buffer of the insertion times of the last keys. The position of a new key holds the time of the key that it
+   * evicts.
+   */
   readonly #addedMs: number[] = [];
   #addedCount = 0;
 
-  /** They use at most `fillMax` of the account. */
+  /** The tables together use at most the fraction `fillMax` of the account. */
   constructor(account: TableAccount, fillMax: number) {
     this.#account = account;
     this.#fillMax = fillMax;
   }
 
-  /** With a clock it holds ids. No other way removes those, so only one that is forgotten within `neededMs` is an overflow. */
+  /**
+   * Creates a table. Pass `clock` for a table of ids: those are only ever removed by eviction, so an eviction counts as
+   * an overflow only within `neededMs`.
+   */
   create(clock?: Clock): SharedTable<Value> {
     this.#tableCount += 1;
     const table = this.#tableCount;
@@ -67,7 +73,7 @@ export class SharedTables<Value> {
     this.#bytes = bytes;
   }
 
-  /** Returns the age of the key that a full map forgets for the new one. */
+  /** Records the insertion time of a new key, and returns the age of the key that a full map evicts for it. */
   #replaceTime(nowMs: number): number {
     const at = this.#addedCount % this.#entriesMax;
     const ageMs = nowMs - (this.#addedMs[at] ?? nowMs);

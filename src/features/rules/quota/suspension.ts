@@ -2,7 +2,7 @@ import type { CancelToken } from '../../../base/cancel.js';
 import { ClusterError } from '../../../base/errors.js';
 import { Listeners } from '../../../base/listeners.js';
 
-/** Says whether the tenant of some rules is suspended. Its rules then pause, and their outputs and steps wait. */
+/** Whether a tenant is suspended. During a suspension its rules pause, and their outputs and steps wait. */
 export class Suspension {
   readonly changes: Listeners<void> = new Listeners();
   #isOn = false;
@@ -17,7 +17,9 @@ export class Suspension {
     this.changes.tell();
   }
 
-  /** Call it only during a suspension. Rejects with `cancelled` if the rule stops first. */
+  /**
+   * Resolves when the suspension ends, so call it only during one. Rejects with `cancelled` if the rule stops first.
+   */
   whenOver(cancel: CancelToken): Promise<void> {
     return new Promise((resolve, reject) => {
       const unlisten = this.changes.add(() => {

@@ -3,7 +3,10 @@ import type { Budget } from '../../../expression/budget.js';
 import { SharedTables } from './shared-tables.js';
 import { Suspension } from './suspension.js';
 
-/** The parts of `ruleBytesMax`, with their names for people. Each has its own capacity, so a flood of events cannot take that of an alarm. */
+/**
+ * The parts of `ruleBytesMax`, each with its fraction and its name in error messages. They have separate limits, so
+ * that a flood of events cannot take the memory that alarms need.
+ */
 const parts = {
   keys: [1 / 2, 'keys, windows and latest values'],
   events: [1 / 8, 'events that wait'],
@@ -13,20 +16,20 @@ const parts = {
   repeats: [1 / 16, 'keys of every'],
 } as const;
 
-/** About what an action with a small event holds while it waits. */
+/** Approximate memory that a waiting action with a small event retains. */
 const actionBytes = 2000;
 
-/** What the rules of a tenant use memory for. */
+/** A category of memory that the rules of a tenant use. */
 export type MemoryPart = keyof typeof parts;
 
-/** The bytes of one part. */
+/** Tracks the memory usage of one `MemoryPart`. */
 export class MemoryAccount {
   readonly part: MemoryPart;
   bytes: number = 0;
-  /** What was refused or forgotten for lack of capacity. */
+  /** Number of items that were refused or evicted because the account was full. */
   overCount: number = 0;
   readonly #quota: TenantQuota;
-  /** Made once for each limit, because its stack would be most of the work of a refusal. */
+  /** The cached refusal error for the current limit. Capturing a stack trace would be most of the cost of a refusal. */
   #refusal: { readonly bytesMax: number; readonly error: ClusterError } | undefined;
 
   constructor(quota: TenantQuota, part: MemoryPart) {
@@ -58,7 +61,10 @@ export class MemoryAccount {
   }
 }
 
-/** The memory of all rules of one tenant on one node, beside their steps. See docs/decisions/0071-share-of-rules.md. */
+/**
+ * The memory quota of all rules of one tenant on one node. Their CPU quota is `budget`. See
+ * docs/decisions/0071-share-of-rules.md.
+ */
 export class TenantQuota {
   static readonly #byBudget = new WeakMap<Budget, TenantQuota>();
   readonly budget: Budget;
@@ -69,20 +75,20 @@ export class TenantQuota {
   readonly steps: MemoryAccount = new MemoryAccount(this, 'steps');
   readonly ids: MemoryAccount = new MemoryAccount(this, 'ids');
   readonly repeats: MemoryAccount = new MemoryAccount(this, 'repeats');
-  /** The times of steps with `every`. */
+  /** Per-key timestamps of the steps with `every`. */
   readonly repeatTables: SharedTables<number> = new SharedTables(this.repeats, 1);
-  /** The ids of rules without state. The other half of that part is for the rules with state. */
+  /** Event ids of stateless rules. They may use half of `ids`; the other half is for stateful rules. */
   readonly idTables: SharedTables<Promise<void> | undefined> = new SharedTables(this.ids, 0.5);
-  /** The heap of keys that are decoded until their next write. */
+  /** Heap used by keys that stay decoded until their next write. */
   decodedBytes: number = 0;
-  /** The node sets it before a rule runs. */
+  /** Returns the total limit in bytes. The node sets this function before a rule runs. */
   findBytesMax: () => number = () => Infinity;
 
   private constructor(budget: Budget) {
     this.budget = budget;
   }
 
-  /** The quota of the tenant that has this budget. */
+  /** Returns the quota of the tenant that has this budget, and creates it on first use. */
   static of(budget: Budget): TenantQuota {
     const quota = this.#byBudget.get(budget) ?? new TenantQuota(budget);
     this.#byBudget.set(budget, quota);
@@ -93,7 +99,10 @@ export class TenantQuota {
     return [this.keys, this.events, this.outputs, this.steps, this.ids, this.repeats];
   }
 
-  /** True if a rule with this number of running actions should begin no further one. Those actions count twice, so that a stuck rule leaves capacity to others. */
+  /**
+   * True if a rule with `runningCount` running actions should not start another. Its own actions count twice, so that a
+   * stuck rule leaves capacity to the others.
+   */
   hasBusySteps(runningCount: number): boolean {
     return runningCount > 0 && this.steps.bytes + runningCount * actionBytes >= this.steps.bytesMax / 2;
   }
