@@ -8,32 +8,37 @@ import { waitFor } from '../../../base/time/waiting.js';
 import type { Concern } from '../../../host/concerns.js';
 import { awaitTurnToGiveUp, stuckAfterMs } from './stuck-work.js';
 
-/** The open requests of a tenant's rules to one server. One rule can have as many. */
+/**
+ * Maximum number of concurrent requests from the rules of a tenant to one server. A single rule may use all of them.
+ */
 export const serverRequestsMax = 256;
-/** A rule can have so many even then, so that a path that hangs does not stop the rules that use another one. */
+/**
+ * Concurrent requests that a rule is allowed even when its server is at the limit, so that one hanging URL path does
+ * not block the rules that use another.
+ */
 export const ruleRequestsMin = 2;
-/** To begin a request, or to go on with its answer, takes as long as this number of deliveries. */
+/** Cost of starting a request, or of processing its response, in event deliveries. */
 const requestWeight = 20;
-/** A rule that has had no answer for this long begins its outputs without waiting for places. */
+/** A rule that has had no response for this long starts its outputs without waiting for permits. */
 const silentMs = 1000;
 
-/** A request that needs a place. */
+/** A request that needs a permit. */
 export interface LimitedRequest {
   readonly origin: string;
   readonly timeoutMs: number;
-  /** That of its rule. */
+  /** Cancellation token of the rule that made this request. It also identifies the rule. */
   readonly cancel: CancelToken;
 }
 
-/** The requests to one server, of all rules or of one. It exists while one is open. */
+/** The open requests to one server, either of all rules or of one rule. The entry exists while a request is open. */
 interface Requests {
   openCount: number;
-  /** Its last answer, or else the first request. */
+  /** Time of the last response or, before any response, of the first request. */
   silentSinceMs: number;
 }
 
 interface RuleRequests extends Requests {
-  /** The longest timeout of its requests. */
+  /** The longest timeout among the requests of the rule. */
   timeoutMs: number;
   readonly waiting: WaitingRequest[];
 }
@@ -58,21 +63,25 @@ class WaitingRequest implements Live<WaitingRequest> {
 }
 
 /**
- * Limits the requests of the rules of tenants. When a server hangs or comes back, thousands of requests would time out, be answered and be repeated in
- * one turn of the event loop.
+ * Limits the concurrent outgoing requests of tenants' rules, with a semaphore per tenant and server. Otherwise, when a
+ * server hangs or recovers, thousands of requests would time out, complete and be retried in one turn of the event
+ * loop.
  */
 export class TenantRequests {
   readonly #clock: Clock;
-  /** By tenant and origin. */
+  /** Servers with open requests, by tenant and origin. */
   readonly #servers = new Map<string, Server>();
-  /** Those for which requests wait. */
+  /** Servers for which requests are waiting for a permit. */
   readonly #fullServers = new Set<Server>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Sends in the order of these calls, and settles like `send`. Rejects with `deadline-exceeded` or `cancelled` if it gets no place. */
+  /**
+   * Calls `send` once a permit is available, in order of arrival, and settles with its result. Rejects with
+   * `deadline-exceeded` or `cancelled` if the request gets no permit.
+   */
   async run<Answer>(tenant: string, request: LimitedRequest, send: () => Promise<Answer>): Promise<Answer> {
     const { origin, cancel } = request;
     const key = `${tenant} ${origin}`;
@@ -86,7 +95,8 @@ export class TenantRequests {
     const rule = server.rules.get(cancel) ?? { ...this.#createRequests(), timeoutMs: 0, waiting: [] };
     this.#servers.set(key, server);
     server.rules.set(cancel, rule);
-    // A new version of the rule may have a shorter timeout, but must wait until the requests of the old version free their places.
+    // A new version of the rule may have a shorter timeout, but must wait until the requests of the old version release
+    // their permits.
     rule.timeoutMs = Math.max(rule.timeoutMs, request.timeoutMs);
     if (server.openCount < serverRequestsMax || rule.openCount < ruleRequestsMin) countOpen(server, rule, 1);
     else await this.#waitForPlace(server, rule, request);
@@ -95,7 +105,7 @@ export class TenantRequests {
       await this.#awaitTurn(tenant);
       return await send();
     } catch (error) {
-      // A refusal is an answer too.
+      // Any other error also counts as a response.
       const code = readField(error, 'code');
       isAnswered = code !== 'deadline-exceeded' && code !== 'cancelled';
       throw error;
@@ -110,7 +120,10 @@ export class TenantRequests {
     }
   }
 
-  /** True if a request of the rule waits for a place, while its other requests get answers. Without answers, its other actions and its timeouts must go on. */
+  /**
+   * True if a request of the rule is waiting for a permit while its other requests get responses. If they get none,
+   * this is false, so that the rule's other actions and timeouts can proceed.
+   */
   hasWaiting(cancel: CancelToken): boolean {
     for (const { rules } of this.#fullServers) {
       const rule = rules.get(cancel);
@@ -120,7 +133,7 @@ export class TenantRequests {
     return false;
   }
 
-  /** A warning for each server of the tenant that hangs for one of its rules. */
+  /** Returns a warning for each server that has stopped responding to a rule of the tenant. */
   findConcerns(tenant: string): readonly Concern[] {
     const isStuck = ({ silentSinceMs }: Requests): boolean => this.#clock.now() - silentSinceMs >= stuckAfterMs;
     return [...this.#servers.values()]
@@ -138,7 +151,10 @@ export class TenantRequests {
     return { openCount: 0, silentSinceMs: this.#clock.now() };
   }
 
-  /** An answer to another request begins the timeout again, because our own queue must not fail the requests to a server that works. */
+  /**
+   * Waits for a permit. Each response to another request restarts the timeout, because local queueing must not fail
+   * requests to a healthy server.
+   */
   async #waitForPlace(server: Server, rule: RuleRequests, { origin, cancel }: LimitedRequest): Promise<void> {
     const { timeoutMs } = rule;
     const clock = this.#clock;
@@ -180,7 +196,7 @@ export class TenantRequests {
   }
 }
 
-/** Those of the node that has this clock. */
+/** Returns the `TenantRequests` of the node that has this clock. */
 export const tenantRequestsOf: (clock: Clock) => TenantRequests = perClock((clock) => new TenantRequests(clock));
 
 function countOpen(server: Requests, rule: Requests, change: number): void {

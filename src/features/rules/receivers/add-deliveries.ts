@@ -6,7 +6,10 @@ import { createLocalHost } from '../cluster/local-host.js';
 import { receiversOf } from './node-receivers.js';
 import { askDeliveries, queueToRole } from './stored-queue.js';
 
-/** Adds to each alarm of a page who was told. A queue that does not answer is left out, so that it hides no alarm. */
+/**
+ * Adds to each alarm of a page the delivery status of its notifications. A queue that does not respond is skipped, so
+ * that it cannot hide an alarm.
+ */
 export async function addDeliveries(node: HostNode, placement: Placement, page: AlarmPage): Promise<AlarmPage> {
   const asked = new Map<string, { readonly receiver: string | undefined; readonly alarms: Alarm[] }>();
   const add = (role: string, receiver: string | undefined, alarm: Alarm): void => {

@@ -12,11 +12,11 @@ import { rankOf } from './machine/alarm-rank.js';
 export type NamedAlarm = Alarm & {
   readonly displayName?: string | undefined;
   readonly site?: string | undefined;
-  /** See `QueuedMessage.earlierCount`. */
+  /** Number of earlier alarms of the same key that this one replaced before their end was sent. */
   readonly earlierCount?: number | undefined;
 };
 
-/** The alarms of one rule with the same change. */
+/** Alarms of one rule that have the same change and, if active, the same severity. */
 interface Section {
   readonly head: string;
   readonly alarms: NamedAlarm[];
@@ -31,12 +31,15 @@ const changeTexts: Readonly<Record<Alarm['change'], string>> = {
   cleared: 'cleared',
 };
 
-/** How many alarms each section names, from which the first that fits is taken. */
+/**
+ * Candidate limits on the number of alarms that each section lists by name. The first limit with which the message fits
+ * is used.
+ */
 const namedCounts = [Infinity, 300, 100, 50, 20, 10, 5, 2, 1, 0];
 const valueLengthMax = 120;
 const gatewaysMax = 3;
 
-/** One line about all these alarms, for the subject of a mail. */
+/** Returns a one-line summary of the alarms, such as for the subject of a mail. */
 export function alarmsToTitle(alarms: readonly NamedAlarm[]): string {
   const single = findSingle(alarms);
   if (single !== undefined) return `${cutText(single.lead, 200)} - ${toChange(single.alarm)}`;
@@ -48,7 +51,10 @@ export function alarmsToTitle(alarms: readonly NamedAlarm[]): string {
   );
 }
 
-/** The text about these alarms, the most urgent first. If it would be too long, it counts the alarms that it cannot name. */
+/**
+ * Formats the alarms as a message of at most `bytesMax` bytes, most urgent first. Alarms that do not fit are only
+ * counted.
+ */
 export function alarmsToText(alarms: readonly NamedAlarm[], bytesMax: number): string {
   const single = findSingle(alarms);
   if (single !== undefined) {
@@ -64,7 +70,7 @@ export function alarmsToText(alarms: readonly NamedAlarm[], bytesMax: number): s
   return cutText(text, bytesMax);
 }
 
-/** A text of at most this many bytes of UTF-8. */
+/** Truncates a string to at most `bytesMax` bytes of UTF-8, with an ellipsis if it was cut. */
 export function cutText(text: string, bytesMax: number): string {
   if (utf8Length(text) <= bytesMax) return text;
   let [kept, bytes] = ['', utf8Length('…')];
@@ -76,7 +82,10 @@ export function cutText(text: string, bytesMax: number): string {
   return `${kept}…`;
 }
 
-/** A phone shows only the beginning of a message, so one about a single alarm begins with where and what. */
+/**
+ * If there is exactly one alarm and it has a reason, returns it with a lead line of device and reason. A phone shows
+ * only the beginning of a message.
+ */
 function findSingle([alarm, other]: readonly NamedAlarm[]):
   | { readonly alarm: NamedAlarm; readonly lead: string }
   | undefined {
@@ -91,7 +100,7 @@ function toChange({ rule, change, active, severity }: Alarm): string {
 function toSections(alarms: readonly NamedAlarm[]): readonly Section[] {
   const sections = new Map<string, Section>();
   const gateways = new Set(alarms.flatMap((alarm) => findLostGateway(alarm) ?? []));
-  // A gateway is the cause, so it comes first, and is named also in a text that only counts its children.
+  // An offline gateway is the root cause, so it comes first, and is named even if the message only counts its children.
   const placeOf = ({ device, key }: Alarm): number => (gateways.has(device ?? key) ? 0 : 1);
   for (const alarm of alarms.toSorted(
     (left, right) => rankOf(left) - rankOf(right) || placeOf(left) - placeOf(right),
@@ -118,7 +127,7 @@ function toHead({ head, alarms }: Section): string {
   return [`${head}: ${alarms.length} alarms`, ...behind].join(', ');
 }
 
-/** The gateway with which the device of an alarm has gone offline. */
+/** Returns the gateway whose loss took the device of an alarm offline. */
 function findLostGateway({ value }: Alarm): string | undefined {
   const via = readField(value, 'via');
   return readField(value, 'reason') === 'parent-offline' && typeof via === 'string' ? via : undefined;
@@ -136,7 +145,10 @@ function withReason(name: string, alarm: NamedAlarm): string {
   return [where, findReasonText(alarm)].filter(Boolean).join(': ');
 }
 
-/** A device chooses its values, so they must not begin a line of their own. */
+/**
+ * Appends the details of an alarm to `lead`. Control characters are escaped, because a device chooses its values and
+ * must not be able to start a new line.
+ */
 function withDetails(lead: string, alarm: NamedAlarm): string {
   const { raisedMs, value, active, severity, by, note, earlierCount = 0 } = alarm;
   const earlier = earlierCount === 1 ? '1 earlier alarm that has' : `${earlierCount} earlier alarms that have`;
@@ -169,7 +181,7 @@ function idOf({ value, device, key }: Alarm): string {
   return findValueDevice(value) ?? device ?? key;
 }
 
-/** The other fields of a report only repeat the device and the time. */
+/** Returns only the `properties` of a report, because its other fields repeat the device and the time. */
 function findReported(value: unknown): unknown {
   return typeof value === 'object' && value !== null && 'properties' in value ? value.properties : value;
 }

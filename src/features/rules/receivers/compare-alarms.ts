@@ -10,15 +10,16 @@ import { type StoredQueue, toQueuedAlarm } from './stored-queue.js';
 const pageMax = 500;
 
 /**
- * Gives the queue of a receiver what it has missed: alarms from before its time, from nodes of an earlier release, or that found it full. Only the
- * owner of the queue does anything.
+ * Reconciles the queue of a receiver with the list of active alarms. The queue can miss changes that predate the
+ * receiver, that came from nodes of an earlier release, or that arrived while it was full. Does nothing unless this
+ * node owns the queue.
  */
 export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: string | undefined): Promise<void> {
   const { own } = queue;
   if (own === undefined) return;
   const unlisted = new Map(own.list('').map((message) => [message.place, message]));
   const { list } = activeAlarms(node);
-  // The names of the rules of a tenant have one beginning, so they follow each other.
+  // The rule names of a tenant share a prefix, so they are contiguous in the list.
   const first = tenant === undefined ? '' : toClusterName(tenant, '');
   let isComplete = true;
   for await (const { alarms, partial } of eachPage((after) => list({ after: after || first, limit: pageMax }))) {
@@ -28,7 +29,7 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
       unlisted.delete(placeOf(alarm));
       if (alarm.muted !== undefined) return [];
       if (known === undefined || known.atMs < alarm.atMs) return toQueuedAlarm(alarm);
-      // The list is newer than a message from before it, whatever the clocks say.
+      // The list is newer than a message that was queued before it was fetched, whatever the timestamps say.
       const isWrong = !partial && known === before && known.alarm?.active === false;
       return isWrong ? toQueuedAlarm({ ...alarm, atMs: known.atMs + 1 }) : [];
     });
@@ -45,12 +46,18 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
   }
 }
 
-/** Its time is the earliest that follows, so that each true change since then wins. */
+/**
+ * Creates the `cleared` change for an alarm that is no longer listed. It gets the earliest possible time, so that any
+ * real change since then wins.
+ */
 function toEnd({ by: _by, note: _note, ...alarm }: Alarm, atMs: number): Alarm {
   return { ...alarm, change: 'cleared', active: false, atMs: atMs + 1, value: null };
 }
 
-/** `undefined` unless all keys of the rule have an owner. A list alone does not show that all nodes of a rule are away. */
+/**
+ * Returns the keys of a rule's active alarms, or `undefined` unless all its keys have an owner. An empty list alone
+ * could also mean that all nodes of the rule are down.
+ */
 async function findActiveKeys(node: HostNode, rule: string): Promise<ReadonlySet<string> | undefined> {
   const answers = await node.rpc.callAll(peersContract, 'alarms', { rule, limit: 1 }, { timeoutMs: 2000 });
   if (!answers.some((answer) => answer.kind === 'value' && answer.value.length > 0)) return undefined;

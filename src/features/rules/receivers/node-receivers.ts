@@ -12,7 +12,7 @@ import { RunningReceiver } from './running-receiver.js';
 import type { QueueHost } from './stored-queue.js';
 import { isIsolated } from '../../../host/isolated.js';
 
-/** The receivers of a node. It starts nothing before the first one. */
+/** Returns the receivers of a node. Nothing is started until the first receiver exists. */
 export const receiversOf = perNode('receivers', (host) => new NodeReceivers(host));
 
 const none: ReadonlyMap<string, RunningReceiver> = new Map();
@@ -67,7 +67,7 @@ class NodeReceivers implements QueueHost {
     );
   }
 
-  /** The operator gets those of all tenants. */
+  /** Lists the receivers of a tenant or, for the operator, of all tenants. */
   #list(tenant: string | undefined): Promise<readonly ReceiverInfo[]> {
     const owners = tenant === undefined ? [...this.#byTenant.values()] : [this.findReceivers(tenant)];
     const all = owners.flatMap((receivers) => Array.from(receivers)).toSorted(([a], [b]) => (a < b ? -1 : 1));

@@ -22,10 +22,10 @@ const list = defineWire(
   call<{ readonly tenant?: string } | undefined, readonly ReceiverInfo[]>(idempotent),
 );
 const test = defineWire(service, 'test', call<{ readonly name: string }, ReceiverTest>());
-/** Longer than the `timeout` of any receiver. */
+/** Timeout of a receiver test. It exceeds the maximum `timeout` of a receiver. */
 const testMs = 30_000;
 
-/** What people and tools can ask about receivers. */
+/** The CLI and HTTP operations on receivers. */
 export const receiverOperations = [
   defineGroup('receiver', 'list and test the receivers of alarms'),
   defineOperation({
@@ -74,7 +74,7 @@ export const receiverOperations = [
   }),
 ];
 
-/** The service of every node that knows a receiver. */
+/** The service that every node with a receiver registers. */
 export const receiversContract = contractOf(service, receiverOperations);
 
 function findOwn<Named extends { readonly name: string }>(named: Named, tenant: string): Named | undefined {

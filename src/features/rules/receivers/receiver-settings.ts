@@ -8,20 +8,23 @@ import type { TenantReach } from '../fields/file-field.js';
 import { secretMark, secretNames, toOutline } from '../fields/read-secret.js';
 import { receiverResource } from './options.js';
 
-/** The fields of which a receiver has exactly one. */
+/** The receiver types. A receiver document has exactly one of these fields. */
 export const receiverTypes = ['mail', 'webhook', 'slack', 'teams', 'telegram', 'dingtalk', 'wecom'] as const;
 
-/** Where the messages of a receiver go. */
+/** The channel through which a receiver sends its messages. */
 export type ReceiverType = (typeof receiverTypes)[number];
 
-/** A checked document. */
+/** A validated receiver document. */
 export type ReceiverSettings = Resolved<typeof receiverResource> & { readonly type: ReceiverType };
 
-/** A server without a login, which could not be hidden in errors. */
+/** Matches an HTTP URL without credentials, which could not be redacted from errors. */
 export const httpUrl = /^https?:\/\/[^\s/\\?#@]+(?:[/?]\S*)?$/i;
 const mailUrl = /^smtps?:\/\/[^\s/?@]+\/?$/i;
 
-/** Throws `invalid-options`. No error shows a secret. `reach` is that of a tenant. */
+/**
+ * Validates a receiver document. Throws `invalid-options`, and never includes a secret in the error. For a tenant,
+ * `reach` limits the allowed servers.
+ */
 export function documentToSettings(document: ResourceDocument, reach?: TenantReach): ReceiverSettings {
   if (selectsNodes(document)) refuse('nodes', 'remove this field, because each node of a rule must know the receiver');
   const read = readDocument(receiverResource, document, { variablePrefix: 'RULE_' });
@@ -39,7 +42,7 @@ export function documentToSettings(document: ResourceDocument, reach?: TenantRea
   return settings;
 }
 
-/** The address of the server, which may hold secrets. */
+/** Returns the URL of the server, which may contain secrets. */
 export function addressOf({ mail, telegram, webhook, slack, teams, dingtalk, wecom }: ReceiverSettings): LateSecret {
   if (telegram !== undefined) return [`${telegram.server.replace(/\/$/, '')}/bot`, ...telegram.token, '/sendMessage'];
   return mail?.server ?? (webhook ?? slack ?? teams ?? dingtalk ?? wecom)?.url ?? [];

@@ -21,18 +21,26 @@ import {
 } from './machine/message-queue.js';
 import { StoredQueue, toQueuedAlarm } from './stored-queue.js';
 
-/** The alarms in one call, when a rule ends many at once. */
+/** Maximum number of alarms per call to a queue, for when a rule ends many alarms together. */
 const announceMax = 500;
-/** A server may do its work and still fail, so attempts end. Without an alarm, nothing says whether an old text is still true. */
+/**
+ * How long a failed message is retried. Retries must end, because a server may deliver a message and still report a
+ * failure. The time is shorter without an alarm, because then nothing shows whether an old message is still true.
+ */
 const keptMs = { ofAlarm: dayMs, other: 3_600_000 };
 
-/** What one rule has to say to people: the changes of its alarms for the receivers, and the queue of its steps `notify`. */
+/**
+ * Routes the notifications of one rule: its alarm changes go to the queues of the receivers, and the messages of its
+ * `notify` steps that must wait go to a queue of its own.
+ */
 export class RuleMessages implements StepMessages {
   readonly #rule: string;
   readonly #tenant: string | undefined;
   readonly #deps: RuleRunnerDeps;
   readonly #monitor: RuleMonitor;
+  /** The `notify` steps of the running version. They resend the queued messages. */
   #steps: NotifySteps | undefined;
+  /** The rule's own queue. It exists only while the rule has a `notify` step. */
   #queue: StoredQueue | undefined;
   #givenUpCount = 0;
 
@@ -40,7 +48,7 @@ export class RuleMessages implements StepMessages {
     [this.#rule, this.#tenant, this.#deps, this.#monitor] = [rule, findTenant(rule), deps, monitor];
   }
 
-  /** Opens the queue for a version with `notify` that is about to run. */
+  /** Opens the queue before a version of the rule with a `notify` step starts. */
   async open(steps: NotifySteps): Promise<void> {
     this.#steps ??= steps;
     const { clock, logger, host } = this.#deps;
@@ -59,11 +67,12 @@ export class RuleMessages implements StepMessages {
     });
   }
 
-  /** This version runs now. Without a step `notify`, the messages that wait are given up. */
+  /** Switches to the version that is now running. If it has no `notify` step, the queued messages are dropped. */
   async use(steps: NotifySteps): Promise<void> {
     this.#steps = steps;
     if (steps.senders.size > 0 || this.#queue === undefined) return this.#queue?.retryNow();
-    // Any node may be the first to delete the queue, so each one asks. Without an answer, the owner logs what it deletes.
+    // Any node may be the first to delete the queue, so each one queries its size first. If the query fails, the owner
+    // still logs what it deletes.
     const [asked] = await Promise.allSettled([this.#queue.summarize()]);
     await this.stop(true);
     const count = asked.status === 'fulfilled' ? asked.value.waiting : 0;
@@ -76,12 +85,15 @@ export class RuleMessages implements StepMessages {
     await queue?.stop(isDeleted);
   }
 
-  /** See `StoredQueue.findTrouble`. */
+  /** Describes the problem if sending keeps failing. Only the owner of the queue knows this. */
   findTrouble(): string | undefined {
     return this.#queue?.findTrouble();
   }
 
-  /** Resolves when all queues have these changes. It never rejects, and gives no promise if nobody listens. */
+  /**
+   * Passes alarm changes to the queues, and resolves when all of them have responded. Never rejects. Returns
+   * `undefined` if there is no queue to notify.
+   */
   announce(alarms: readonly Alarm[]): Promise<void> | undefined {
     const receivers = this.#deps.host?.queues?.findReceivers(this.#tenant);
     const own = alarms.some(({ change }) => change === 'raised' || change === 'cleared') ? this.#queue : undefined;
@@ -90,7 +102,7 @@ export class RuleMessages implements StepMessages {
     return this.#announce(queues, alarms);
   }
 
-  /** Puts a text into the queue of a receiver. A dry run has no receivers, and sends nothing. */
+  /** Adds a message to the queue of a receiver. A dry run has no receivers, and sends nothing. */
   async tell(name: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void> {
     const receivers = this.#deps.host?.queues?.findReceivers(this.#tenant);
     if (receivers === undefined) return;
@@ -101,12 +113,15 @@ export class RuleMessages implements StepMessages {
     await receiver.queue.add({ message, waitMs: receiver.waitMs() });
   }
 
-  /** Stores a message that a limit has held back. Rejects with `overloaded`. */
+  /** Stores a message that the repeat limit has delayed. Rejects with `overloaded`. */
   async hold(given: StepMessage, waitMs: number): Promise<void> {
     await this.#queue?.add({ message: this.#toQueued(given), waitMs });
   }
 
-  /** Stores a message whose attempt has failed, unless that was its last one. Never rejects. */
+  /**
+   * Stores a message for a retry after a failed attempt. After the last attempt, only the outcome is recorded. Never
+   * rejects.
+   */
   async failed(given: StepMessage, cause: ClusterError, isLast: boolean): Promise<void> {
     const error = withoutCode(cause.message);
     if (cause.code === 'cancelled') return;
@@ -124,13 +139,16 @@ export class RuleMessages implements StepMessages {
       .catch((fault: unknown) => this.#monitor.outputFailed(fault, given.event));
   }
 
-  /** A message has left its step, so an older one must not follow it. If it went to a receiver, that queue says what became of it. */
+  /**
+   * Records that a step has sent a message, so that no older queued message follows it. If it went to a receiver, the
+   * queue of that receiver reports its delivery status.
+   */
   sent(given: StepMessage, isForReceiver: boolean): void {
     const sentMs = Math.floor(this.#deps.clock.wallMs());
     this.#note(given, { outcome: { state: 'sent', failures: 0 }, sentMs, ...(isForReceiver && { alarm: undefined }) });
   }
 
-  /** No step waits for this, so that a queue without an owner delays nothing. */
+  /** Stores the outcome of a message in the background, so that a queue without an owner does not delay the step. */
   #note(given: StepMessage, end: Partial<QueuedMessage>): void {
     if (given.limitKey === undefined && findAlarm(given) === undefined) return;
     this.#queue?.add({ message: { ...this.#toQueued(given), ...end }, waitMs: 0 }).catch((error: unknown) => {
@@ -138,7 +156,10 @@ export class RuleMessages implements StepMessages {
     });
   }
 
-  /** The status has no reason, because its viewer may have no right to read rules. The mistakes of a tenant must not fail the operator's `status --check`. */
+  /**
+   * Reports dropped messages. The status warning omits the reason, because its viewer may not have permission to read
+   * rules. A tenant's rule raises no warning, because its mistakes must not fail the operator's `status --check`.
+   */
   #giveUp(count: number, why: string): void {
     this.#monitor.outputFailed(new ClusterError('unavailable', `messages of notify were given up (${count}): ${why}`));
     this.#givenUpCount += count;
@@ -166,7 +187,7 @@ export class RuleMessages implements StepMessages {
     const { event, target, marks } = toKept(given);
     const alarm = findAlarm(given);
     return {
-      // Of the messages under one limit, only the newest one is of use.
+      // Of the messages with the same limit key, only the newest is useful.
       place: alarm === undefined ? `${this.#rule} ${toHash(limitKey ?? event.id)}` : placeOf(alarm),
       line: `${step} ${toHash(`${target} ${lineOf(step, event)}`)}`,
       group: `${step} ${toHash(`${target} ${address} ${limitKey ?? ''}`)}`,
@@ -178,7 +199,7 @@ export class RuleMessages implements StepMessages {
     };
   }
 
-  /** The newest event gives the address, the subject and the body. */
+  /** Resends a batch through its step. The address, the subject and the body are computed from the newest event. */
   async #sendAgain({ group, messages }: Batch): Promise<SendResult> {
     const [step = ''] = group.split(' ', 1);
     const { event, limitKey = '', marks = [] } = messages.at(-1)?.content ?? {};
@@ -191,7 +212,8 @@ export class RuleMessages implements StepMessages {
     if (send === undefined) return refuse(`the rule no longer has the step ${step}`);
     try {
       const newest = must(event, 'the event of a message that waits');
-      // A joined text is not about one alarm, whose end would take it out of the queue of a receiver.
+      // A joined message drops its alarm. Otherwise the end of that one alarm would remove the whole message from the
+      // queue of a receiver.
       const pauseMs = await send(
         messages.length > 1 ? { ...newest, output: undefined } : newest,
         text,
@@ -213,12 +235,18 @@ export class RuleMessages implements StepMessages {
   }
 }
 
-/** A rule without an alarm may have one as its value, which is not its own. */
+/**
+ * Returns the alarm that a message is about. In a rule without `alarm`, an output that has the shape of an alarm
+ * belongs to another rule.
+ */
 function findAlarm({ context, event }: StepMessage): Alarm | undefined {
   return AlarmMessages.of(context) !== undefined && isAlarm(event.output) ? event.output : undefined;
 }
 
-/** What a queue keeps of the event and the step of a message. The result of an earlier step may be a token, so it stays only if sending needs it. */
+/**
+ * Returns what a queue stores of the event and the step of a message. The result of an earlier step may be a token, so
+ * a variable is stored only if sending needs it.
+ */
 function toKept({ context, event }: StepMessage) {
   const { step = '', services } = context;
   const { topic, value, headers, source, captures, facts, output, id = services?.createId() ?? '' } = event;

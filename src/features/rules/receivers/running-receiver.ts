@@ -27,15 +27,21 @@ import { StoredQueue, type StoredQueueDeps } from './stored-queue.js';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** The first comparison with the list of alarms waits for the rules that start with the receiver. */
+/**
+ * Delay before the first reconciliation with the list of alarms, so that rules that start together with the receiver
+ * are running.
+ */
 const firstCompareMs = 10_000;
 const compareMs = 300_000;
 const labelsMs = 3000;
-/** The further alarms of a message show only `product/id`, so that a storm of alarms does not load the directory. */
+/**
+ * Maximum number of display names that are looked up per message. Further alarms show only `product/id`, so that an
+ * alarm storm does not overload the directory.
+ */
 const displayNamesMax = 50;
 const givenUp = 'mail for deferred addresses is given up';
 
-/** One receiver at this node, through all its versions. */
+/** One receiver on this node. The instance survives updates of the receiver's settings. */
 export class RunningReceiver {
   readonly queue: StoredQueue;
   settings: ReceiverSettings;
@@ -82,7 +88,7 @@ export class RunningReceiver {
     this.#compareTimer.set(this.#host.parts.clock.now() + firstCompareMs);
   }
 
-  /** Sends one message now, past the queue. */
+  /** Sends a test message immediately, bypassing the queue. */
   test(): Promise<void> {
     const receiver = toOwnName(this.#name);
     const title = `This is a test of the receiver ${receiver}. There is no alarm.`;
@@ -118,7 +124,10 @@ export class RunningReceiver {
     return own === undefined || routes.some(({ labels = {} }) => matches(labels));
   }
 
-  /** `undefined` if the directory does not answer. Every route matches then, because a call too many is better than none. */
+  /**
+   * Reads the labels of an alarm's device. Returns `undefined` if the directory does not respond. Label conditions then
+   * match, because an extra notification is better than a missed one.
+   */
   async #readLabels(alarm: Alarm): Promise<Labels | undefined> {
     const host = this.#host;
     const device = findName(alarmToDevice(alarm));
@@ -141,10 +150,10 @@ export class RunningReceiver {
     } catch (thrown) {
       const { code, message, ran } = ClusterError.from(thrown, 'unavailable');
       const error = withoutCode(message);
-      // The other addresses of the mail have it, and must not get it again and again.
+      // The mail has reached its other recipients, who must not get it again with each retry.
       if (code === 'rejected' && ran === true) return { kind: 'sent', pauseMs, error, deferred: readDeferred(thrown) };
       if (code === 'rejected' && batch.messages[0]?.to !== undefined) return this.#refuse(error);
-      // A refusal is not final either, because somebody can correct the receiver.
+      // Even a rejection is retried, because somebody may correct the receiver.
       return { kind: code === 'too-large' ? code : 'failed', error, retryAfterMs: readRetryAfterMs(thrown) };
     }
   }
@@ -162,7 +171,7 @@ export class RunningReceiver {
   }
 }
 
-/** A batch has either changes of alarms, or texts of steps. */
+/** Converts a batch to a notice. A batch contains either alarm changes or messages of `notify` steps, never both. */
 function toNotice(receiver: string, { messages }: Batch, labels: ReadonlyMap<string, Labels | undefined>): Notice {
   const id = hashId(messages.map((message) => `${keyOf(message)} ${message.atMs}`).join());
   const alarms = messages.flatMap(({ alarm }) => (alarm ? { ...alarm, rule: toOwnName(alarm.rule) } : []));

@@ -13,19 +13,19 @@ import { toRetryAfter } from '../steps/retry-after.js';
 import { UsedSecrets } from '../steps/used-secrets.js';
 import { addressOf, httpUrl, type ReceiverSettings, type ReceiverType } from './receiver-settings.js';
 
-/** What a receiver sends at once. */
+/** One outgoing message of a receiver. */
 export interface Notice {
-  /** The same in each attempt with the same content. */
+  /** Idempotency key. Attempts with the same content have the same id. */
   readonly id: string;
   readonly receiver: string;
-  /** A mail goes only to those of its addresses that are in this list. */
+  /** If set, a mail goes only to those configured addresses that are also in this list. */
   readonly to?: readonly string[] | undefined;
   readonly title: string;
   readonly alarms: readonly Alarm[];
   toText(bytesMax: number): string;
 }
 
-/** What sending needs. The services of a tenant refuse the servers that it may not reach. */
+/** Dependencies of `sendNotice`. For a tenant, `services` refuses the servers that it may not reach. */
 export interface SendDeps {
   readonly services: RuleServices;
   readonly secrets: Pick<Secrets, 'hmac'>;
@@ -33,25 +33,31 @@ export interface SendDeps {
   readonly cancel: CancelToken;
 }
 
-/** How a service takes a message. */
+/** The message format of one chat or webhook service. */
 interface Form {
-  /** The longest text, in bytes of UTF-8. */
+  /** Maximum message length, in UTF-8 bytes. */
   readonly bytesMax: number;
   toBody(text: string, notice: Notice, settings: ReceiverSettings): unknown;
-  /** For a service that can answer a failure with the status 200. */
+  /** Checks the response body for success, for a service that can report a failure with status 200. */
   isTaken?(answer: unknown): boolean;
 }
 
-/** The code is read from the text, because a success that is not recognized would be sent again and again. */
+/**
+ * Format of DingTalk and WeCom robots. `errcode` is matched in the raw body, because an unrecognized success would be
+ * resent forever.
+ */
 const robot: Omit<Form, 'bytesMax'> = {
   toBody: (content) => ({ msgtype: 'text', text: { content } }),
   isTaken: (answer) => /"errcode"\s*:\s*"?0\b/.test(typeof answer === 'string' ? answer : toJson(answer)),
 };
 
-/** Each block adds about 70 bytes to a card, so further lines share the last one. */
+/** Maximum number of blocks in a Teams card. Each adds about 70 bytes, so the remaining lines share one last block. */
 const teamsBlocksMax = 100;
 
-/** Texts hold values of devices, so no form lets them become a link with another name, or call a whole channel. */
+/**
+ * The formats by receiver type. Messages contain device values, so every format prevents them from becoming a disguised
+ * link or mentioning a whole channel.
+ */
 const forms: Readonly<Record<Exclude<ReceiverType, 'mail'>, Form>> = {
   webhook: { bytesMax: 4000, toBody: (text, { receiver, title, alarms }) => ({ receiver, title, text, alarms }) },
   slack: {
@@ -62,12 +68,12 @@ const forms: Readonly<Record<Exclude<ReceiverType, 'mail'>, Form>> = {
     }),
   },
   teams: {
-    // A whole request may have 28 KB.
+    // A whole request is limited to 28 KB.
     bytesMax: 8000,
     toBody: (text) => {
       const lines = text.split('\n');
       const parts = [...lines.slice(0, teamsBlocksMax), lines.slice(teamsBlocksMax).join('\n')].filter(Boolean);
-      // A `TextBlock` would be read as Markdown.
+      // A `TextBlock` would be rendered as Markdown.
       const body = parts.map((part) => ({ type: 'RichTextBlock', inlines: [{ type: 'TextRun', text: part }] }));
       const content = { type: 'AdaptiveCard', version: '1.2', body };
       const card = { contentType: 'application/vnd.microsoft.card.adaptive', contentUrl: null, content };
@@ -84,19 +90,22 @@ const forms: Readonly<Record<Exclude<ReceiverType, 'mail'>, Form>> = {
   wecom: {
     ...robot,
     bytesMax: 2048,
-    // `<@name>` is a mention, and has no escape. Its replacement has the same length, so the text still fits.
+    // `<@name>` is a mention, and cannot be escaped. The replacement has the same length, so the message still fits.
     toBody: (text, ...rest) => robot.toBody(text.replaceAll(/<(@[^<>]*)>/g, '($1)').replaceAll('<@', '(@'), ...rest),
   },
 };
 
 const mailBytesMax = 500_000;
 
-/** The longest text of a message, in bytes of UTF-8. */
+/** Returns the maximum message length of a receiver type, in UTF-8 bytes. */
 export function bytesMaxOf(type: ReceiverType): number {
   return type === 'mail' ? mailBytesMax : forms[type].bytesMax;
 }
 
-/** Makes one attempt. Rejects with `too-large` if a smaller notice may pass. No error shows a secret. */
+/**
+ * Makes one attempt to send a notice. Rejects with `too-large` if a smaller notice may succeed. Errors never contain a
+ * secret.
+ */
 export async function sendNotice(settings: ReceiverSettings, notice: Notice, deps: SendDeps): Promise<void> {
   const { services, cancel } = deps;
   const { type, timeoutMs } = settings;
@@ -152,7 +161,7 @@ function toFailure(answer: HttpAnswer, text: string, wallMs: number): ClusterErr
   );
 }
 
-/** DingTalk refuses a time that is an hour old, so each attempt is signed again. */
+/** DingTalk rejects a timestamp that is an hour old, so each attempt is signed anew. */
 function signForDingTalk(url: string, secret: string, { secrets, clock }: SendDeps): string {
   const timestamp = Math.floor(clock.wallMs());
   const sign = bytesToBase64(secrets.hmac(textToBytes(secret), textToBytes(`${timestamp}\n${secret}`)));
@@ -166,7 +175,7 @@ async function readTls({ tls }: ReceiverSettings, services: RuleServices): Promi
     const given = tls[name];
     if (given === undefined) continue;
     read[name] = await new UsedSecrets(services).resolve(given);
-    // Another text would be taken for a path, and a receiver may read only its secrets.
+    // A string that is not PEM would be treated as a file path, and a receiver may read only its secrets.
     if (name !== 'passphrase' && name !== 'servername' && !isPem(read[name])) {
       throw new ClusterError('invalid-options', `tls.${name} is no PEM text`);
     }

@@ -26,38 +26,43 @@ import {
   type SendResult,
 } from './machine/message-queue.js';
 
-/** What the queues of a node share. */
+/** The services that all queues of a node share. */
 export interface QueueHost {
   placement(): Promise<Pick<Placement, 'join' | 'call'>>;
-  /** The receivers of a tenant, or of the operator, by their names in the cluster. */
+  /** Returns the receivers of a tenant, or of the operator, by cluster-wide name. */
   findReceivers(tenant: string | undefined): ReadonlyMap<string, { readonly queue: StoredQueue; waitMs(): number }>;
-  /** True while a tenant or this node may send nothing. */
+  /** True while the tenant or this node must not send anything. */
   isSuspended(tenant: string | undefined): boolean;
 }
 
-/** What a queue needs. */
 export interface StoredQueueDeps {
   readonly kind: 'receiver' | 'rule';
-  /** In the cluster. */
+  /** Cluster-wide name of the receiver or rule. */
   readonly name: string;
   readonly clock: Clock;
   readonly codec: Codec;
   readonly logger: Logger;
   readonly concerns: Pick<Concerns, 'addCheck'> | undefined;
-  /** Without it the queue stays in this process. */
+  /** Replicates the queue across the cluster. If undefined, the queue is local to this process. */
   readonly placement: Pick<Placement, 'join' | 'call'> | undefined;
   isSuspended(): boolean;
-  /** Messages with `untilMs`, or for deferred addresses, were given up. */
+  /**
+   * Called when messages were dropped: they passed their `untilMs`, or there was no room to retry their deferred
+   * addresses.
+   */
   expired(count: number): void;
-  /** See `MessageQueue.takeDue`. */
+  /** Returns the maximum sum of `share` in a batch of step messages. */
   textShares?(): number;
-  /** Never rejects. */
+  /** Makes one attempt to send a batch. Never rejects. */
   send(batch: Batch, cancel: CancelToken): Promise<SendResult>;
-  /** Only a receiver sends the changes of alarms themselves. `wants` never rejects. */
+  /**
+   * Set only for a receiver, because only receivers send alarm changes as messages. `wants` matches an alarm against
+   * the routes, and never rejects.
+   */
   readonly routing?: { wants(alarm: Alarm): Promise<boolean>; waitMs(): number; loaded(): void };
 }
 
-/** The fields that name one alarm. */
+/** The fields that identify one alarm. */
 export type AlarmRef = Pick<Alarm, 'rule' | 'key' | 'id'>;
 
 type Request =
@@ -66,35 +71,39 @@ type Request =
   | readonly ['deliveries', readonly AlarmRef[]]
   | readonly ['summary'];
 
-/** The records of one queue, and of all queues of a tenant at a node. Beyond it, messages about further alarms are refused. */
+/**
+ * Size limit of the records of one queue or, for a tenant, of all its queues on a node. Beyond it, messages about
+ * further alarms are refused.
+ */
 const queueBytesMax = 16 * 1024 * 1024;
-/** The alarms in one message of a receiver. More go into the next one. */
+/** Maximum number of alarms in one message of a receiver. The rest go into the next message. */
 const batchAlarmsMax = 1024;
-/** A larger value of an alarm becomes `null`. */
+/** An alarm value whose JSON is longer than this is stored as `null`. */
 const valueLengthMax = 1000;
-/** A call that changes a queue outlasts the takeover of its slot. */
+/** Timeout of calls that modify a queue. It is long enough to survive a failover of the queue. */
 const changeMs = 30_000;
-/** A list must not wait for that. */
+/** Timeout of read-only queries. It is short, so that listing alarms does not wait for a failover. */
 const questionMs = 1000;
-/** Each look passes all groups, so they are this far apart. */
+/** Delay before checking for due messages. A check scans every group, so nearby changes share one check. */
 const lookMs = 50;
+/** Poll interval while the queue cannot send, because it is suspended or its slot is not serving. */
 const standbyMs = 1000;
-/** One failure is not worth a warning. */
+/** Number of consecutive failures at which a warning is raised. */
 const failingMin = 2;
 const callKey = 'queue';
 const leftOut = 'a notification that could not be sent is left out, because its alarm has changed';
 
-/** The role of a queue in placement. */
+/** Returns the name of a queue's placement role. */
 export function queueToRole(kind: StoredQueueDeps['kind'], name: string): RoleName {
   return `messages/${kind}/${name}`;
 }
 
-/** An alarm as a queue keeps it. */
+/** Returns an alarm as a queue stores it, without an oversized value. */
 export function toQueuedAlarm(alarm: Alarm): Alarm {
   return toJson(alarm.value).length > valueLengthMax ? { ...alarm, value: null } : alarm;
 }
 
-/** Asks the owner of a queue, from any node, what became of the messages about each alarm. */
+/** Fetches the delivery status of the messages about each alarm from the owner of a queue. Works on any node. */
 export async function askDeliveries(
   { placement, codec }: { readonly placement: Pick<Placement, 'call'>; readonly codec: Codec },
   role: string,
@@ -105,23 +114,46 @@ export async function askDeliveries(
   return readList<[AlarmDelivery[][]]>(codec, answer)[0];
 }
 
-/** The messages of a receiver or a rule, as a role of placement with one slot. Its owner sends them. */
+/**
+ * The durable outgoing message queue of a receiver or a rule. It drives a `MessageQueue`, which decides what to send,
+ * and stores its records in a placement role with one slot. Every node with that receiver or rule has an instance, and
+ * routes its calls to the owner of the slot. Only the owner sends.
+ *
+ * States:
+ * - Not the owner: the instance only forwards calls.
+ * - Owner: `#machine` is rebuilt from the records on first use, and a timer sends the due batches. Sending pauses while
+ *   the slot is not serving or the queue is suspended.
+ *
+ * Invariants:
+ * - A call that modifies the queue resolves only after its changes are written.
+ * - Modifications are applied in order of arrival.
+ * - The outcome of a send is written afterwards, so delivery is at least once.
+ * - A send that completes after the slot has moved is ignored.
+ */
 export class StoredQueue {
   readonly #deps: StoredQueueDeps;
   readonly #ofTenant: { bytes: number } | undefined;
   readonly #role: RuleRole;
   readonly #timer: Timer;
   readonly #cancel = new CancelSource();
-  /** The routes of an alarm can take time, and its next change must not overtake it. */
+  /**
+   * Serializes modifications. Matching an alarm against the routes is asynchronous, and its next change must not
+   * overtake it.
+   */
   readonly #inOrder = createSerializer();
+  /** Size of each record, by key. The sum is `#bytes`. */
   readonly #sizes = new Map<string, number>();
   readonly #removeCheck: Unlisten | undefined;
   #isOwner = false;
-  /** Read from the records at its first use. */
+  /** The state of the queue on the owner. It is built from the records on first use. */
   #machine: MessageQueue | undefined;
+  /** Record changes that have not been written yet. */
   #changes: SlotChange[] = [];
   #bytes = 0;
-  /** All groups of a receiver go to one server, so all of them wait if it asks for a pause. */
+  /**
+   * No batch is sent before this time. All groups of a receiver use one server, so its `Retry-After` applies to all of
+   * them.
+   */
   #closedUntilMs = -Infinity;
 
   constructor(deps: StoredQueueDeps) {
@@ -135,12 +167,12 @@ export class StoredQueue {
       placement === undefined
         ? createLocalRole(role)
         : { placed: placement.join(role), call: (request) => placement.call({ role: role.name, ...request }) };
-    // The mistakes of a tenant must not fail the operator's `status --check`.
+    // The mistakes of a tenant must not fail the operator's `status --check`, so its queues have no health check.
     this.#removeCheck =
       tenant === undefined ? deps.concerns?.addCheck(() => this.#findConcerns(kind), 'receiver') : undefined;
   }
 
-  /** The state, if this node serves the queue now. */
+  /** The state of the queue, if this node currently serves it. */
   get own(): Pick<MessageQueue, 'list' | 'find'> | undefined {
     return this.#isOwner && this.#role.placed.isServing(0) ? this.#open() : undefined;
   }
@@ -150,7 +182,7 @@ export class StoredQueue {
     await this.#ask(['add', arrival], changeMs);
   }
 
-  /** Tells of changes of alarms, which come from `toQueuedAlarm`. Rejects like `add`. */
+  /** Reports alarm changes to the queue. They must come from `toQueuedAlarm`. Rejects like `add`. */
   async announce(alarms: readonly Alarm[]): Promise<void> {
     await this.#ask(['changed', alarms], changeMs);
   }
@@ -159,12 +191,12 @@ export class StoredQueue {
     return readList<[QueueSummary]>(this.#deps.codec, await this.#ask(['summary'], questionMs))[0];
   }
 
-  /** Failed attempts in a row. Only the owner counts them. */
+  /** Number of consecutive failed attempts. It is 0 on any node but the owner. */
   get failures(): number {
     return this.#machine?.summarize().failures ?? 0;
   }
 
-  /** Only at the owner: says so if sending keeps failing. */
+  /** Describes the problem if sending keeps failing. It returns `undefined` on any node but the owner. */
   findTrouble(): string | undefined {
     const { waiting = 0, failures = 0, error = '' } = this.#machine?.summarize() ?? {};
     return failures < failingMin
@@ -172,14 +204,14 @@ export class StoredQueue {
       : `${failures} attempts have failed, and ${waiting} messages wait: ${error}`;
   }
 
-  /** See `MessageQueue.retryNow`. */
+  /** Ends all backoff and `Retry-After` pauses, because their cause may have been corrected. */
   retryNow(): void {
     this.#closedUntilMs = -Infinity;
     this.#machine?.retryNow(this.#deps.clock.now());
     this.#look();
   }
 
-  /** Hands the messages over, or deletes them. */
+  /** Stops the queue. Its messages are deleted if `isDeleted` is true, and otherwise handed over to another node. */
   stop(isDeleted: boolean): Promise<void> {
     this.#timer.stop();
     this.#cancel.cancel();
@@ -197,7 +229,7 @@ export class StoredQueue {
       name: queueToRole(kind, name),
       slots: 1,
       delaysStartup: false,
-      // The last node must still call people.
+      // The last remaining node must still notify people.
       confirmAlone: true,
       isLossless: true,
       merge: (_key, sides) => mergeSides(codec, sides),
@@ -238,7 +270,10 @@ export class StoredQueue {
     return this.#follows(alarm) || (await this.#deps.routing?.wants(alarm)) === true;
   }
 
-  /** Those who know of an alarm hear all about it, also if it no longer matches their routes. */
+  /**
+   * True if the queue already tracks the active alarm of this key. A receiver then gets all its changes, even if they
+   * no longer match the routes.
+   */
   #follows(alarm: Alarm): boolean {
     return this.#open().find(placeOf(alarm), '')?.alarm?.active === true;
   }
@@ -257,17 +292,20 @@ export class StoredQueue {
     logger.warn(leftOut, { [kind]: name, alarm: placeOf(alarm) });
   }
 
-  /** False if it has no capacity. Messages that are over must leave capacity for those that wait, and nobody misses them. */
+  /**
+   * Adds a message, or returns false if the queue is full. A finished message may use only half of the capacity and is
+   * silently dropped beyond that, because waiting messages matter more.
+   */
   #add(arrival: Arrival): boolean {
     const { message } = arrival;
     const machine = this.#open();
-    // The text of a step can come before the change that it is about.
+    // The message of a step can arrive before the alarm change that it is about.
     if (this.#deps.routing !== undefined && message.line !== '' && message.alarm !== undefined) {
       this.#contradict(message.alarm);
     }
     const bytes = this.#ofTenant?.bytes ?? this.#bytes;
     const isOver = message.outcome !== undefined;
-    // The change of an alarm is as large as the one that it replaces, but a text may be much larger.
+    // An alarm change is about as large as the one that it replaces, but the message of a step may be much larger.
     const mayGrow = !this.#sizes.has(keyOf(message)) || (!isOver && message.content !== undefined);
     if (mayGrow && bytes >= (isOver ? queueBytesMax / 2 : queueBytesMax)) return isOver;
     machine.add(arrival, this.#deps.clock.now());
@@ -317,7 +355,7 @@ export class StoredQueue {
     return this.#role.placed.writeSlot(0, this.#changes.splice(0));
   }
 
-  /** Without this write, the next owner sends a message again. */
+  /** Writes the outcomes of sends in the background. If the write fails, the next owner sends those messages again. */
   #writeOutcomes(): void {
     if (this.#changes.length === 0) return;
     const { logger, kind, name } = this.#deps;
@@ -360,7 +398,7 @@ export class StoredQueue {
     this.#look();
   }
 
-  /** The copies for deferred addresses must leave capacity for new alarms. */
+  /** Drops the retries for deferred addresses once the queue is half full, to leave capacity for new alarms. */
   #limitDeferred({ messages }: Batch, result: SendResult): SendResult {
     if (result.kind !== 'sent' || result.deferred === undefined) return result;
     if ((this.#ofTenant?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;
@@ -368,7 +406,10 @@ export class StoredQueue {
     return { ...result, deferred: undefined };
   }
 
-  /** The error is left out, because a viewer of the status may have no right to read rules. */
+  /**
+   * The health check of the queue. The warning omits the error, because its viewer may not have permission to read
+   * rules.
+   */
   #findConcerns(kind: StoredQueueDeps['kind']): readonly Concern[] {
     if (this.findTrouble() === undefined) return [];
     const { name } = this.#deps;
@@ -384,7 +425,10 @@ export class StoredQueue {
   }
 }
 
-/** The newest change stays. If the other side has sent an older one, that may have arrived last, so the change of an alarm is sent again. */
+/**
+ * Merges the records of a message after a partition: the newest wins. If another side has an older alarm change, that
+ * may have been delivered last, so the newest is sent again.
+ */
 function mergeSides(codec: Codec, sides: readonly RecordSide[]): Uint8Array | undefined {
   const messages = sides.map(({ value }) => readList<[QueuedMessage]>(codec, value)[0]);
   const [newest, ...others] = messages.toSorted((left, right) => right.atMs - left.atMs);

@@ -9,7 +9,7 @@ const ranks: Readonly<Record<AlarmSeverity | 'ended', number>> = {
   ended: 5,
 };
 
-/** Sorts the most urgent alarm first, and those that have ended last. */
+/** Returns the sort rank of an alarm: the most urgent is lowest, and cleared alarms come last. */
 export function rankOf({ active, severity }: Pick<Alarm, 'active' | 'severity'>): number {
   return ranks[active ? severity : 'ended'];
 }
