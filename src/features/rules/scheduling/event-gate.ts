@@ -8,37 +8,38 @@ import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { RuleScheduler } from './rule-scheduler.js';
 import { OperatorQueue } from './operator-queue.js';
 
-/** What a gate needs. */
 export interface EventGateDeps {
   readonly clock: Clock;
   readonly cancel: CancelToken;
   readonly monitor: RuleMonitor;
-  /** True if the rule handles as many events as it may. Call `wake` when that ends. */
+  /** True if the rule is at its concurrency limit. Call `EventGate.wake` when that ends. */
   isFull(): boolean;
-  /** Only an event with an id makes it throw or reject. */
+  /** Processes an event. It throws or rejects only for an event with an id. */
   take(event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void>;
 }
 
 interface Waiting {
   readonly run: () => void;
-  /** Only for an event whose sender waits. */
+  /** Set only for an event whose sender waits for an acknowledgement. */
   readonly reject?: (error: unknown) => void;
 }
 
 /**
- * Keeps the events of an operator's rule in order while the work for one of them pauses. It is stage 2 in the comment of `RunningRule`.
+ * Keeps the events of an operator's rule in order while the work for one of them is paused. This is stage 2 in the
+ * comment of `RunningRule`.
  *
- * A long expression continues in later turns of the event loop (`RuleScheduler`). Meanwhile the bus delivers further events, and a small one would
- * finish first: the command "off" could overtake the "on" before it.
+ * A long expression continues in later turns of the event loop (`RuleScheduler`). Meanwhile the bus delivers more
+ * events, and a small one would finish first: the command "off" could overtake the "on" before it.
  *
- * - Open: nothing pauses or waits. `take` runs the event at once, and allocates nothing.
- * - Closed (`isBusy`): from a pause until the queue is empty again. Plain and acknowledged events wait alike. The queue moves while no work
- *   pauses and the rule is below `concurrencyMax`, which the bus cannot apply to events that it has handed over.
+ * - Open: nothing is paused or queued. `take` runs the event synchronously, and allocates nothing.
+ * - Closed (`isBusy`): from a pause until the queue is empty again. Both plain and acknowledged events are queued. The
+ *   queue advances while no work is paused and the rule is below `concurrencyMax`, a limit that the bus cannot apply to
+ *   events that it has already delivered.
  */
 export class EventGate {
-  /** For the work of events. Its pauses close the gate. */
+  /** Schedules the work for events. Its pauses close the gate. */
   readonly scheduler: RuleScheduler;
-  /** For the outputs of a rule with state. Its outbox keeps their order, so no event waits for them. */
+  /** Schedules the outputs of a stateful rule. The outbox keeps them in order, so no event waits for them. */
   readonly outputScheduler: RuleScheduler;
   readonly #deps: EventGateDeps;
   readonly #queue: OperatorQueue<Waiting>;
@@ -58,17 +59,17 @@ export class EventGate {
     });
   }
 
-  /** True if the rule has events that it has not finished, because work pauses. */
+  /** True if events are queued, or the work for an event is paused. */
   get isBusy(): boolean {
     return this.#queue.size > 0 || this.scheduler.isPausing;
   }
 
-  /** Gives an event to the rule, now or when its turn comes. */
+  /** Passes an event to the rule, or queues it if the gate is closed. */
   take(event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     return this.isBusy ? this.#enqueue(event, id, isOwn) : this.#run(event, id, isOwn);
   }
 
-  /** Returns the scheduler, which counts for this version of the rule from now on. */
+  /** Switches the scheduler to the meter of this version of the rule, and returns the scheduler. */
   use({ meter }: { readonly meter: WorkMeter | undefined }): RuleScheduler {
     const used = must(meter, 'the meter of a rule');
     const { monitor } = this.#deps;
@@ -82,7 +83,7 @@ export class EventGate {
     this.#queue.wake();
   }
 
-  /** Waits up to this time for the events and the work that pauses, and drops the other events. */
+  /** Waits up to `waitMs` for queued events and paused work, and then drops the remaining events. */
   drain(waitMs: number): Promise<void> {
     return this.#queue.drain(waitMs, () => this.scheduler.isPausing);
   }
@@ -92,7 +93,10 @@ export class EventGate {
     return this.#deps.take(event, id, isOwn);
   }
 
-  /** The bus gets no promise for a plain event, or later ones would wait in its queue, where nobody counts their bytes. */
+  /**
+   * Queues an event. For a plain event the bus gets no promise. Otherwise later events would wait in the queue of the
+   * bus, which does not limit their bytes.
+   */
   #enqueue(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
     const bytes = messageToHeapBytes(event);
     const take = async (): Promise<void> => this.#run(event, id, isOwn);

@@ -7,35 +7,39 @@ import type { OwnedSlot } from '../state/owned-slot.js';
 import type { RuleScheduler } from './rule-scheduler.js';
 import { OperatorQueue } from './operator-queue.js';
 
-/** What the queue of a rule with state needs. */
 export interface KeyQueueDeps {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
   readonly scheduler?: RuleScheduler | undefined;
-  /** It never throws. It gets a slot during a call or a handover, when the slot may be changed also if it does not serve. */
+  /**
+   * Processes an event, and never throws. `slot` is passed during a call or a handover, when the slot may be modified
+   * even if it is not serving.
+   */
   run(taken: ForwardedEvent, slot?: OwnedSlot): void;
-  /** `oldestMs` has changed. */
+  /** Called when `oldestMs` has changed. */
   moved(): void;
 }
 
 interface Entry {
   readonly taken: ForwardedEvent;
-  /** True for an entry that a flush has run ahead of its turn. */
+  /** True if a flush has already run this entry out of order. */
   hasRun: boolean;
 }
 
-/** A larger event waits even if its rule has had no long work yet. From e67d442f0, which records no measurement for the value. */
+/** An event larger than this waits for a turn with steps left, even if its rule has had no long work yet. */
 const smallBytesMax = 4096;
 
 /**
- * The plain events of an operator's stateful rule that have reached the owner of their key in a turn without steps left. It is stage 7 in the
- * comment of `RunningRule`. A change of state cannot pause or be repeated, so the node can only yield between events.
+ * Queues the plain events of an operator's stateful rule that reach the owner of their key in a turn with no steps
+ * left. This is stage 7 in the comment of `RunningRule`. A state change cannot be paused or repeated, so the node can
+ * only yield between events.
  *
- * Nothing else for a key may overtake its waiting events, or the result could be a false alarm, or an event in the wrong window. Timers can wait,
- * and do so by `oldestMs`. An acknowledged event, a request or a handover cannot, so it first flushes the events of its keys.
+ * Nothing may overtake the queued events of a key, or the result could be a false alarm or an event in the wrong
+ * window. Timers can wait, and use `oldestMs` to do so. An acknowledged event, a request or a handover cannot wait, so
+ * it first flushes the events of its keys.
  *
- * That is why each entry is in two queues: that of the rule, and that of its key. It is waiting, or it has run in a flush. Then it has left only
- * the queue of its key, and the queue of the rule skips it later.
+ * Each entry is therefore in two queues: that of the rule and that of its key. A flush removes it only from the queue
+ * of its key and sets `hasRun`, so that the queue of the rule skips it later.
  */
 export class KeyQueue {
   readonly #deps: KeyQueueDeps;
@@ -59,7 +63,7 @@ export class KeyQueue {
     return this.#queue.size;
   }
 
-  /** When the first event came; `Infinity` without one. Later timers must wait for it. */
+  /** Arrival time of the oldest queued event, or `Infinity` if there is none. Later timers must wait for that event. */
   get oldestMs(): number {
     return this.#queue.first?.taken.takenMs ?? Infinity;
   }
@@ -68,7 +72,9 @@ export class KeyQueue {
     return this.#byKey.has(key);
   }
 
-  /** True if an event must be given to `add`. A small event of a rule without long work never waits for other rules. */
+  /**
+   * True if an event must be passed to `add`. A small event of a rule without long work never waits for other rules.
+   */
   mustWait({ event }: ForwardedEvent): boolean {
     const { scheduler } = this.#deps;
     if (this.#queue.size > 0) return true;
@@ -83,22 +89,22 @@ export class KeyQueue {
     entries.push(entry);
   }
 
-  /** Runs the events of a key now. */
+  /** Runs the queued events of a key immediately. */
   flush(key: string, slot?: OwnedSlot): void {
     while (this.has(key)) this.#runNext(key, slot);
   }
 
-  /** The same until the rule must yield. */
+  /** Runs the queued events of a key until the rule must yield. */
   flushUntilYield(key: string, slot: OwnedSlot): void {
     while (this.has(key) && this.#deps.scheduler?.mustYield !== true) this.#runNext(key, slot);
   }
 
-  /** Runs the events of all keys that pass this test now. */
+  /** Immediately runs the queued events of all keys that match `isChosen`. */
   flushAll(isChosen: (key: string) => boolean, slot: OwnedSlot): void {
     for (const key of this.#byKey.keys()) if (isChosen(key)) this.flush(key, slot);
   }
 
-  /** Gives up all events, and counts them as lost. */
+  /** Drops all events, and counts them as lost. */
   drop(): void {
     this.#queue.drop();
     this.#byKey.clear();

@@ -3,35 +3,41 @@ import { perClock } from '../../../base/time/per-clock.js';
 import { endTurnWith, SliceQueue } from '../../../base/time/slices.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';
 
-// Each value names the commit that chose it. None of those records a measurement for the value.
-/** The steps that the rules of the operator may take together in one turn of the event loop, before their work pauses (bbabce87a). */
+/** Expression steps that all rules of the operator may use in one turn of the event loop before their work pauses. */
 export const turnSteps = 200_000;
-/** Work that cannot pause may overdraw a turn by this much (bbabce87a). */
+/** Steps by which work that cannot pause may exceed the budget of a turn. */
 const overdraftSteps = turnSteps;
-/** The records that one turn decodes after a start or a change of rules (75b91e064). */
+/** Bytes of records that one turn decodes after a start or a change of rules. */
 const loadBytesPerTurn = 512 * 1024;
-/** The same for timers and outputs: once for those that have just become due, and once for those that are left over (667110f51). */
+/**
+ * Bytes of records that one turn decodes for timers and outputs. The limit applies separately to newly due work and to
+ * work left over from earlier turns.
+ */
 const dueBytesPerTurn = 256 * 1024;
-/** Reading a key or a value takes as long as this many further bytes of its record (667110f51). */
+/** Fixed cost of reading a key or a value, in equivalent bytes of record. */
 export const keyCostBytes = 512;
 
-/** Decodes records of about this size, and returns the bytes that it has read. Fewer than `bytesMax` mean that it is done. It MUST NOT throw. */
+/**
+ * Decodes about `bytesMax` of records, and returns the bytes read. A result below `bytesMax` means that it is done. It
+ * MUST NOT throw.
+ */
 type ReadRecords = (bytesMax: number) => number;
 
 /**
- * What all rules of a node may do together in one turn of the event loop. A limit for each rule would be multiplied by their number.
+ * The budgets that all rules of a node share in one turn of the event loop. A limit per rule would be multiplied by the
+ * number of rules.
  *
- * - Steps of expressions, for the operator's rules; each tenant has its own budget. While a turn has steps left, work runs at once. Then work that
- *   can pause moves to `slices`, and queues wait in `plan`. Once the turn `isOverdue`, rules with long work also delay their timers, and refuse
- *   acknowledged events for their state.
- * - Bytes of records to decode, for all rules. They have three budgets, so that an alarm which is due waits neither for a rule that loads its keys,
- *   nor for a thousand windows that have ended before.
+ * - Expression steps, for the operator's rules; each tenant has its own budget. While a turn has steps left, work runs
+ *   synchronously. After that, pausable work moves to `slices`, and queues wait in `plan`. Once the turn `isOverdue`,
+ *   stateful rules with long work also delay their timers and refuse acknowledged events.
+ * - Bytes of records to decode, for all rules. There are three budgets, so that an alarm that is due waits neither for
+ *   a rule that is loading its keys, nor for a thousand windows that closed earlier.
  */
 export class NodeTurn {
   static readonly of: (clock: Clock) => NodeTurn = perClock((clock) => new NodeTurn(clock));
-  /** Work that has paused. Only one has unfinished results in memory. */
+  /** The queue of paused work. Only one item at a time holds intermediate results in memory. */
   readonly slices: SliceQueue;
-  /** Of the events that wait in all queues of the operator's rules. */
+  /** Total size of the events in all queues of the operator's rules. */
   waitingBytes = 0;
   readonly #clock: Clock;
   readonly #steps: TurnBudget;
@@ -39,9 +45,10 @@ export class NodeTurn {
   readonly #dueBytes: TurnBudget;
   readonly #leftOverBytes: TurnBudget;
   readonly #plannedReads = new Set<ReadRecords>();
-  /** In the order in which they get steps. */
+  /** The queues that wait for steps, in the order in which they will run. */
   readonly #queues = new Set<() => void>();
   #isPlanned = false;
+  /** True if the queues skipped their last turn. */
   #hasSkipped = false;
 
   private constructor(clock: Clock) {
@@ -57,7 +64,10 @@ export class NodeTurn {
     return Math.max(0, this.#steps.left);
   }
 
-  /** Work that cannot pause, and whose refusal or delay has a price, goes on until this is true. */
+  /**
+   * True once the overdraft is used up too. Until then, work continues that cannot pause and that is costly to refuse
+   * or delay.
+   */
   get isOverdue(): boolean {
     return this.#steps.left <= -overdraftSteps;
   }
@@ -66,12 +76,15 @@ export class NodeTurn {
     this.#steps.spend(steps);
   }
 
-  /** Reads keys and latest values in later turns, until `read` is done. Idempotent until then. */
+  /** Calls `read` in later turns until it is done, to load keys and latest values. Idempotent until then. */
   load(read: ReadRecords): void {
     this.#readLater(this.#loadBytes, read);
   }
 
-  /** The same for timers and outputs, with a first call now. That call may be for 0 bytes, since not all of their work needs a record. */
+  /**
+   * Like `load`, for timers and outputs, but the first call is synchronous. That call may be for 0 bytes, because some
+   * of their work needs no record.
+   */
   readDue(read: ReadRecords): void {
     const bytesMax = this.#plannedReads.has(read) ? 0 : Math.max(0, this.#dueBytes.left);
     const bytes = read(bytesMax);
@@ -106,7 +119,10 @@ export class NodeTurn {
     }
   }
 
-  /** The cost is known only afterwards. A read that uses up the turn goes behind those of the other rules. */
+  /**
+   * Schedules a read, whose cost is known only afterwards. A read that uses up the budget is requeued behind those of
+   * other rules.
+   */
   #readLater(budget: TurnBudget, read: ReadRecords): void {
     if (this.#plannedReads.has(read)) return;
     this.#plannedReads.add(read);

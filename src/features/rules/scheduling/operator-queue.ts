@@ -7,32 +7,32 @@ import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { NodeTurn } from './node-turn.js';
 
-/** What a queue needs. */
 export interface OperatorQueueDeps<Item> {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
-  /** Says whether the next item must wait for a call of `wake`. */
+  /** True if the next item must wait for a call of `wake`. */
   isBlocked(): boolean;
-  /** It never throws. */
+  /** Processes an item. Never throws. */
   run(item: Item): void;
-  /** Returns true if the sender of the item hears the error. Other items count as lost. */
+  /** Rejects an item. Returns true if its sender receives the error; otherwise the item counts as lost. */
   refuse?(item: Item, error: ClusterError): boolean;
 }
 
-// These values come from bbabce87a, which records no measurement for them.
-/** Small events use none of the node's steps, so only their number ends a turn. */
+/** Maximum number of items per turn. Small events use none of the node's steps, so only this limit ends their turn. */
 const turnItemsMax = 1000;
 const drainEveryMs = 10;
 
 /**
- * The FIFO queue inside `EventGate` and `KeyQueue`, for events of an operator's rule that wait behind long work. It is limited in bytes, because
- * the events that cause long work are large, and the queue of the bus only counts them.
+ * The FIFO queue inside `EventGate` and `KeyQueue`, for events of an operator's rule that wait behind long work. It is
+ * limited in bytes, because the events that cause long work are large, and the queue of the bus limits only their
+ * number.
  *
- * - Empty: its user runs events directly.
- * - Blocked: `isBlocked` is true. Nothing polls, so its user MUST call `wake` when that ends.
- * - Planned: it waits in `NodeTurn` behind the queues of other rules, and then runs items until the steps of that turn are used up.
+ * - Empty: the caller runs events directly.
+ * - Blocked: `isBlocked` is true. Nothing polls, so the caller MUST call `wake` when that ends.
+ * - Scheduled: the queue waits in `NodeTurn` behind those of other rules, and then runs items until the steps of that
+ *   turn are used up.
  *
- * Tenants have `TenantQueue` instead, because their memory and steps come from their own quota.
+ * Tenants use `TenantQueue` instead, because their memory and steps come from their own quota.
  */
 export class OperatorQueue<Item> {
   readonly #deps: OperatorQueueDeps<Item>;
@@ -53,7 +53,7 @@ export class OperatorQueue<Item> {
     return this.#queue.peek()?.[0];
   }
 
-  /** The first item always fits. Without capacity for a further one, the rule reports that, and the result is false. */
+  /** Adds an item. If the queue is full, it reports an error and returns false. An empty queue accepts any item. */
   add(item: Item, bytes: number): boolean {
     const bytesMax = shareOfHeap('ruleEvents', readHeapLimit());
     const allBytesMax = shareOfHeap('allRuleEvents', readHeapLimit());
@@ -69,12 +69,12 @@ export class OperatorQueue<Item> {
     return true;
   }
 
-  /** Runs the items in the next turns, unless they are blocked. */
+  /** Schedules the queue to run in the next turns, unless it is blocked. */
   wake(): void {
     if (this.#queue.size > 0 && !this.#deps.isBlocked()) this.#turn.plan(this.#runSome);
   }
 
-  /** Waits up to this time for its items and for `isBusy`, and drops the rest. */
+  /** Waits up to `waitMs` until the queue is empty and `isBusy` is false, and then drops the remaining items. */
   async drain(waitMs: number, isBusy: () => boolean): Promise<void> {
     const { clock } = this.#deps;
     const untilMs = after(clock.now(), waitMs);
@@ -82,7 +82,7 @@ export class OperatorQueue<Item> {
     this.drop();
   }
 
-  /** Gives up all items. */
+  /** Drops all items. */
   drop(): void {
     if (this.#queue.size === 0) return;
     const error = new ClusterError('stopped', 'the rule has stopped before it took the event');

@@ -5,15 +5,15 @@ import { packPlainInSlices } from '../../../io/codec/sliced-writer.js';
 import { ValueSnapshot } from '../../../io/codec/value-snapshot.js';
 
 /**
- * Encodes the heavy result of an expression with pauses. A stream, a bridge, a shared map or the lane to another node would do that in one step, and now
- * finds these bytes.
+ * Encodes a large result of an expression in slices, and caches the bytes. Otherwise a stream, a bridge, a shared map
+ * or the lane to another node would encode it without yielding.
  */
 export function* packResult(value: unknown): Sliced<void> {
   if (findKnownBytes(value) !== undefined || !isHeavy(value)) return;
   yield;
   if (!isData(value, 0)) return;
   yield;
-  // The result can be an object of a program, which may change it in a pause.
+  // The result can be an object of the application, which may modify it during a pause.
   const before = typeof value === 'object' && value !== null ? yield* ValueSnapshot.take(value) : undefined;
   yield;
   const packed = yield* packPlainInSlices(value);

@@ -6,28 +6,32 @@ import type { KnownResults, Unfinished, WorkMeter } from '../../../expression/wo
 import { NodeTurn, turnSteps } from './node-turn.js';
 import { packResult } from './pack-result.js';
 
-// These values come from bbabce87a, which records no measurement for them.
-/** The steps that each event has for itself. So a usual event never waits, however many arrive in one turn. */
+/**
+ * Steps that each event may use without drawing on the shared budget. A typical event therefore never waits, however
+ * many arrive in one turn.
+ */
 const eventSteps = 5000;
-/** The same for a repetition, which must get past the place of its pause even in a turn that is used up. */
+/**
+ * Steps that a repetition may use without drawing on the shared budget. It must get past the point where it paused,
+ * even in an exhausted turn.
+ */
 const repetitionSteps = turnSteps / 4;
 
-/** What a scheduler needs. */
 export interface RuleSchedulerDeps {
   readonly clock: Clock;
   readonly cancel: CancelToken;
-  /** No work of the rule pauses any more. */
+  /** Called when the rule has no more paused work. */
   readonly resumed: () => void;
 }
 
-/** Work that evaluates its expressions before it has any effect, so that it can be repeated. */
+/** Work that evaluates its expressions before it has any side effect, so that it can be repeated. */
 export interface Repeatable<First, Second, Result> {
-  /** What it costs besides its expressions. */
+  /** Fixed cost of the work besides its expressions. */
   readonly steps: number;
   readonly run: (first: First, second: Second) => Result | Promise<Result>;
 }
 
-/** An attempt that has used up its steps. */
+/** The result of an attempt that ran out of steps. */
 class Paused {
   readonly unfinished: Unfinished | undefined;
 
@@ -39,29 +43,33 @@ class Paused {
 type Attempt<Result> = Result | Promise<Result> | Paused;
 
 /**
- * Spreads the work of one rule of the operator over the turns of the event loop. Its expressions have no limit by default, so one `filter` over a
- * large value could otherwise stall the node. An event first uses its own `eventSteps`, and then the steps that all rules share in `NodeTurn`.
+ * Spreads the work of one of the operator's rules over turns of the event loop. Its expressions have no limit by
+ * default, so one `filter` over a large value could otherwise stall the node. An event first uses its own `eventSteps`,
+ * and then the steps that all rules share in `NodeTurn`.
  *
- * The evaluator cannot be suspended, so a pause is made of an abort and a repetition:
+ * The evaluator cannot be suspended, so a pause is implemented by aborting and repeating the work:
  *
- * 1. Attempt: the work runs with the steps that are left. Nearly all work ends here, without a promise.
- * 2. Paused: an expression has run out of steps, and has aborted the work. That expression alone is evaluated again, one slice in each turn.
- * 3. Repetition: the work runs from its start, and gets the known result for that expression. It may pause at another one. Nothing happens twice,
- *    because `Repeatable` work evaluates before it has an effect.
- * 4. Finished: `isPausing` stays true until the end of the turn, because the next action of the same event may pause too.
+ * 1. Attempt: the work runs with the remaining steps. Nearly all work completes here, without a promise.
+ * 2. Paused: an expression ran out of steps and aborted the work. That expression alone is evaluated again, one slice
+ *    per turn.
+ * 3. Repetition: the work restarts, with the cached result for that expression. It may pause at another one. No side
+ *    effect happens twice, because `Repeatable` work evaluates its expressions first.
+ * 4. Finished: `isPausing` stays true until the end of the turn, because the next action of the same event may pause
+ *    too.
  *
- * Work that cannot be repeated is only counted: a change of state (`open`, `close`), and a custom step (`runOnce`). Its callers yield between such
- * works. See docs/decisions/0079-long-expressions-pause.md.
+ * Work that cannot be repeated is only metered: a state change (`open`, `close`) and a custom step (`runOnce`). Callers
+ * yield between such units of work. See docs/decisions/0079-long-expressions-pause.md.
  */
 export class RuleScheduler {
   readonly turn: NodeTurn;
-  /** That of the version which runs. */
+  /** The meter of the running version of the rule. */
   meter: WorkMeter;
   readonly #deps: RuleSchedulerDeps;
+  /** Steps that the current event has left before it draws on the shared budget. */
   #ownSteps = eventSteps;
-  /** Works in the states 2 to 4. */
+  /** Number of work items in states 2 to 4. */
   #pausedCount = 0;
-  /** Works in the states 2 and 3. */
+  /** Number of work items in states 2 and 3. */
   #unfinishedCount = 0;
   #sharedSteps = 0;
 
@@ -71,12 +79,12 @@ export class RuleScheduler {
     this.turn = NodeTurn.of(deps.clock);
   }
 
-  /** Later events and outputs of the rule must wait, or they would overtake. */
+  /** True while work is paused. Later events and outputs of the rule must wait, or they would overtake it. */
   get isPausing(): boolean {
     return this.#pausedCount > 0;
   }
 
-  /** All that the rule has used of the steps of turns. */
+  /** Total steps that the rule has drawn from the shared budget. */
   get sharedSteps(): number {
     return this.#sharedSteps;
   }
@@ -86,7 +94,7 @@ export class RuleScheduler {
     return this.#sharedSteps > 0;
   }
 
-  /** True for a heavy rule if this turn has had far more than its steps. */
+  /** True if the rule is heavy and this turn has exceeded its budget and its overdraft. */
   get mustYield(): boolean {
     return this.isHeavy && this.turn.isOverdue;
   }
@@ -96,7 +104,10 @@ export class RuleScheduler {
     this.#ownSteps = eventSteps;
   }
 
-  /** Begins the work for one event or timer that changes a state, and so cannot be repeated. The caller MUST call `close`. */
+  /**
+   * Starts metering the work for one event or timer that changes state, and so cannot be repeated. The caller MUST call
+   * `close`.
+   */
   open(): void {
     this.beginEvent();
     this.meter.open();
@@ -106,7 +117,7 @@ export class RuleScheduler {
     this.#spend(this.meter.close());
   }
 
-  /** Returns the work, which gives a promise if it must pause. `meter` is that of its expressions. */
+  /** Wraps `work` in a function that returns a promise if the work must pause. `meter` meters its expressions. */
   makePausable<First, Second, Result>(
     meter: WorkMeter,
     work: Repeatable<First, Second, Result>,
@@ -118,7 +129,8 @@ export class RuleScheduler {
       try {
         const result = work.run(first, second);
         if (meter.unfinished === undefined) return result;
-        // An async function has turned the end of its evaluation into a rejection. The repetition reports a real error again.
+        // An async function has turned the abort into a rejection, which is ignored. A real error recurs in the
+        // repetition.
         if (result instanceof Promise) void Promise.allSettled([result]);
         return new Paused(meter.unfinished);
       } catch (error) {
@@ -129,13 +141,14 @@ export class RuleScheduler {
       }
     };
     return (first, second) => {
-      // An event that has waited in an earlier step is past the gate, and would overtake.
+      // Queue behind unfinished work. An event that waited in an earlier step is already past the `EventGate`, and
+      // would overtake it.
       const result = this.#unfinishedCount > 0 ? new Paused(undefined) : attempt(first, second);
       return result instanceof Paused ? this.#resume(result, attempt.bind(undefined, first, second)) : result;
     };
   }
 
-  /** Counts the work of a step of the program, whose expressions cannot pause. Use it inside `makePausable`. */
+  /** Meters a custom step, whose expressions cannot pause. Use it inside `makePausable`. */
   runOnce<Result>(meter: WorkMeter, run: () => Result): Result {
     meter.open();
     try {

@@ -6,13 +6,13 @@ import type { RuleScheduler } from './rule-scheduler.js';
 type Output = Parameters<RuleNode['handle']>[1];
 
 /**
- * What an action and a condition cost besides their expressions. Without a price, nested `forEach` over actions without expressions would never
- * pause. From bbabce87a, which records no measurement for the values.
+ * Fixed costs of an action and of a condition, besides their expressions. Without them, nested `forEach` over actions
+ * without expressions would never pause.
  */
 const actionSteps = 200;
 const conditionSteps = 50;
 
-/** Makes the steps of a rule of the operator pause when they have used up the steps of a turn. */
+/** Makes the steps of an operator's rule pause when the step budget of a turn is used up. */
 export function sliceFlow(flow: FlowPlan, scheduler: RuleScheduler, meter: WorkMeter): FlowPlan {
   const sliceValue = <Value>(run: (message: RuleMessage) => Value | Promise<Value>) => {
     const sliced = scheduler.makePausable<RuleMessage, undefined, Value>(meter, { steps: conditionSteps, run });

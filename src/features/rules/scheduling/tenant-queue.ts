@@ -6,14 +6,13 @@ import { sleep } from '../../../base/time/waiting.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 
-/** What a queue needs. */
 export interface TenantQueueDeps<Item> {
   readonly clock: Clock;
   readonly quota: TenantQuota;
   readonly monitor: RuleMonitor;
-  /** Says whether the next item can run now. */
+  /** True if the next item can run now. */
   mayRun(): boolean;
-  /** It never throws. */
+  /** Processes an item. Never throws. */
   run(item: Item): void;
 }
 
@@ -23,36 +22,43 @@ interface Queue {
 }
 
 /**
- * How often blocked queues ask again. A tenant's budget refills with the clock, up to a cap (`expression/budget.ts`). In this time it gains 20,000
- * steps, and one that blocks events is more than 62,500 below its cap, so the wait wastes none. From de4980f81.
+ * Poll interval of blocked queues. A tenant's budget refills over time, up to a cap (`expression/budget.ts`). It gains
+ * 20,000 steps in this interval, and a budget that blocks events is more than 62,500 below its cap, so the wait wastes
+ * no steps.
  */
 const retryMs = 20;
 
 /**
- * A tenant has a number of deliveries in each turn of the event loop. A new event counts as one, and running a queued one as this much, so a queue
- * shrinks faster than senders can fill it. From ccdbab0da, which records no measurement for the value.
+ * Cost of running a queued event, against the deliveries that a tenant has per turn of the event loop. A new event
+ * costs 1, so a queue drains faster than senders can fill it.
  */
 const deliveriesPerItem = 0.5;
 
-/** The queues of each tenant that have items, in round-robin order. A tenant has an entry exactly while its next round is planned. */
+/**
+ * The non-empty queues of each tenant, in round-robin order. A tenant has an entry exactly while its next round is
+ * scheduled.
+ */
 const waitingQueues = new WeakMap<TenantQuota, Set<Queue>>();
 
 /**
- * The plain events of one rule that wait, in order, until their tenant has steps again. It is stages 2 and 7 in the comment of `RunningRule`.
+ * Queues the plain events of one rule, in order, until its tenant has budget steps again. It implements stages 2 and 7
+ * in the comment of `RunningRule`.
  *
- * An evaluation that exhausts the tenant's budget fails halfway, so an event begins only while the budget is well filled. It waits here and not
- * in the bus, because here its bytes count in the tenant's memory quota. Acknowledged events are refused instead, and wait at their senders.
+ * An evaluation that exhausts the tenant's budget fails halfway, so an event starts only while the budget is well
+ * filled. Events wait here and not in the bus, so that their bytes count against the tenant's memory quota.
+ * Acknowledged events are refused instead, and wait at their senders.
  *
- * - Empty: its user runs events directly, unless `isBusy`.
- * - Blocked: `mayRun` is false. No signal says that steps are back, so one timer for each tenant polls.
- * - Ready: the tenant's queues run one item each, round-robin, so that a flooded rule starves no other.
+ * - Empty: the caller runs events directly, unless `isBusy`.
+ * - Blocked: `mayRun` is false. Nothing signals that the budget has refilled, so one timer per tenant polls.
+ * - Ready: the tenant's queues run one item each, round-robin, so that a flooded rule cannot starve the others.
  *
- * Unlike `KeyQueue`, it holds no timers back, or a flood would stop all alarms. See docs/decisions/0071-share-of-rules.md.
+ * Unlike `KeyQueue`, it does not delay timers, because a flood would then stop all alarms. See
+ * docs/decisions/0071-share-of-rules.md.
  */
 export class TenantQueue<Item> implements Queue {
   readonly #deps: TenantQueueDeps<Item>;
   readonly #queue = new BoundedQueue<readonly [item: Item, bytes: number]>(2 ** 30);
-  /** To report a loss is far more work than to count it. */
+  /** Rate limit on error reports. Reporting a loss is far more expensive than counting it. */
   readonly #reports = new WindowLimit(1, 1000);
 
   constructor(deps: TenantQueueDeps<Item>) {
@@ -63,12 +69,12 @@ export class TenantQueue<Item> implements Queue {
     return this.#queue.size;
   }
 
-  /** True if a new item must be given to `add`. */
+  /** True if a new item must be passed to `add`. */
   get isBusy(): boolean {
     return this.#queue.size > 0 || !this.#deps.mayRun();
   }
 
-  /** Without capacity in the memory of the tenant the item is lost, and counted. */
+  /** Adds an item. If the tenant's memory quota is full, the item is dropped and counted as lost. */
   add(item: Item, bytes: number): void {
     const { clock, quota, monitor } = this.#deps;
     if (!quota.events.hasCapacity(bytes)) {
@@ -84,7 +90,7 @@ export class TenantQueue<Item> implements Queue {
     return retryLater(clock, quota);
   }
 
-  /** False if it is empty, or must go on waiting. */
+  /** Runs the next item. Returns false if the queue is empty or blocked. */
   runOne(): boolean {
     const next = this.#queue.size > 0 && this.#deps.mayRun() ? this.#queue.shift() : undefined;
     if (next === undefined) return false;
@@ -93,7 +99,7 @@ export class TenantQueue<Item> implements Queue {
     return true;
   }
 
-  /** Waits up to this time for its items, and drops the rest. */
+  /** Waits up to `waitMs` for the queue to empty, and then drops the remaining items. */
   async drain(waitMs: number): Promise<void> {
     const { clock } = this.#deps;
     const untilMs = after(clock.now(), waitMs);
@@ -101,7 +107,7 @@ export class TenantQueue<Item> implements Queue {
     this.drop();
   }
 
-  /** Gives up all items, and counts them as lost. */
+  /** Drops all items, and counts them as lost. */
   drop(): void {
     const { quota, monitor } = this.#deps;
     monitor.lost(this.#queue.size, 'the rule has stopped before it took them');
@@ -113,14 +119,17 @@ function retryLater(clock: Clock, quota: TenantQuota): void {
   clock.setTimer(after(clock.now(), retryMs), () => planRound(clock, quota));
 }
 
-/** Runs items in the tenant's next time slice, until that is full or no queue is ready. Blocked queues come first in the round after it. */
+/**
+ * Runs items in the tenant's next time slice, until the slice is used up or no queue is ready. Blocked queues go first
+ * in the following round.
+ */
 function planRound(clock: Clock, quota: TenantQuota): void {
   const turns = tenantTurnsOf(clock);
   const { tenant } = quota.budget;
   turns.run(tenant, () => {
     const queues = waitingQueues.get(quota) ?? new Set();
     const blocked: Queue[] = [];
-    // A queue that has run goes to the end of the set, so this loop meets it again.
+    // A queue that has run moves to the end of the set, so this loop visits it again.
     for (const queue of queues) {
       if (turns.isFull(tenant)) break;
       queues.delete(queue);

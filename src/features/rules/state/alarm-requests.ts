@@ -6,7 +6,7 @@ import type { Alarm, AlarmRequest } from '../api/rule-state.js';
 
 const byLengthMax = 256;
 
-/** Checks what a person sent. Throws `invalid-value`. */
+/** Validates a request to acknowledge or clear an alarm. Throws `invalid-value`. */
 export function readAlarmRequest(rule: string, key: string, given: unknown): AlarmRequest {
   return {
     rule,
@@ -17,7 +17,10 @@ export function readAlarmRequest(rule: string, key: string, given: unknown): Ala
   };
 }
 
-/** A history shows `by` as a fact, so the account of a request comes first. It may act for a person, as in `panel for ann`. */
+/**
+ * Puts the authenticated account first in `by`, because the history presents that field as trustworthy. An account may
+ * act for a person, as in `panel for ann`.
+ */
 export function inNameOfAccount(request: AlarmRequest, headers: BusEvent['headers']): AlarmRequest {
   const account = headers[userHeader];
   if (account === undefined) return request;
@@ -25,7 +28,10 @@ export function inNameOfAccount(request: AlarmRequest, headers: BusEvent['header
   return { ...request, by: by === account ? by : `${account} for ${by}`.slice(0, byLengthMax) };
 }
 
-/** Ties a request with `scopedHeader` to the present alarm of its key. Throws `not-found` if that is about a tenant which the key does not name. */
+/**
+ * Binds a request with `scopedHeader` to the current alarm of its key. Throws `not-found` if there is none, or if the
+ * alarm belongs to a tenant that the key does not name.
+ */
 export function toCheckedRequest(request: AlarmRequest, alarm: Alarm | undefined): AlarmRequest {
   const { rule, key, id } = request;
   if (alarm !== undefined && (alarm.tenant === undefined || alarm.tenant === findTenant(key))) {
@@ -34,7 +40,7 @@ export function toCheckedRequest(request: AlarmRequest, alarm: Alarm | undefined
   throw new ClusterError('not-found', `rule ${rule} has no alarm ${id ?? `for the key ${key}`}`);
 }
 
-/** A field that is a text or missing. Throws `invalid-value`. */
+/** Reads an optional string field. Throws `invalid-value` if it has another type or is too long. */
 export function findText(given: unknown, name: string, lengthMax: number): string | undefined {
   const text = readField(given, name) ?? undefined;
   if (text === undefined || (typeof text === 'string' && text.length <= lengthMax)) return text;

@@ -2,10 +2,13 @@ import { topicSegment } from '../../../base/topic.js';
 import type { RuleValue } from '../api.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 
-/** The key that `each` gave. */
+/** Returns the state key of a message, as computed by `each`. */
 export const stateKeyOf: RuleValue<string> = (message) => String(message.variables?.['key']);
 
-/** Where the changes of an alarm are published without `to`. The rule of a tenant publishes on the tenant's bus. */
+/**
+ * Returns the topic on which alarm changes are published if the rule has no `to`. A tenant's rule publishes on the
+ * tenant's bus.
+ */
 export function alarmTopic(rule: string, key: string): string {
   return `/alarm/${toOwnName(rule)}/${topicSegment(key)}`;
 }

@@ -6,7 +6,9 @@ import type { RuleRunnerDeps } from '../runner-options.js';
 import { inNameOfAccount, readAlarmRequest, toCheckedRequest } from './alarm-requests.js';
 import type { KeyedRule } from './keyed-rule.js';
 
-/** Answers the requests to acknowledge or clear an alarm of a rule. `findKeyed` gives the version that runs. */
+/**
+ * Serves bus requests to acknowledge or clear an alarm of a rule. `findKeyed` returns the running version of the rule.
+ */
 export function answerAlarmRequests(
   name: string,
   { bus, host }: RuleRunnerDeps,

@@ -5,59 +5,77 @@ import type { RuleMonitor } from '../rule-monitor.js';
 import type { QuietOutcome } from './dry-run.js';
 import { decodeEvent, encodeEvent, type EventForwarder, type ForwardedEvent } from './event-forwarder.js';
 
-/** For each event of a question its outcome if it changes nothing, and else `null`. An owner may leave out the end. */
+/**
+ * The result of a change query: for each event, its outcome if it changes nothing, and otherwise `null`. The owner may
+ * omit trailing entries.
+ */
 export type ChangeAnswer = readonly (QuietOutcome | null)[];
 
-/** What the questions need. */
 export interface ChangeQuestionsDeps {
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
   readonly forwarder: EventForwarder;
-  /** The owner of a key, if it answers such questions. */
+  /** Returns the owner of a key, if it supports change queries. */
   readonly findOwner: (key: string) => string | undefined;
-  /** The answer of this node. It uses the events up. */
+  /** Evaluates a query on this node. It modifies the events. */
   readonly judge: (events: readonly ForwardedEvent[]) => ChangeAnswer;
-  /** It never rejects: without an answer in time it gives an empty one. */
+  /** Sends a query to an owner. Never rejects: if there is no response in time, the result is empty. */
   readonly ask: (owner: string, events: Uint8Array) => Promise<ChangeAnswer>;
 }
 
-/** This node as the owner. It needs no call. */
+/** Stands for this node as the owner, which needs no RPC. */
 const here = Symbol('this node');
 type Owner = string | typeof here;
 
 interface Asked {
   readonly taken: ForwardedEvent;
   readonly bytes: Uint8Array;
-  /** Only for an event with an id. */
+  /** The pending acknowledgement. Set only for an event with an id. */
   readonly kept: Pending | undefined;
 }
 
-/** The events of one key that have no answer yet. */
+/** The events of one key that have no result yet. */
 interface KeyQuestion {
   readonly key: string;
   readonly slot: number;
   readonly events: Asked[];
-  /** The first events are on their way. The others wait for that answer, so a slow owner gets no writes on top of its questions. */
+  /**
+   * Number of leading events that are in flight. The others wait for that result, so that a slow owner does not get
+   * writes on top of its queries.
+   */
   sentCount: number;
 }
 
-/** Further events are forwarded without a question. A question also fits into any frame. */
+/**
+ * Maximum size of all events without a result. Further events are forwarded without a query. The limit also makes a
+ * query fit into any frame.
+ */
 const openBytesMax = 256 * 1024;
-/** When changes lead by this number, only some events are asked about. */
+/** When queries that found a change outnumber the others by this much, only one in `sampleEvery` events is queried. */
 const leadMax = 32;
 const sampleEvery = 16;
-/** An event that nobody waits for is asked about only behind another one, so a lone event needs no second round trip. */
+/**
+ * An event without an id is queried only if it follows another within this time, so that a lone event never needs two
+ * round trips.
+ */
 const denseMs = 20;
 
 /**
- * Asks the owners whether events would change their keys, with one call for all events of a turn. Those that would not are done, and the others
- * are forwarded. A question has no effect, so it may be lost, late or given up at any time.
+ * Avoids replicated writes for events that change no state. Before forwarding, it queries the owner of each key whether
+ * the events would change it, with one call per owner for all events of a turn. Events that would not are complete; the
+ * others go to the `EventForwarder`.
+ *
+ * A query has no effect on the state, so it may be lost, late or abandoned at any time. If any queried event would
+ * change a key, all open events of that key are forwarded, in order.
  */
 export class ChangeQuestions {
   readonly #deps: ChangeQuestionsDeps;
+  /** The open query of each key. */
   readonly #open = new Map<string, KeyQuestion>();
+  /** Queries that the next microtask sends, by owner. */
   #unsent = new Map<Owner, KeyQuestion[]>();
   #bytes = 0;
+  /** Saturating counter from 0 to `leadMax`. It rises when a query finds a change, and falls when one does not. */
   #lead = 0;
   #skippedCount = 0;
   #lastMs = -Infinity;
@@ -70,7 +88,10 @@ export class ChangeQuestions {
     return this.#open.size === 0;
   }
 
-  /** Like `EventForwarder.add`. No other node may ever send the event again: nothing would remember that it has counted. `isServed`: this node serves the slot. */
+  /**
+   * Like `EventForwarder.add`. Use it only if no other node can ever send the event again, because nothing records that
+   * it was counted. `isServed` is true if this node serves the slot.
+   */
   add(slot: number, taken: ForwardedEvent, isServed: boolean): Promise<void> | undefined {
     const { codec, forwarder } = this.#deps;
     const { key, id } = taken;
@@ -86,7 +107,10 @@ export class ChangeQuestions {
     return kept?.promise;
   }
 
-  /** Forwards the events of a key now. It MUST be called before any other event of the key goes on, so that none is overtaken. */
+  /**
+   * Abandons the query of a key, and forwards its events. It MUST be called before any other event of the key proceeds,
+   * so that none is overtaken.
+   */
   giveUp(key: string): void {
     const question = this.#open.size === 0 ? undefined : this.#open.get(key);
     if (question === undefined) return;
@@ -104,7 +128,10 @@ export class ChangeQuestions {
     return this.#lead < leadMax || (this.#skippedCount += 1) % sampleEvery === 0;
   }
 
-  /** While an earlier event of the key is on its way, the state of the owner says nothing about a later one. */
+  /**
+   * Finds or opens the query of a key. None is opened while an earlier event of the key is being forwarded, because the
+   * owner's state does not include it yet.
+   */
   #findQuestion(slot: number, key: string, isServed: boolean): KeyQuestion | undefined {
     const known = this.#open.get(key);
     if (known !== undefined) return known;
@@ -125,7 +152,7 @@ export class ChangeQuestions {
   }
 
   async #sendAll(): Promise<void> {
-    // The events of one beat go together, and in the same write as their other calls.
+    // Wait a microtask, so that the events of one beat share a query, and the same write as their other calls.
     await Promise.resolve();
     const unsent = this.#unsent;
     this.#unsent = new Map();
@@ -144,7 +171,10 @@ export class ChangeQuestions {
     }
   }
 
-  /** The publisher of an event without an id may have changed its value since, so its bytes count. */
+  /**
+   * Evaluates events locally. An event without an id is decoded from its bytes, because its publisher may have modified
+   * the value since.
+   */
   #judgeHere(events: readonly Asked[]): ChangeAnswer {
     const { codec, judge, monitor } = this.#deps;
     try {
@@ -152,7 +182,7 @@ export class ChangeQuestions {
         events.map(({ taken, bytes }) => (taken.id === undefined ? decodeEvent(codec, bytes) : copyEvent(taken))),
       );
     } catch (error) {
-      // Without an answer the events are forwarded.
+      // An empty result makes the caller forward the events.
       monitor.report(error);
       return [];
     }
@@ -167,7 +197,7 @@ export class ChangeQuestions {
     for (const { bytes } of answered) this.#bytes -= bytes.length;
     if (question.events.length === 0) this.#close(question);
     else this.#askAgain(question);
-    // This node counts them, because only it knows whether the answer is used.
+    // This node updates the counters, because only it knows whether the result is used.
     for (const [at, { taken, kept }] of answered.entries()) {
       const outcome = outcomes[at] ?? 'held';
       if (outcome !== 'filtered') monitor.counters.matched += 1;
@@ -198,7 +228,7 @@ function joinEvents(events: readonly Asked[]): Uint8Array {
   return pool.end();
 }
 
-/** A rule notes its variables in the event. */
+/** Copies an event, because a rule writes its variables into it. */
 function copyEvent({ key, takenMs, id, event }: ForwardedEvent): ForwardedEvent {
   return { key, takenMs, id, event: Object.assign({}, event, { variables: undefined }) };
 }

@@ -4,20 +4,19 @@ import type { KeyOutput } from '../machine/rule-effects.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { outputMark } from './rule-role.js';
 
-/** What the delayed outputs need. */
 export interface DelayedOutputsDeps {
   readonly clock: Clock;
-  /** The bytes of the records have changed by this number. */
+  /** Called when the total size of the records changes by `bytes`. */
   count(bytes: number): void;
-  /** The wait has ended. The record is still stored. */
+  /** Called when the delay of an output has elapsed. Its record is still stored. */
   due(slot: OwnedSlot, record: Uint8Array): void;
 }
 
-/** The change of an alarm whose record is stored, and whose step runs later. */
+/** An alarm change that is stored now, and passed to its step later. */
 export interface DelayedOutput {
   readonly slot: OwnedSlot;
   readonly key: string;
-  /** The name of its queue. A key has one output in each. */
+  /** Identifies the step and its `forEach` item. A key has at most one delayed output per `line`. */
   readonly line: string;
   readonly output: KeyOutput;
   readonly record: Uint8Array;
@@ -30,7 +29,10 @@ interface Waiting extends Omit<DelayedOutput, 'output'> {
   readonly cancel: CancelTimer;
 }
 
-/** The messages about alarms that wait for the end of their limit. Their records are those of outputs, so the next owner of a key runs them too. */
+/**
+ * Alarm messages that wait for their repeat limit or mute to end. They are stored as output records, so the next owner
+ * of a key runs them too.
+ */
 export class DelayedOutputs {
   readonly #deps: DelayedOutputsDeps;
   readonly #byKey = new Map<string, Map<string, Waiting>>();
@@ -39,7 +41,7 @@ export class DelayedOutputs {
     this.#deps = deps;
   }
 
-  /** Of two outputs in one line, the newer one stays. */
+  /** Delays an output. Of two outputs with the same key and `line`, the newer one wins. */
   add({ output, ...given }: DelayedOutput, waitMs: number): void {
     const { slot, key, line, record } = given;
     const { clock } = this.#deps;
@@ -62,13 +64,16 @@ export class DelayedOutputs {
     slot.changes.push({ key: outputMark + output.id, value: record });
   }
 
-  /** Deletes what waits in a line, unless it is newer than this change of the alarm. */
+  /** Deletes the delayed output of a key and `line`, unless it is newer than this alarm change. */
   replace(key: string, line: string, alarm: unknown): void {
     const waiting = this.#byKey.get(key)?.get(line);
     if (waiting !== undefined && waiting.atMs <= timeOf(alarm)) this.#delete(waiting);
   }
 
-  /** Deletes what this change of the alarm makes untrue, also in steps that the change will not reach. */
+  /**
+   * Deletes the delayed outputs that this alarm change contradicts, including those of steps that the change will not
+   * reach.
+   */
   contradict(key: string, alarm: unknown): void {
     if (this.#byKey.size === 0) return;
     for (const waiting of this.#byKey.get(key)?.values() ?? []) {
@@ -76,7 +81,7 @@ export class DelayedOutputs {
     }
   }
 
-  /** Leaves the outputs of a slot, or all, to the next owner. */
+  /** Forgets the outputs of one slot, or of all slots. Their records stay for the next owner. */
   release(slot?: OwnedSlot): void {
     for (const lines of this.#byKey.values()) {
       for (const waiting of lines.values()) if (waiting.slot === (slot ?? waiting.slot)) this.#forget(waiting);

@@ -12,15 +12,21 @@ import { RuleMachine } from '../machine/rule-machine.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import { smallRecordBytes } from './state-capacity.js';
 
-/** The outcomes that an event can have without a change. */
+/** The outcomes that an event can have without changing its key. */
 export type QuietOutcome = 'filtered' | 'held' | 'throttled';
 
-/** False if the rule remembers something of nearly each event. Only such rules change lists of a key in place, which `isSameState` would miss. */
+/**
+ * True if an event can leave its key unchanged; false if the rule stores something for nearly every event. Only the
+ * latter rules mutate the arrays of a key in place, which `isSameState` would not detect.
+ */
 export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePlan): boolean {
   return (window ?? time ?? nextAt ?? alarm?.silentMs) === undefined && !keeps.elapsed;
 }
 
-/** Compares a key with a flat copy from before an event, apart from the time of its last use, from a reading that need not be stored, and from a value that no action can see. */
+/**
+ * Compares a key with a shallow copy from before an event. It ignores `usedMs`, a reading that need not be stored, and
+ * a value that no action can see.
+ */
 export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, codec: Codec): boolean {
   for (const [name, value] of Object.entries(before)) {
     const now: unknown = Reflect.get(after, name);
@@ -29,7 +35,7 @@ export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, c
     if (name !== 'previous' || !isStoredAlike(now, value, codec)) return false;
   }
   if (before.cause === after.cause) return true;
-  // Until the alarm is raised, its cause decides what value it will have.
+  // Until the alarm is raised, its cause determines the value that it will have.
   return after.alarm?.active === true && isStoredAlike(toShown(before.cause, plan), toShown(after.cause, plan), codec);
 }
 
@@ -44,12 +50,12 @@ function isStoredAlike(left: unknown, right: unknown, codec: Codec): boolean {
   try {
     return sameBytes(codec.encode([left]), codec.encode([right]));
   } catch {
-    // The write fails too, and reports it.
+    // The write will fail too, and report the error.
     return false;
   }
 }
 
-/** Finds out what an event would do to a key. It counts nothing, and no output leaves it. */
+/** Simulates the effect of an event on a key. It updates no counters and emits no outputs. */
 export class DryRun {
   readonly plan: RulePlan;
   readonly #machine: RuleMachine;
@@ -71,13 +77,16 @@ export class DryRun {
       findMute: real.findMute,
       extendWait: real.extendWait,
       worked: real.worked,
-      // An ignored event changes nothing, so no real run follows.
+      // An ignored event changes nothing, so no real run follows that would report it.
       ignored: real.ignored,
     };
     this.#machine = new RuleMachine(plan, effects);
   }
 
-  /** The key after an event that makes it large, or larger by a step of `smallRecordBytes`. The end of an alarm is always allowed. */
+  /**
+   * Returns the state after an event if that grows the record past a multiple of `smallRecordBytes`, and otherwise
+   * `undefined`. An event that clears an alarm never counts as growth.
+   */
   findGrown(state: KeyState, event: RuleEvent, nowMs: number): KeyState | undefined {
     const before = this.#encode(state);
     const copy = readKeyRecord(state.key, before, this.#codec);
@@ -87,7 +96,7 @@ export class DryRun {
     return steps > Math.ceil(before.length / smallRecordBytes) ? copy : undefined;
   }
 
-  /** The outcome of an event that changes nothing; `undefined` for any other. It uses up `state`. */
+  /** Returns the outcome of an event that changes nothing, or `undefined` for any other event. Modifies `state`. */
   judge(state: KeyState, event: RuleEvent, nowMs: number): QuietOutcome | undefined {
     const before = state.isStored ? Object.assign({}, state) : undefined;
     const effectCount = this.#effectCount;
@@ -98,19 +107,25 @@ export class DryRun {
       if (before !== undefined) return isSameState(before, state, this.plan, this.#codec) ? outcome : undefined;
       return state.isBlank && this.#machine.dueMs(state) === Infinity ? outcome : undefined;
     } catch {
-      // The real run fails too, and reports it.
+      // The real run will fail too, and report the error.
       return undefined;
     }
   }
 
-  /** True if an event would change the alarm of a key, or its wait. It uses up `state`, which may be a flat copy if the rule orders readings. */
+  /**
+   * True if an event would change the alarm of a key, or its wait. Modifies `state`, which may be a shallow copy if the
+   * rule orders readings.
+   */
   turns(state: KeyState, event: RuleEvent, nowMs: number): boolean {
     const { alarm, holdsMs, hits } = state;
     this.#attempt(state, event, nowMs);
     return state.alarm !== alarm || state.holdsMs !== holdsMs || state.hits !== hits;
   }
 
-  /** The order of a report of latest values, if the alarm can judge it, or if it has replaced a value that the alarm may have judged. */
+  /**
+   * Returns the reading of a report from the latest values, if the alarm can evaluate the report, or if the report has
+   * replaced a value that the alarm may have evaluated.
+   */
   findReading(key: string, event: RuleEvent, nowMs: number): Reading | undefined {
     const state = new KeyState(key);
     if (!this.#attempt(state, event, nowMs)) return findReading(event, nowMs);
@@ -126,7 +141,7 @@ export class DryRun {
       this.#machine.take(state, { ...event }, nowMs);
       return true;
     } catch (error) {
-      // The real run fails too, reports it, and may still remember the event as the previous one.
+      // The real run fails too and reports the error, but may still store the event as `previous`.
       return findMissingField(error) !== undefined;
     }
   }

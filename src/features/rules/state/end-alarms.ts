@@ -8,27 +8,39 @@ import type { KeyedRule } from './keyed-rule.js';
 import { noteAlarm } from './note-alarm.js';
 import type { RemovedDevices } from './removed-devices.js';
 
-/** Work is counted in bytes of records. A slice takes up to about ten milliseconds. */
+/**
+ * Work is measured in bytes of records: the size of a slice, which takes up to about 10 ms, and the fixed costs of
+ * ending an alarm and of snapshotting a key.
+ */
 const [bytesPerSlice, alarmBytes, frozenBytes] = [262_144, 1024, 128];
 
-/** Tells those who show the alarms of a changed or deleted rule that these are over. No action runs, because the cause may still be there. */
+/**
+ * Publishes `cleared` for the active alarms of a changed or deleted rule, so that displays drop them. No action runs,
+ * because the cause may persist.
+ */
 export class AlarmEnds {
   readonly #deps: RuleRunnerDeps;
   readonly #monitor: RuleMonitor;
   readonly #announce: (alarms: readonly Alarm[]) => void;
   #runningCount = 0;
 
-  /** `announce` gets the ends of the alarms that people may know of. */
+  /** `announce` is called with the cleared alarms that people may have been notified of. */
   constructor(deps: RuleRunnerDeps, monitor: RuleMonitor, announce: (alarms: readonly Alarm[]) => void) {
     this.#announce = announce;
     this.#deps = deps;
     this.#monitor = monitor;
   }
 
-  /** The outputs of the next version MUST wait while this is true, because it may raise the same alarms. */
+  /**
+   * True while alarms are being cleared. The outputs of the next version of the rule MUST wait, because it may raise
+   * the same alarms.
+   */
   readonly isRunning = (): boolean => this.#runningCount > 0;
 
-  /** Runs the first slice now, and each further one in a turn of its own. The state of the rule may be changed or erased after this call. */
+  /**
+   * Runs the first slice synchronously, and each further one in its own turn. The state of the rule may be changed or
+   * erased as soon as this call returns its promise.
+   */
   async run(keyed: KeyedRule | undefined, removed: RemovedDevices, next?: KeyedRule): Promise<void> {
     if (keyed === undefined) return;
     this.#runningCount += 1;

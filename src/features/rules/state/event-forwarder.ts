@@ -8,7 +8,6 @@ import type { RuleMonitor } from '../rule-monitor.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import { readList, type RuleRole, writeList } from './rule-role.js';
 
-/** What the forwarder needs. */
 export interface ForwarderDeps {
   readonly clock: Clock;
   readonly role: RuleRole;
@@ -18,40 +17,46 @@ export interface ForwarderDeps {
   readonly quota?: TenantQuota | undefined;
 }
 
-/** Longest wait of an event for the owner of its key. */
+/** Maximum time that an event waits for the owner of its key. */
 export const forwardMsMax = 30_000;
 const waitingBytesMax = 64 * 1024 * 1024;
 const batchBytes = 256 * 1024;
 
-/** A slow confirmation must not hold back the next events, because the timers of their keys run on. */
+/**
+ * Maximum time that events wait for an earlier call. A slow confirmation must not delay them, because the timers of
+ * their keys keep running.
+ */
 const waitMsMax = 40;
 
 interface Batch {
   readonly writer: ByteWriter;
-  /** Events without an id. Nobody sends them again. */
+  /** Number of events without an id. They are lost if the call fails, because nobody resends them. */
   count: number;
-  /** For events with an id: settles with the call. */
+  /** The pending acknowledgement of the events with an id. It settles with the call. */
   kept: Pending | undefined;
   readonly keys: Set<string>;
 }
 
-/** The events for one slot. All its calls go to one key, which keeps them in order. */
+/** The events for one slot. All its calls are addressed to the same `key`, which keeps them in order. */
 interface Queue {
   readonly slot: number;
   readonly key: string;
   readonly batches: Batch[];
-  /** Those whose calls have not ended. */
+  /** The batches in flight. */
   readonly sent: Set<Batch>;
   lastCall?: Promise<void>;
 }
 
-/** Sends events to the owners of their keys. Events collect while a call is on its way. Each of them counts once, also if the owner dies. */
+/**
+ * Sends events to the owners of their keys, and batches those that arrive while a call is in flight. Each event counts
+ * once, even if the owner dies.
+ */
 export class EventForwarder {
   readonly #deps: ForwarderDeps;
   readonly #queues = new Map<number, Queue>();
   #isTimerSet = false;
   #bytes = 0;
-  /** Events wait here until it resolves. */
+  /** While set, no new queue starts sending. See `holdDuring`. */
   #gate: Promise<void> | undefined = undefined;
 
   constructor(deps: ForwarderDeps) {
@@ -62,7 +67,7 @@ export class EventForwarder {
     return this.#queues.size === 0;
   }
 
-  /** Lets events wait until this work and that of earlier calls has ended. The caller handles its error. */
+  /** Holds back events until `work`, and the work of earlier calls, has settled. The caller handles its rejection. */
   holdDuring(work: Promise<unknown>): void {
     const gate: Promise<void> = Promise.allSettled([this.#gate, work]).then(() => this.#openGate(gate));
     this.#gate = gate;
@@ -80,7 +85,10 @@ export class EventForwarder {
     return queue !== undefined && [...queue.sent, ...queue.batches].some(({ keys }) => keys.has(key));
   }
 
-  /** Throws `invalid-value`. For an event with an id it returns a promise, which resolves when the owner has kept its effect. */
+  /**
+   * Queues an event. For an event with an id, it returns a promise that resolves when the owner has stored its effect.
+   * Throws `invalid-value`.
+   */
   add(
     slot: number,
     taken: ForwardedEvent,
@@ -111,7 +119,7 @@ export class EventForwarder {
     return id === undefined ? undefined : batch.kept?.promise;
   }
 
-  /** Resolves when the events that wait for a slot now have reached its owner, or are given up. */
+  /** Resolves when the events that are now queued for a slot have reached its owner, or have been dropped. */
   async drain(slot: number): Promise<void> {
     await this.#gate;
     const queue = this.#queues.get(slot);
@@ -120,7 +128,10 @@ export class EventForwarder {
     await queue.lastCall;
   }
 
-  /** An event with an id needs only one free byte of its tenant. Otherwise one that is larger than the whole capacity could never pass. */
+  /**
+   * An event with an id needs only one free byte in its tenant's quota. Otherwise an event that is larger than the
+   * whole quota could never pass.
+   */
   #findRefusal(bytes: number, hasId: boolean): ClusterError | undefined {
     const account = this.#deps.quota?.events;
     if (account?.hasCapacity(hasId ? 1 : bytes) === false) return account.refuse();
@@ -160,7 +171,7 @@ export class EventForwarder {
       const body = writeList(codec, ['events', clockId, writer.view()]);
       const answer = await role.call({ key: queue.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
       const [refusal] = kept === undefined ? [] : readList<[unknown]>(codec, answer);
-      // The owner has taken the events without an id all the same.
+      // Even after a refusal, the owner has processed the events without an id.
       if (typeof refusal === 'string') kept?.reject(new ClusterError('overloaded', refusal));
       else kept?.resolve();
     } catch (error) {
@@ -188,13 +199,14 @@ type Texts = Readonly<Record<string, string>>;
 /** An event on its way to the owner of its key. */
 export interface ForwardedEvent {
   readonly key: string;
+  /** When the rule first received the event. */
   readonly takenMs: number;
   readonly event: RuleEvent;
-  /** Only an event that waits for its acknowledgement has one. */
+  /** Set only for an event whose sender waits for an acknowledgement. */
   readonly id: string | undefined;
 }
 
-/** Throws `invalid-value`. */
+/** Encodes an event for forwarding. Throws `invalid-value`. */
 export function encodeEvent(codec: Codec, { key, takenMs, event, id }: ForwardedEvent): Uint8Array {
   const { topic, value, headers, source, captures, facts } = event;
   const fields: unknown[] = [key, takenMs, topic, value, headers, source, captures];
@@ -203,7 +215,7 @@ export function encodeEvent(codec: Codec, { key, takenMs, event, id }: Forwarded
   return writeList(codec, fields);
 }
 
-/** Reads the events of one call. */
+/** Decodes the events of one call. */
 export function readEvents(codec: Codec, bytes: Uint8Array): ForwardedEvent[] {
   const reader = new ByteReader(bytes);
   const events = [];
@@ -211,7 +223,6 @@ export function readEvents(codec: Codec, bytes: Uint8Array): ForwardedEvent[] {
   return events;
 }
 
-/** Reads what `encodeEvent` wrote. */
 export function decodeEvent(codec: Codec, bytes: Uint8Array): ForwardedEvent {
   const [key, takenMs, topic, value, headers, source, captures, id, facts] = readList<
     [string, number, string, unknown, Texts, string, Texts, string?, RuleEvent['facts']?]

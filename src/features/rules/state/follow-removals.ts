@@ -5,14 +5,15 @@ import { MissedRemovals, type MissedRemovalsDeps } from './missed-removals.js';
 
 type Current = MissedRemovalsDeps['current'];
 
-/** Lets a rule forget the keys of removed devices. `current` gives the parts of the version that runs. */
+/** Makes a rule delete the keys of removed devices. `current` returns the parts of the running version of the rule. */
 export function followRemovals(
   name: string,
   { bus, clock, logger, host }: RuleRunnerDeps,
   monitor: RuleMonitor,
   current: Current,
 ): Pick<BusSubscription, 'stop'> {
-  // A removal that the rule takes as an event would start the timers again, so the key is forgotten behind that event.
+  // If the rule also receives the removal as an event, that would restart its timers. The key is then deleted after
+  // that event instead.
   const take = ({ topic }: BusEvent): void =>
     current().removed.isSelected(topic) ? undefined : forgetRemoved(current(), topic, monitor);
   const events = bus.subscribe(current().removed.topics, take, {
@@ -30,7 +31,7 @@ export function followRemovals(
   };
 }
 
-/** Forgets the keys of the device that the topic of a removal names. */
+/** Deletes the keys of the device that a removal topic names. */
 export function forgetRemoved({ keyed, removed }: ReturnType<Current>, topic: string, monitor: RuleMonitor): void {
   for (const key of removed.findKeys(topic)) {
     keyed?.forget(key, topic).catch((error: unknown) => monitor.outputFailed(error));

@@ -7,24 +7,24 @@ export interface IdleKey {
   readonly usedMs: number;
 }
 
-/** A search reads many records. After one that found few, the next waits for this time. */
+/** Pause after a search that found few idle keys, because a search reads many records. */
 const searchEveryMs = 5000;
 
-/** Chooses the keys that a full rule forgets. */
+/** Chooses the keys to evict when a rule is full: the least recently used idle keys. */
 export class IdleKeys {
   readonly #search: () => IdleKey[];
   readonly #forget: (idle: IdleKey) => boolean;
-  /** The key that was unused for longest is the last. */
+  /** The candidates from the last search, with the least recently used key last. */
   #found: IdleKey[] = [];
   #searchedMs = -Infinity;
 
-  /** `forget` returns false if the key was used since the search. */
+  /** `forget` evicts a key, and returns false if the key was used since the search. */
   constructor(search: () => IdleKey[], forget: (idle: IdleKey) => boolean) {
     this.#search = search;
     this.#forget = forget;
   }
 
-  /** Returns false if none of the `keyCount` keys may be forgotten. */
+  /** Evicts one key. Returns false if none of the `keyCount` keys can be evicted. */
   forgetOne(nowMs: number, keyCount: number): boolean {
     if (this.#forgetNext()) return true;
     if (Math.abs(nowMs - this.#searchedMs) < searchEveryMs) return false;

@@ -5,54 +5,65 @@ import type { Alarm, AlarmDelivery, AlarmSeverity } from '../../api/rule-state.j
 import { rankOf } from './alarm-rank.js';
 import { dayMs } from '../../machine/window-calendar.js';
 
-/** A message for people, while it waits and for some time afterwards. */
+/** A notification. It is stored while it waits and, if it is about an alarm, for some time after it is sent. */
 export interface QueuedMessage {
-  /** What it is about: see `placeOf`. */
+  /** The subject of the message: the rule and key of its alarm (see `placeOf`), or a hash if it has no alarm. */
   readonly place: string;
-  /** Its queue, named after who has written it: a step, or `''` for the change of an alarm itself. A place has one message in each line. */
+  /**
+   * The source of the message: a `notify` step, or `''` for an alarm change. The queue holds one message per `place`
+   * and `line`.
+   */
   readonly line: string;
-  /** The messages of a group are sent together, and fail together. */
+  /** The messages of a group are batched together, and share their failure count and backoff. */
   readonly group: string;
-  /** How much of one sending it fills. With 1 it is sent alone, unless `takeDue` allows more. */
+  /**
+   * The fraction of one batch that the message fills. With 1 it is sent alone, unless `takeDue` allows larger batches.
+   */
   readonly share: number;
-  /** Of two messages in a line, the later one stays. */
+  /** Timestamp of the message. Of two messages with the same `place` and `line`, the later one wins. */
   readonly atMs: number;
   readonly alarm?: Alarm | undefined;
-  /** The earlier alarms of its place that it has replaced before their end was sent. */
+  /** Number of earlier alarms of the same `place` that this message replaced before their end was sent. */
   readonly earlierCount?: number | undefined;
-  /** From this time of the wall clock on, a failed attempt of its group gives it up. */
+  /** Expiry time on the wall clock. From then on, a failed attempt of its group drops the message. */
   readonly untilMs?: number | undefined;
-  /** A text whose alarm has begun or ended while it waited for its turn. */
+  /** True for a step message whose alarm was raised or cleared while it waited for its first attempt. */
   readonly isOutdated?: boolean;
-  /** The severity of the alarm of such a text. */
+  /** The severity of the alarm of an outdated message, which no longer has `alarm`. */
   readonly severity?: AlarmSeverity | undefined;
-  /** The mail goes only to these addresses, because the others have it. */
+  /** If set, the mail goes only to these addresses, because the other recipients already have it. */
   readonly to?: readonly string[] | undefined;
-  /** Only while it waits. */
+  /** The content of a step message. It is removed when the message is finished. */
   readonly content?: StepContent | undefined;
-  /** Missing while it waits. */
+  /** Set when the message is finished, and undefined while it waits. */
   readonly outcome?: Outcome | undefined;
-  /** When a message of this line about the same alarm last arrived. */
+  /** When a message with this `line` about the same alarm was last delivered. */
   readonly sentMs?: number | undefined;
 }
 
-/** What a step has to say. With `event`, the step finds its address and its secrets again. */
+/**
+ * The content of a message from a `notify` step. From `event`, the step can compute its address and secrets again for a
+ * retry.
+ */
 export interface StepContent {
   readonly text: string;
   readonly event?: RuleMessage;
   readonly limitKey?: string;
-  /** See `NotifySteps.marksOf`. */
+  /** Identifies the step across versions of the rule, see `NotifySteps.marksOf`. */
   readonly marks?: readonly string[];
 }
 
-/** How a message has ended. */
+/** The final result of a message. */
 export interface Outcome {
   readonly state: 'sent' | 'failed';
   readonly failures: number;
   readonly error?: string | undefined;
 }
 
-/** A message with the time until its first attempt. `error` and `retryAfterMs` are those of an attempt that its step has made. */
+/**
+ * A message to add, with the delay before its first attempt. `error` and `retryAfterMs` are from an attempt that its
+ * step has already made.
+ */
 export interface Arrival {
   readonly message: QueuedMessage;
   readonly waitMs: number;
@@ -60,13 +71,20 @@ export interface Arrival {
   readonly error?: string | undefined;
 }
 
-/** Messages that are sent as one, the oldest first. */
+/** Messages that are sent together, oldest first. */
 export interface Batch {
   readonly group: string;
   readonly messages: readonly QueuedMessage[];
 }
 
-/** What became of a batch. `held`: a limit allowed no attempt. `refused`: no attempt follows. `deferred`: the addresses of a mail that need another one. */
+/**
+ * The result of sending a batch.
+ *
+ * - `sent`: delivered. `deferred` lists the mail addresses that need another attempt.
+ * - `held`: a repeat limit prevented the attempt.
+ * - `failed`, `too-large`: the messages are retried.
+ * - `refused`: a permanent failure, which is not retried.
+ */
 export type SendResult =
   | {
       readonly kind: 'sent';
@@ -77,56 +95,70 @@ export type SendResult =
   | { readonly kind: 'held'; readonly pauseMs: number }
   | { readonly kind: 'failed' | 'too-large' | 'refused'; readonly error: string; readonly retryAfterMs?: number };
 
-/** The messages that a failed attempt has ended: those past `untilMs`, and those with `isOutdated`. */
+/** Numbers of messages that a failed attempt has dropped, because they were past `untilMs` or had `isOutdated`. */
 export interface Losses {
   readonly expired: number;
   readonly outdated: number;
 }
 
-/** What waits in a queue. */
+/** The backlog and the failure state of a queue. */
 export interface QueueSummary {
   readonly waiting: number;
-  /** Failed attempts in a row. */
+  /** Number of consecutive failed attempts. */
   readonly failures: number;
   readonly error?: string;
 }
 
 interface Group {
+  /** The unfinished messages by record key, including those in flight. */
   readonly waiting: Map<string, QueuedMessage>;
+  /** Earliest time for the next regular batch. */
   dueMs: number;
-  /** When the first new critical alarm since the last batch has waited long enough for others. */
+  /**
+   * When the first new critical alarm since the last batch has waited long enough for others to join it. `Infinity` if
+   * there is none.
+   */
   urgentMs: number;
-  /** The last batch had no critical alarm, and did not leave early itself. So flapping adds at most one batch to each pause. */
+  /**
+   * True if the next batch may be sent at `urgentMs`, because the last one had no critical alarm and was not early
+   * itself. Flapping thus adds at most one batch per interval.
+   */
   mayLeaveEarly: boolean;
-  /** The keys of the batch that is on its way. */
+  /** Record keys of the batch in flight, if there is one. */
   sending: ReadonlySet<string> | undefined;
-  /** Limits the sum of shares in a batch, once the server has found one too large. */
+  /** Limit on the sum of `share` in a batch. It is lowered when the server rejects a batch as too large. */
   capacity: number;
   failures: number;
   error: string | undefined;
 }
 
-/** The pauses after failures. */
+/** Backoff between failed attempts. */
 export const sendPauses: Backoff = { backoffMs: 5000, backoffMaxMs: 120_000 };
-/** Batches of one queue that are on their way. Further groups wait. */
+/** Maximum number of batches of one queue in flight. Further groups wait. */
 const sendingMax = 16;
-/** The end of an alarm is remembered this long, because the next owner of its key may repeat the raise. */
+/**
+ * How long a finished message about a cleared alarm is retained, because the next owner of its key may repeat the
+ * raise.
+ */
 const endedMs = 600_000;
-/** Ends the line of the copy of a message for deferred addresses. */
+/** Suffix of the `line` of a message that is retried for deferred addresses. */
 const deferredMark = ' deferred';
 const noLosses: Losses = { expired: 0, outdated: 0 };
 
-/** The place of the messages about an alarm. */
+/** Returns the `place` of the messages about an alarm. */
 export function placeOf({ rule, key }: Pick<Alarm, 'rule' | 'key'>): string {
   return `${rule} ${key}`;
 }
 
-/** The key of the record of a message. */
+/** Returns the record key of a message. */
 export function keyOf({ place, line }: QueuedMessage): string {
   return `${line}\n${place}`;
 }
 
-/** The most urgent first. The messages about one alarm keep their order, and a text without an alarm counts as a warning. */
+/**
+ * Sorts the most urgent messages first. Messages about one alarm keep their order, and a message without an alarm has
+ * the severity `warning`.
+ */
 export function sortByUrgency(messages: readonly QueuedMessage[]): readonly QueuedMessage[] {
   const byPlace = new Map<string, number>();
   for (const { place, alarm, severity = 'warning' } of messages) {
@@ -136,17 +168,34 @@ export function sortByUrgency(messages: readonly QueuedMessage[]): readonly Queu
   return messages.toSorted((left, right) => (byPlace.get(left.place) ?? 0) - (byPlace.get(right.place) ?? 0));
 }
 
-/** A mail for some of its addresses. It has a group of its own, so that a full mailbox delays nobody else. */
+/** Restricts a mail to some of its addresses. It gets a group of its own, so that a full mailbox delays nobody else. */
 export function narrowTo(message: QueuedMessage, to: readonly string[]): QueuedMessage {
   return { ...message, to, group: `${message.group} to ${hashText(to.join()) >>> 0}` };
 }
 
-/** Decides which messages wait, and when they are sent. Times with `nowMs` are monotonic. It calls `store` for each change of a record. */
+/**
+ * Pure state machine that decides which notifications wait and when they are sent. `StoredQueue` drives it: it takes
+ * batches with `takeDue`, sends them, and reports each result with `finish`. Every change of a record is passed to
+ * `store`. `nowMs` is monotonic time.
+ *
+ * A message is:
+ * 1. Waiting in its group, until the group is due.
+ * 2. In flight. After a failure it waits again, with backoff.
+ * 3. Finished (`outcome` is set). A message about an alarm is retained for deduplication and delivery status: while the
+ *    alarm is active, or else for `endedMs`. Other messages are deleted.
+ *
+ * Invariants:
+ * - There is at most one message per `place` and `line`. A newer one replaces the older, so a flapping alarm does not
+ *   grow the queue.
+ * - Each group has at most one batch in flight, and the queue at most `sendingMax`.
+ */
 export class MessageQueue {
   readonly #store: (key: string, message: QueuedMessage | undefined) => void;
+  /** All messages, by `place` and then by `line`. */
   readonly #places = new Map<string, Map<string, QueuedMessage>>();
+  /** The groups by name, in round-robin order. An empty group stays until its pause has ended. */
   readonly #groups = new Map<string, Group>();
-  /** The finished messages about ended alarms, with the time at which they go. The earliest is the first. */
+  /** Finished messages about cleared alarms, with their deletion times, earliest first. */
   readonly #ended = new Map<QueuedMessage, number>();
   #sendingCount = 0;
 
@@ -158,22 +207,22 @@ export class MessageQueue {
     return this.#places.get(place)?.get(line);
   }
 
-  /** The messages of one line. */
+  /** Returns all messages with this `line`. */
   list(line: string): readonly QueuedMessage[] {
     return [...this.#places.values()].flatMap((lines) => lines.get(line) ?? []);
   }
 
-  /** Takes a record of an earlier owner. */
+  /** Restores a message from a stored record. */
   adopt(message: QueuedMessage, nowMs: number): void {
     this.#put(message, nowMs, sendPauses.backoffMs);
   }
 
-  /** A repeated or an older message changes nothing. */
+  /** Adds a message. A duplicate or an older message is ignored. */
   add(arrival: Arrival, nowMs: number): void {
     const { message, waitMs } = arrival;
     const known = this.find(message.place, message.line);
     if (known !== undefined && !isNew(message, known)) return;
-    // An older message that is on its way may arrive after this one, which must then be said again.
+    // An older message in flight may be delivered after this one, which must then be sent again.
     const isOvertaking = known !== undefined && this.#isOnItsWay(known);
     const sentMs = message.sentMs ?? (known?.alarm?.id === message.alarm?.id ? known?.sentMs : undefined);
     const outcome = isOvertaking ? undefined : message.outcome;
@@ -185,8 +234,9 @@ export class MessageQueue {
   }
 
   /**
-   * Deletes the texts of steps that this change of an alarm makes untrue. With `keepsDue`, a text stays if it only waits for its turn, or nobody
-   * would hear of a short alarm. Returns the number of those that failures have kept from people.
+   * Deletes the step messages that this alarm change contradicts. With `keepsDue`, a message that is only waiting for
+   * its first attempt stays as outdated; otherwise nobody would learn of a short alarm. Returns the number of deleted
+   * messages that failures had delayed.
    */
   contradict(alarm: Alarm, keepsDue: boolean, nowMs: number): number {
     const lines = this.#places.get(placeOf(alarm));
@@ -211,11 +261,14 @@ export class MessageQueue {
     this.#store(keyOf(message), undefined);
   }
 
-  /** The batches whose time has come, and the time of the next one. The caller MUST give each to `finish`. `textShares` is the size of a batch of texts. */
+  /**
+   * Returns the batches that are due, and the time of the next one. The caller MUST pass each batch to `finish`.
+   * `textShares` limits the sum of `share` in a batch of step messages.
+   */
   takeDue(nowMs: number, textShares: number = 1): { readonly batches: readonly Batch[]; readonly nextMs: number } {
     const batches: Batch[] = [];
     let nextMs = Infinity;
-    // A copy, because a group that had its turn goes to the end.
+    // Iterate over a snapshot, because a group that starts a batch moves to the end of the map.
     for (const [name, group] of Array.from(this.#groups)) {
       if (group.sending !== undefined) continue;
       const hasWork = group.waiting.size + group.failures > 0;
@@ -258,12 +311,12 @@ export class MessageQueue {
     return noLosses;
   }
 
-  /** Ends the pauses after failures, because their cause may be corrected. */
+  /** Ends the backoff of all failing groups, because the cause may have been corrected. */
   retryNow(nowMs: number): void {
     for (const group of this.#groups.values()) if (group.failures > 0) group.dueMs = nowMs;
   }
 
-  /** What became of the messages about one alarm. */
+  /** Returns the delivery status of the messages about one alarm. */
   findDeliveries(alarm: Pick<Alarm, 'rule' | 'key' | 'id'>): readonly AlarmDelivery[] {
     const lines = [...(this.#places.get(placeOf(alarm))?.values() ?? [])];
     return lines.flatMap((message) =>
@@ -271,7 +324,7 @@ export class MessageQueue {
     );
   }
 
-  /** It has the failures of the group that has had the most. */
+  /** Counts the waiting messages. `failures` and `error` are from the group with the most failures. */
   summarize(): QueueSummary {
     let [waiting, failures, error]: [number, number, string | undefined] = [0, 0, undefined];
     for (const group of this.#groups.values()) {
@@ -281,7 +334,10 @@ export class MessageQueue {
     return { waiting, failures, ...(error !== undefined && { error }) };
   }
 
-  /** After the pause of a failure, an outdated text could arrive behind the message that contradicts it. */
+  /**
+   * Drops expired and outdated messages after a failure. After the backoff, an outdated message could arrive after the
+   * one that contradicts it.
+   */
   #giveUp({ waiting, failures, error }: Group, nowMs: number, wallMs: number): Losses {
     const losses = { ...noLosses };
     for (const message of waiting.values()) {
@@ -293,7 +349,10 @@ export class MessageQueue {
     return losses;
   }
 
-  /** A message that came while these were on their way has counted what they have now told. */
+  /**
+   * Corrects `earlierCount` of the messages that were added while this batch was in flight: it includes alarms that the
+   * batch has now reported.
+   */
   #discountTold(messages: readonly QueuedMessage[], nowMs: number): void {
     for (const { place, line, alarm, earlierCount = 0 } of messages) {
       const next = this.find(place, line);
@@ -303,7 +362,10 @@ export class MessageQueue {
     }
   }
 
-  /** The copies expire, or an address that is deferred for ever would fill the queue of all. */
+  /**
+   * Queues retries for the deferred addresses of a mail. They expire, because a permanently deferred address would
+   * otherwise fill the shared queue.
+   */
   #defer(messages: readonly QueuedMessage[], result: SendResult, nowMs: number, wallMs: number): void {
     if (result.kind !== 'sent' || result.deferred === undefined) return;
     for (const sent of messages) {
@@ -315,7 +377,7 @@ export class MessageQueue {
     }
   }
 
-  /** A newer message makes the copy for deferred addresses obsolete. */
+  /** Deletes the retry for deferred addresses once a newer message has been sent. */
   #dropDeferred({ place, line, outcome }: QueuedMessage): void {
     const copy = outcome?.state === 'sent' ? this.find(place, line + deferredMark) : undefined;
     if (copy !== undefined) this.delete(copy);
@@ -343,9 +405,9 @@ export class MessageQueue {
   #replace(known: QueuedMessage | undefined, given: QueuedMessage, nowMs: number, waitMs: number): void {
     const message = given.outcome === undefined ? given : { ...given, content: undefined };
     this.#dropDeferred(message);
-    // Nobody asks what became of a message that is about no alarm.
+    // The delivery status of a message without an alarm is never queried.
     if (message.outcome !== undefined && message.alarm === undefined) return known && this.delete(known);
-    // A newer message takes over the wait of its group, or an alarm that keeps changing would never be sent.
+    // A replacement does not restart the wait of its group, or an alarm that keeps changing would never be sent.
     const hasWaited = known?.group === message.group && known.outcome === undefined;
     if (known !== undefined) this.#remove(known);
     this.#put(message, nowMs, hasWaited ? 0 : waitMs);
@@ -374,19 +436,25 @@ export class MessageQueue {
   }
 }
 
-/** The outcome of a message has the time of that message. Only the changes of an alarm never share a time. */
+/**
+ * True if a message supersedes `known`. With equal times it does so if it brings the outcome or has no alarm: two
+ * changes of an alarm never share a time.
+ */
 function isNew({ atMs, outcome, alarm }: QueuedMessage, known: QueuedMessage): boolean {
   return atMs === known.atMs ? outcome !== undefined || alarm === undefined : atMs > known.atMs;
 }
 
-/** Only the newest change of a place is sent, so it counts the alarms that it replaces. */
+/** Sets `earlierCount`. Only the newest change of a `place` is sent, so it counts the alarms that it replaces. */
 function withEarlier(message: QueuedMessage, known: QueuedMessage | undefined): QueuedMessage {
   if (message.line !== '' || known === undefined || known.outcome !== undefined) return message;
   const earlierCount = (known.earlierCount ?? 0) + (known.alarm?.id === message.alarm?.id ? 0 : 1);
   return earlierCount === 0 ? message : { ...message, earlierCount };
 }
 
-/** In a line of its own, the next text of its step does not replace it. Without its alarm, the record goes as soon as it is sent. */
+/**
+ * Marks a step message as outdated. It gets its own `line`, so that the next message of its step does not replace it.
+ * It loses `alarm`, so that its record is deleted once it is sent.
+ */
 function toOutdated({ alarm, ...message }: QueuedMessage): QueuedMessage {
   return { ...message, line: `${message.line} outdated`, severity: alarm?.severity, isOutdated: true };
 }
@@ -395,7 +463,10 @@ function isCritical({ alarm }: QueuedMessage): boolean {
   return alarm?.active === true && alarm.severity === 'critical';
 }
 
-/** True if a receiver learns that an alarm has become critical. The pauses of a step with its own address are limits, which hold for all. */
+/**
+ * True if a message notifies a receiver that an alarm has become critical. A message of a step with its own address is
+ * never urgent: its pauses are repeat limits, which apply to every severity.
+ */
 function isUrgent(message: QueuedMessage, known: QueuedMessage | undefined): boolean {
   if (!isCritical(message) || message.outcome !== undefined || message.content?.event !== undefined) return false;
   return known === undefined || !isCritical(known) || known.alarm?.id !== message.alarm?.id;
@@ -405,11 +476,12 @@ function dueMsOf({ dueMs, urgentMs, mayLeaveEarly, failures, waiting }: Group): 
   return mayLeaveEarly && failures === 0 && waiting.size > 0 ? Math.min(dueMs, urgentMs) : dueMs;
 }
 
-/** Those that fit into one sending, in their order. */
+/** Selects the messages that fit into one batch, and returns them in queue order. */
 function chooseBatch({ waiting, capacity, failures }: Group, textShares: number): readonly QueuedMessage[] {
   const [first] = waiting.values();
   const sharesMax = Math.min(capacity, first?.content === undefined ? 1 : textShares);
-  // The single messages of a step leave without a pause, and after a failure `moveToEnd` has chosen their order.
+  // Skip sorting by urgency: unbatched messages of a step are sent without a pause, and after a failure `moveToEnd` has
+  // chosen the order.
   if (first?.content?.event !== undefined && (first.share >= 1 || failures > 0)) {
     return fill(waiting.values(), sharesMax);
   }
@@ -434,7 +506,10 @@ function noteAttempt(group: Group, { error, retryAfterMs = 0 }: Arrival, nowMs: 
   if (retryAfterMs > 0) group.dueMs = Math.max(group.dueMs, nowMs + retryAfterMs);
 }
 
-/** The server may fail only for these messages, so the others get the next attempt. Those about one alarm or topic keep their order. */
+/**
+ * Moves failed messages to the end of their group. The server may reject only these, so the others get the next
+ * attempt. Messages about one alarm or topic keep their order.
+ */
 function moveToEnd({ waiting }: Group, failed: readonly QueuedMessage[]): void {
   const subjects = new Set(failed.map((message) => findSubject(message)));
   for (const [key, message] of Array.from(waiting)) {
@@ -444,7 +519,10 @@ function moveToEnd({ waiting }: Group, failed: readonly QueuedMessage[]): void {
   }
 }
 
-/** The messages of a receiver have none, so they all keep their order. */
+/**
+ * Returns the alarm or topic within which the order of messages matters. The messages of a receiver have none, so they
+ * all keep their order.
+ */
 function findSubject({ alarm, place, content }: QueuedMessage): string | undefined {
   return content?.event && (alarm === undefined ? content.event.topic : place);
 }
