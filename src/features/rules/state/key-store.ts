@@ -18,7 +18,6 @@ import { isStateKey, type RuleRole, type SlotChange } from './rule-role.js';
 import { decodedFactor, remedies, smallRecordBytes, type StateCapacity } from './state-capacity.js';
 import { readField } from '../../../base/errors.js';
 
-/** What the store needs. */
 export interface KeyStoreDeps {
   readonly placed: RuleRole['placed'];
   readonly slots: ReadonlyMap<number, OwnedSlot>;
@@ -30,39 +29,56 @@ export interface KeyStoreDeps {
   readonly quota?: TenantQuota | undefined;
 }
 
-/** A key that is decoded only when it is read. */
+/** A snapshot of a key that is decoded only when it is read. */
 export interface FrozenKey {
-  /** Of its record. */
+  /** Size of the key's record. */
   readonly bytes: number;
   read(): KeyState | undefined;
 }
 
-/** A key remembers no value that takes more heap. */
+/** Upper bound on the heap that one value stored in a key can use. */
 const keptBytesMax = valueBytesMax * decodedFactor;
+/** Size of the buffers that encoded records share. */
 const blockBytes = 32_768;
-/** The record of an active alarm is behind its last use by less than this. It MUST be well below `lateMs` of `MissedRemovals`. */
+/**
+ * The stored `usedMs` of an active alarm lags its real last use by less than this. It MUST be well below `lateMs` of
+ * `MissedRemovals`.
+ */
 const alarmUseMs = 30_000;
 
-/** The keys of a rule on this node. A key is decoded when something happens to it, and is only a record again after the next write. */
+/**
+ * The keys of one rule on this node: a write-back cache over the records in placement, used by `RuleState`. It also
+ * maintains the timers, the index of active alarms and the memory accounting, and evicts idle keys when the rule is
+ * full.
+ *
+ * A key of an owned slot is in one of three states:
+ * - Unread (`OwnedSlot.unread`): its record may come from another node or another version of the rule. It is converted
+ *   on first use, or by `adopt`. Until then it has no timer and is not counted.
+ * - Record only: `find` decodes a fresh `KeyState` from it.
+ * - Changed (`OwnedSlot.changed`): `save` keeps it decoded until `takeChanges` encodes it for the next write.
+ *
+ * A caller that modifies a state must pass it to `save`. A blank state has no record.
+ */
 export class KeyStore {
   machine: RuleMachine;
   wakes: WakeList = new WakeList();
-  /** Keys in all slots. */
+  /** Number of keys in all slots, excluding unread ones. */
   size: number = 0;
-  /** Keys that are decoded. */
+  /** Number of changed keys, which are held decoded. */
   changedCount: number = 0;
-  /** The bytes of all records that `find` has decoded. */
+  /** Total bytes of the records that `find` has decoded. */
   readBytes: number = 0;
-  /** Only the rule of a tenant has it. */
+  /** Accounting against the tenant's memory quota. Undefined for a rule of the operator. */
   readonly memory: KeyMemory | undefined;
   readonly #deps: KeyStoreDeps;
   readonly #resourceId: string;
   readonly #idle = this.#createIdle((slot) => this.#keysOf(slot));
   readonly #idleLarge = this.#createIdle((slot) => slot.largeKeys.keys());
-  /** About the heap of the values of the decoded keys. */
+  /** Estimated heap used by the values of the decoded keys. */
   #decodedBytes = 0;
+  /** Total size of the records that are larger than `smallRecordBytes`. */
   #largeBytes = 0;
-  /** Records share a block, whose bytes never change. */
+  /** The buffer that new records are appended to. Records are views into it, so written bytes must never change. */
   #writer = new ByteWriter();
 
   constructor(deps: KeyStoreDeps, machine: RuleMachine) {
@@ -72,18 +88,24 @@ export class KeyStore {
     this.memory = deps.quota && new KeyMemory(deps.quota);
   }
 
-  /** True if the next write should not wait. A single key may stay decoded, or each of its events would cost a write. */
+  /**
+   * True if the decoded keys use so much heap that the next write should not be delayed. A single key may stay decoded,
+   * or each of its events would cost a write.
+   */
   get isHeavy(): boolean {
     return this.memory?.isHeavy ?? (this.#decodedBytes > this.#deps.capacity.decodedBytes && this.changedCount > 1);
   }
 
-  /** A key has taken the value of an event, and may hold it until the next write. */
+  /** Accounts for the value of an event, which its key may retain until the next write. */
   onTaken(state: KeyState, value: unknown): void {
     if (this.memory !== undefined || (!state.hasValues && state.windows[0]?.values === undefined)) return;
     this.#decodedBytes += toLiveBytes(value, keptBytesMax, true);
   }
 
-  /** Forgets large idle keys while the large keys fill their capacity. Returns false if they still do. A tenant has its own limit. */
+  /**
+   * Evicts large idle keys until the large keys are within their capacity. Returns false if that is not possible. A
+   * tenant's rule is limited by its quota instead.
+   */
   makeLargeSpace(nowMs: number): boolean {
     while (this.#largeBytes >= this.#deps.capacity.largeBytes && this.memory === undefined) {
       if (!this.#idleLarge.forgetOne(nowMs, this.size)) return false;
@@ -91,7 +113,10 @@ export class KeyStore {
     return true;
   }
 
-  /** After a change the state MUST be given to `save`. */
+  /**
+   * Returns the state of a key, or `undefined` if it has none. After modifying the state, the caller MUST pass it to
+   * `save`.
+   */
   find(slot: OwnedSlot, key: string): KeyState | undefined {
     if (slot.unread !== undefined) this.#onRead(this.#takeUnread(slot, key)?.length ?? 0);
     const changed = slot.changed.get(key);
@@ -104,7 +129,10 @@ export class KeyStore {
     return state;
   }
 
-  /** A key as it is now, also after its slot is gone. An unread key is as its record has it, so reading that can throw `invalid-value`. */
+  /**
+   * Takes a snapshot of a key, which stays readable after its slot is gone. The record of an unread key is not
+   * validated, so reading it can throw `invalid-value`.
+   */
   freeze(slot: OwnedSlot, key: string): FrozenKey {
     const changed = slot.changed.get(key);
     const record = this.#deps.placed.read(key);
@@ -115,12 +143,15 @@ export class KeyStore {
     return { bytes: record?.length ?? 0, read };
   }
 
-  /** True if this use of a stored key need not be written. A merge needs that time, and the search for the alarms of removed devices a recent one. */
+  /**
+   * True if the new `usedMs` of a stored key need not be written. A merge needs the exact time, and the search for
+   * alarms of removed devices needs a recent one.
+   */
   mayOmitUse(state: KeyState, nowMs: number): boolean {
     const { placed, monitor } = this.#deps;
     if (!this.#mayOmitUses()) return false;
     if (state.alarm?.active !== true) return true;
-    // A watcher sees the last hit of an alarm when the actions run.
+    // Write it for a watcher, which sees the last event that matched an alarm when the actions run.
     if (monitor.watchers.size > 0) return false;
     const record = placed.read(state.key);
     return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseMs;
@@ -131,7 +162,7 @@ export class KeyStore {
     return { state, usedMs, usedMsMax: Math.max(usedMs, this.#mayOmitUses() ? toLatestUseMs(slot, state) : usedMs) };
   }
 
-  /** Finds a key, or makes space for it. Throws `overloaded`. */
+  /** Returns the state of a key, or creates one and evicts another key if necessary. Throws `overloaded`. */
   open(slot: OwnedSlot, key: string, nowMs: number): KeyState {
     if (this.memory !== undefined) this.#makeSpace(this.memory, slot, key, nowMs);
     const known = this.find(slot, key);
@@ -141,7 +172,7 @@ export class KeyStore {
     throw monitor.refuse(key, `has ${keysMax} keys with a timer or an alarm on this node`, remedies.keys);
   }
 
-  /** Sets the timer of a key, and adds it to the next write. */
+  /** Updates the timer of a key, and adds the key to the next write. */
   save(slot: OwnedSlot, state: KeyState): void {
     const { key } = state;
     const dueMs = this.machine.dueMs(state);
@@ -161,12 +192,12 @@ export class KeyStore {
     this.changedCount += slot.changed.set(key, state).size - size;
   }
 
-  /** Takes over an unread key, and returns the size of its record. The slot MUST be written before the key is read. */
+  /** Converts an unread key, and returns the size of its record. The slot MUST be written before the key is read. */
   adopt(slot: OwnedSlot, key: string): number {
     const record = this.#takeUnread(slot, key);
     const state = slot.changed.get(key);
     if (record === undefined || state === undefined) return 0;
-    // The decoded keys of a whole slot may not fit into the heap.
+    // Encode the key again immediately, because the decoded keys of a whole slot may not fit into the heap.
     slot.changed.delete(key);
     this.changedCount -= 1;
     const value = this.#toRecord(slot, state);
@@ -177,7 +208,10 @@ export class KeyStore {
     return record.length;
   }
 
-  /** Before a step of the clock moves all keys. An unread key of another node gets that step from `aheadOf`, and must not move twice. */
+  /**
+   * Call it before a clock step shifts all keys. An unread key from another node gets that step through `aheadOf`, and
+   * must not be shifted twice.
+   */
   omitStep({ unread }: OwnedSlot, stepMs: number): void {
     const { placed, cluster } = this.#deps;
     if (unread === undefined || cluster === undefined) return;
@@ -186,12 +220,15 @@ export class KeyStore {
       try {
         if (record !== undefined && readRecordHead(record).clock !== cluster.clockId) unread.set(key, shiftMs - stepMs);
       } catch {
-        // Reading the key reports its damage.
+        // A corrupt record is reported when the key is read.
       }
     }
   }
 
-  /** One record from those of the sides of a partition. It calls `dropped` if that gives up what a side has counted. */
+  /**
+   * Merges the records of a key from the sides of a partition. Calls `dropped` if that discards events that a side has
+   * counted.
+   */
   merge(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
     const states = sides.map(({ value, isPartial = false }) => ({ state: this.#convert(key, value, 0), isPartial }));
     const merged = mergeSides(this.machine.plan, states);
@@ -199,7 +236,10 @@ export class KeyStore {
     return merged && this.#encode(merged.state);
   }
 
-  /** All changes of a slot. They MUST be written before its next key is read. `confirmed` is for the end of that write. */
+  /**
+   * Removes and returns all changes of a slot. They MUST be written before any key of the slot is read again. Call
+   * `confirmed` when that write is confirmed.
+   */
   takeChanges(slot: OwnedSlot): { readonly changes: SlotChange[]; readonly confirmed: () => void } {
     const { changed, changes } = slot;
     slot.changes = [];
@@ -217,7 +257,7 @@ export class KeyStore {
     return { changes, confirmed };
   }
 
-  /** All keys of a slot. */
+  /** Yields the states of all keys of a slot. */
   *statesOf(slot: OwnedSlot): Generator<KeyState> {
     for (const key of this.#keysOf(slot)) {
       const state = this.find(slot, key);
@@ -225,7 +265,10 @@ export class KeyStore {
     }
   }
 
-  /** Forgets what it has in memory of a slot, except for the last uses, which reading the keys takes over. */
+  /**
+   * Drops the in-memory state of a slot. The unwritten last-use times stay, and are applied when the keys are read
+   * again.
+   */
   unload(slot: OwnedSlot): void {
     this.#count(slot, -slot.keyCount);
     this.changedCount -= slot.changed.size;
@@ -236,7 +279,10 @@ export class KeyStore {
     if (this.size === 0) this.wakes = new WakeList();
   }
 
-  /** Makes an unread key a changed one, and returns its record. Another node or another version of the rule may have written that. */
+  /**
+   * Converts an unread key into a changed one, and returns its record. Another node or another version of the rule may
+   * have written that record.
+   */
   #takeUnread(slot: OwnedSlot, key: string): Uint8Array | undefined {
     const { placed, monitor } = this.#deps;
     const shiftMs = slot.unread?.get(key);
@@ -263,14 +309,17 @@ export class KeyStore {
     return stored ?? emptyBytes;
   }
 
-  /** The keys of a slot that a rollback brings back. */
+  /** Yields the keys of a slot that a rollback restores. */
   *sparedKeysOf({ index }: OwnedSlot): Generator<string> {
     for (const table of this.#deps.cluster?.spared?.listUndone(this.#resourceId, index) ?? []) {
       for (const [key] of table.entries()) yield key;
     }
   }
 
-  /** Keeps a record of another version of the rule for a rollback. After a rollback, returns the record that this version had. */
+  /**
+   * Retains a record of another version of the rule for a later rollback. After a rollback, returns the record that
+   * this version had before.
+   */
   #swapSpared({ index }: OwnedSlot, key: string, stored: Uint8Array | undefined): Uint8Array | undefined {
     const spared = this.#deps.cluster?.spared;
     const fits = (record?: Uint8Array): boolean =>
@@ -284,13 +333,16 @@ export class KeyStore {
       if (stored !== undefined) spared.keep(this.#resourceId, index, key, stored);
       return earlier;
     } catch (error) {
-      // Reading the key reports its damage.
+      // A corrupt record is reported when the key is read.
       if (readField(error, 'code') !== 'invalid-value') this.#deps.monitor.report(error);
       return undefined;
     }
   }
 
-  /** People were told that the alarms from before a rollback had ended. Like an alarm whose mute is over, such a one is announced as raised. */
+  /**
+   * Makes an alarm that a rollback has restored be announced as raised, because people were notified that it had ended.
+   * It does so with a mute that has already expired.
+   */
   #raiseAgain(state: KeyState): void {
     const { alarm } = state;
     if (alarm?.active !== true) return;
@@ -334,7 +386,10 @@ export class KeyStore {
     else largeKeys.set(key, largeBytes);
   }
 
-  /** A merge has no slot. */
+  /**
+   * Decodes a record, and converts it to this node's clock and this version of the rule. `slot` is undefined for a
+   * merge.
+   */
   #convert(key: string, record: Uint8Array, shiftMs: number, slot?: OwnedSlot): KeyState {
     const { codec, cluster } = this.#deps;
     const { plan } = this.machine;
@@ -344,7 +399,8 @@ export class KeyStore {
     const usedMs = slot?.findUnwrittenUseMs(key, state.usedMs);
     if (isActive && usedMs !== undefined) state.usedMs = usedMs;
     shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
-    // A version that begins to count hits counts `within` from the last use. In doubt the alarm clears late, and never early.
+    // A version that newly counts hits starts `within` at the last use. If that time is uncertain, the alarm clears
+    // late rather than early.
     if (isActive && this.#mayOmitUses() && plan.alarm?.times !== undefined && plan.time === undefined) {
       state.hits ??= [slot !== undefined && usedMs === undefined ? toLatestUseMs(slot, state) : state.usedMs];
     }
@@ -360,7 +416,7 @@ export class KeyStore {
       writeKeyRecord(writer, { shape: this.machine.plan.shape, clock: cluster?.clockId ?? 0 }, state, codec);
       return writer.buffer.subarray(start, writer.length);
     } catch (error) {
-      // A joined value can be nested too deeply. That must not cost the other keys of the write.
+      // A joined value can be nested too deeply to encode. That must not fail the other keys of the write.
       this.#deps.monitor.outputFailed(error);
       return undefined;
     }
@@ -420,7 +476,10 @@ export class KeyStore {
 export interface KeyUse {
   readonly state: KeyState;
   readonly usedMs: number;
-  /** The latest time at which it can have had an event. An earlier owner may not have written that, also under an earlier version. */
+  /**
+   * Upper bound on the time of the last event. An earlier owner, or an earlier version of the rule, may not have
+   * written that time.
+   */
   readonly usedMsMax: number;
 }
 

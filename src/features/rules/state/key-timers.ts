@@ -5,40 +5,43 @@ import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import type { KeyStore, KeyStoreDeps } from './key-store.js';
 import type { Outbox } from './outbox.js';
 
-/** What the timers need. */
 export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | 'quota'> {
   readonly store: KeyStore;
   readonly outbox: Pick<Outbox, 'fill' | 'isTenantFull'>;
-  /** Both only for a rule of the operator. */
+  /** `scheduler` and `queue` are set only for a rule of the operator. */
   readonly scheduler?: RuleScheduler | undefined;
   readonly queue?: Pick<KeyQueue, 'oldestMs'> | undefined;
   isPaused(): boolean;
-  /** A timer has changed its key. */
+  /** Called after a timer has changed its key. */
   changed(nowMs: number): void;
 }
 
-/** The timers of a slot wait this long after it has begun to serve. */
+/** Delay of a slot's timers after the slot starts serving, so that events that were waiting for it run first. */
 export const quietMs = 100;
-/** Timers that have waited this long for steps go on, until one of them has long work. */
+/** Timers that have waited this long for budget steps run anyway, until one of them has long work. */
 const yieldMsMax = 100;
 
-/** Ends the timers of the keys of a rule. */
+/** Fires the timers of the keys of a rule. */
 export class KeyTimers {
   readonly #deps: KeyTimersDeps;
-  /** Since when a timer waits for the steps of a turn. */
+  /** Since when a timer has been waiting for budget steps, or `Infinity` if none is. */
   #yieldedMs = Infinity;
+  /** True if the last call of `endSome` used up its byte limit. */
   #isBehind = false;
 
   constructor(deps: KeyTimersDeps) {
     this.#deps = deps;
   }
 
-  /** When to call `endSome`. `Infinity` after a call that has used up its bytes, because `NodeTurn.readDue` makes the next one. */
+  /**
+   * When to call `endSome`. It is `Infinity` after a call that used up its byte limit, because `NodeTurn.readDue` then
+   * makes the next call.
+   */
   get nextMs(): number {
     return this.#isBehind ? Infinity : this.#findDueMs();
   }
 
-  /** Ends the timers that are due at `nowMs`, until it has read about `bytesMax`. Returns what it has read. */
+  /** Fires the timers that are due at `nowMs`, until about `bytesMax` of records are read. Returns the bytes read. */
   endSome(nowMs: number, bytesMax: number): number {
     const { store, scheduler } = this.#deps;
     const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? scheduler?.sharedSteps : undefined;
@@ -58,7 +61,7 @@ export class KeyTimers {
     const slot = slots.get(placed.slotOf(key));
     if (slot?.phase !== 'loaded') return;
     if (!placed.isServing(slot.index) || placed.isBehind?.(slot.index) === true) {
-      // The slot may serve again just before the next look. Events that waited for it must still come first.
+      // The slot may resume serving just before the next check. Events that waited for it must still run first.
       slot.quietUntilMs = nowMs + 1.5 * quietMs;
       return void store.wakes.add(key, nowMs + quietMs / 2);
     }
@@ -75,7 +78,7 @@ export class KeyTimers {
     this.#deps.changed(nowMs);
   }
 
-  /** How long a timer must wait for steps. */
+  /** Returns how long a timer must wait for budget steps or outbox capacity. */
   #findWaitMs(nowMs: number, mayYield: boolean): number {
     const { quota, scheduler, outbox } = this.#deps;
     if (quota !== undefined) return quota.budget.isLowFor('work') || outbox.isTenantFull(0.5) ? quotaRetryMs : 0;
@@ -88,7 +91,10 @@ export class KeyTimers {
     return this.#deps.queue?.oldestMs ?? Infinity;
   }
 
-  /** Timers use half of the outbox at most, so that events still fit. They wait for earlier events, which may stop them. */
+  /**
+   * Returns when the next timer may fire. Timers use at most half of the outbox, so that events still fit. They also
+   * wait for earlier events, which may cancel them.
+   */
   #findDueMs(): number {
     const { store, outbox } = this.#deps;
     const { nextMs } = store.wakes;

@@ -34,30 +34,35 @@ import type { RoleName } from './role-names.js';
 import { RuleState, type RuleStateDeps } from './rule-state.js';
 import { SeenIds } from './seen-ids.js';
 
-/** What a rule with state needs. */
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & {
-  /** See `RuleFacts.completeForwarded`. */
+  /**
+   * Adds missing device attributes to a forwarded event, or returns `undefined` if they must be read first. See
+   * `RuleFacts.completeForwarded`.
+   */
   readonly complete?: (taken: ForwardedEvent) => RuleEvent | undefined;
-  /** See `RuleFacts.holdsTaken`. */
+  /** True while events that the rule has accepted wait for their device attributes. */
   readonly holdsTaken?: () => boolean;
-  /** See `RuleSink.findTimeMs`. */
+  /** Returns when an event entered the backlog of the rule, or `undefined` if it did not. */
   readonly findTimeMs?: (id: string) => number | undefined;
 };
 
-/** The role of a rule in placement. */
+/** The placement role of a rule. */
 export interface KeyedRole extends Pick<PlacementRole, 'strict' | 'isLossless'> {
   readonly name: RoleName;
-  /** The rule has no state. Its events go to the actions as they are, see `StoredEvents`. */
+  /** True for a stateless rule that only stores its events. They go to the actions unchanged, see `StoredEvents`. */
   readonly keepsEvents?: boolean;
 }
 
-/** See `freezeAlarms`. */
+/** The alarm keys of one slot, as captured by `freezeAlarms`. */
 export interface FrozenSlot {
   readonly keys: readonly FrozenKey[];
   readonly isServed: boolean;
 }
 
-/** Ids that a slot remembers. A rule without `each` uses only one of its slots. */
+/**
+ * Maximum number of event ids that a slot retains for deduplication. A rule without `each` uses only one slot, and has
+ * the higher limit `singleIdsMax`.
+ */
 const slotIdsMax = 2048;
 const singleIdsMax = 65_536;
 
@@ -67,24 +72,45 @@ type OwnerRequest =
   | readonly ['describe']
   | readonly ['latest'];
 
-/** A rule with state as a role of placement: brings events and requests to the owner of their key. */
+/**
+ * Distributes a stateful rule over the cluster, as a placement role. Each node that runs the rule has one instance,
+ * which has two sides:
+ *
+ * - Sender (`take`, `request`, `describe`): routes events and requests to the owner of their key. A plain event for a
+ *   local key is processed directly. Other events go through `ChangeQuestions` and `EventForwarder`.
+ * - Owner (`#handle`): serves those calls for the slots that placement has assigned to this node, and passes the events
+ *   to `RuleState`.
+ *
+ * Invariants:
+ * - Events of one key from this node stay in order. In a rule of the operator, nothing overtakes the queued events of a
+ *   key.
+ * - An event with an id takes effect once, because its id is stored in the same write as its effect.
+ * - An overloaded owner refuses events with an id, which their senders repeat. Plain events are queued instead, as far
+ *   as memory allows.
+ */
 export class KeyedRule {
   readonly state: RuleState;
-  /** What other nodes need to keep replicas. */
+  /** The description of the role that other nodes need to host replicas. */
   readonly role: SinkRole;
   readonly #deps: KeyedRuleDeps;
   readonly #slots = new Map<number, OwnedSlot>();
   readonly #role: RuleRole;
   readonly #forwarder: EventForwarder;
-  /** A tenant would pay twice for the expressions of an event, so its rules ask nothing. */
+  /**
+   * Undefined for a tenant's rule, which sends no change queries because it would pay twice for the expressions of an
+   * event.
+   */
   readonly #questions: ChangeQuestions | undefined;
   readonly #stopAnswers: Unlisten | undefined;
-  /** The events that have reached this node as the owner of their keys, and wait for steps. */
+  /** Events that have reached this node as the owner of their keys, and wait for budget steps. */
   readonly #queue: TenantQueue<ForwardedEvent> | KeyQueue;
-  /** The same queue if the rule is the operator's. Only then may nothing overtake its events. */
+  /**
+   * The same object as `#queue` for a rule of the operator, and otherwise undefined. Only a `KeyQueue` guarantees that
+   * nothing overtakes its events.
+   */
   readonly #keyQueue: KeyQueue | undefined;
   readonly #keepsEvents: boolean;
-  /** Slots that ended without a handover. */
+  /** Number of slots that this node has lost without a handover. */
   #lostCount = 0;
 
   constructor(deps: KeyedRuleDeps, plan: RulePlan, { keepsEvents = false, ...given }: KeyedRole) {
@@ -120,31 +146,34 @@ export class KeyedRule {
       });
   }
 
-  /** Active alarms on this node. */
+  /** Number of active alarms on this node. */
   get alarmCount(): number {
     let count = 0;
     for (const { alarms } of this.#slots.values()) count += alarms.size;
     return count;
   }
 
-  /** False while lists of alarms leave out slots whose keys are being read. */
+  /**
+   * True once the keys of all owned slots are loaded. Until then, lists of alarms omit the slots that are still
+   * loading.
+   */
   get isRead(): boolean {
     return this.#findReadSlots().length === this.#slots.size;
   }
 
-  /** True if this node owns a key, and may act for it now. */
+  /** True if this node owns a key and currently serves its slot. */
   serves(key: string): boolean {
     const { placed } = this.#role;
     return placed.isServing(placed.slotOf(key));
   }
 
-  /** The slots that this node owns, each with whether it serves now. */
+  /** Returns the `ownership` token of each owned slot, with whether the slot is currently serving. */
   listOwned(): ReadonlyMap<symbol, boolean> {
     const { placed } = this.#role;
     return new Map(Array.from(this.#slots.values(), ({ ownership, index }) => [ownership, placed.isServing(index)]));
   }
 
-  /** One key of each slot. */
+  /** Returns one key for each slot, with which calls can be addressed to that slot. */
   findSlotKeys(): readonly string[] {
     const { placed } = this.#role;
     const keys = new Map<number, string>();
@@ -152,7 +181,11 @@ export class KeyedRule {
     return [...keys.values()];
   }
 
-  /** Throws `invalid-value`. With an id the event counts once, and the promise resolves when its effect is confirmed. See `SinkClaim.take` for `isOwn`. */
+  /**
+   * Routes an event to the owner of its key. With an id, the event counts once, and the promise resolves when its
+   * effect is confirmed. `isOwn` means that this node created the id and has sent it nowhere else. Throws
+   * `invalid-value`.
+   */
   take(key: string, event: RuleEvent, id?: string, isOwn: boolean = false): Promise<void> | undefined {
     const { state } = this;
     const { placed } = this.#role;
@@ -171,7 +204,7 @@ export class KeyedRule {
     return undefined;
   }
 
-  /** Remembers the last value of a topic. Throws `too-large`. */
+  /** Stores the latest value of a topic. Throws `too-large`. */
   takeLatest(topic: string, value: unknown, order?: ReportOrder): void {
     const { latest } = this.#deps.joins();
     if (latest === undefined || latest.hasNewer(topic, order)) return;
@@ -182,7 +215,10 @@ export class KeyedRule {
     this.state.planWrite();
   }
 
-  /** Fetches the last values from before this node's start. The events that this node gets wait for them. Never rejects. */
+  /**
+   * Fetches the latest values from before this node started. Events that this node receives wait for them. Never
+   * rejects.
+   */
   fetchLatest(): Promise<unknown> {
     const fetches = this.findSlotKeys().map(async (key) => {
       const [records] = await this.#ask<[[string, Uint8Array][]]>(key, ['latest']);
@@ -193,7 +229,7 @@ export class KeyedRule {
     return fetched;
   }
 
-  /** The events that this node gets reach no owner until the work has ended. The caller handles its error. */
+  /** Holds back the events that this node receives until `work` has settled. The caller handles its rejection. */
   holdEvents(work: Promise<unknown>): void {
     this.#forwarder.holdDuring(work);
   }
@@ -206,7 +242,10 @@ export class KeyedRule {
     return (await this.#ask<[Alarm]>(request.key, [wish, request]))[0];
   }
 
-  /** Ends the alarm and the timers of a key whose device was removed. An owner of an earlier release only clears the alarm. */
+  /**
+   * Clears the alarm and the timers of a key whose device was removed. An owner of an earlier release only clears the
+   * alarm.
+   */
   async forget(key: string, removalTopic: string): Promise<void> {
     const request = { rule: this.state.store.machine.plan.name, key, note: 'the device was removed' };
     this.#questions?.giveUp(key);
@@ -216,19 +255,19 @@ export class KeyedRule {
     });
   }
 
-  /** The state of a key, if this node serves it. */
+  /** Returns the state and last use of a key, if this node serves it. */
   findOwn(key: string): KeyUse | undefined {
     const slot = this.serves(key) ? this.state.slot(this.#role.placed.slotOf(key)) : undefined;
     const state = slot && this.state.store.find(slot, key);
     return slot && state && this.state.store.findUse(slot, state);
   }
 
-  /** The first keys with an active alarm behind a key. */
+  /** Returns up to `limit` keys with an active alarm that sort after `afterKey`. */
   findAlarmKeys(afterKey: string, limit: number): readonly string[] {
     return limit === 0 ? [] : firstKeys(this.#findReadSlots(), afterKey, limit);
   }
 
-  /** Their alarms. Each is decoded only when its turn comes. */
+  /** Yields the alarms of `findAlarmKeys`, and decodes them one at a time. */
   *eachAlarm(afterKey: string, limit: number): Generator<Alarm> {
     for (const key of this.findAlarmKeys(afterKey, limit)) {
       const slot = this.#slots.get(this.#role.placed.slotOf(key));
@@ -238,7 +277,10 @@ export class KeyedRule {
     }
   }
 
-  /** All keys with an active alarm, and those that were not read yet. It decodes none, and they stay readable after `erase`. */
+  /**
+   * Snapshots all keys with an active alarm, and all unread keys, without decoding them. The snapshots stay readable
+   * after `erase`.
+   */
   freezeAlarms(): readonly FrozenSlot[] {
     const { state } = this;
     if (state.store.machine.plan.alarm === undefined) return [];
@@ -249,7 +291,7 @@ export class KeyedRule {
     });
   }
 
-  /** The alarms of `eachAlarm` as a list. With `size` it ends early if the values are large. */
+  /** Returns a page of the alarms of `eachAlarm`. With `size`, the page ends early if the values are large. */
   ownAlarms(afterKey: string, limit: number, size?: PageSize): OwnAlarms {
     const { placed } = this.#role;
     const slots = this.#findReadSlots();
@@ -270,7 +312,10 @@ export class KeyedRule {
     };
   }
 
-  /** Waits up to `drainMs` for events and actions, and hands the keys over. `isForGood`: the data folder need not keep what others have now. */
+  /**
+   * Waits up to `drainMs` for events and actions, and hands the keys over. With `isForGood`, the local data is erased
+   * once other nodes have all of it.
+   */
   async leave(drainMs: number, isForGood: boolean): Promise<void> {
     const { clock } = this.#deps;
     const { state } = this;
@@ -289,7 +334,7 @@ export class KeyedRule {
     if (isForGood && this.#lostCount === lostCount) await this.erase();
   }
 
-  /** Deletes all that this node has of the rule. */
+  /** Deletes all state of the rule on this node. */
   erase(): Promise<void> {
     this.#stopAnswers?.();
     this.#queue.drop();
@@ -298,7 +343,10 @@ export class KeyedRule {
     return this.#role.placed.erase();
   }
 
-  /** The events of a tenant have waited for its steps already. */
+  /**
+   * True if a local event must be queued. An event of a tenant has already waited for budget steps, so it is queued
+   * only behind others.
+   */
   #mustWait(taken: ForwardedEvent): boolean {
     return this.#keyQueue?.mustWait(taken) ?? this.#queue.size > 0;
   }
@@ -347,7 +395,7 @@ export class KeyedRule {
     const slot = this.state.wholeSlot(index);
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
     if (slot === undefined) return;
-    // Later events go to the next owner at once, and would overtake these.
+    // Run the queued events now. Later events go straight to the next owner, and would overtake them.
     this.#keyQueue?.flushAll((key) => this.#role.placed.slotOf(key) === index, slot);
     this.state.releaseHeld(slot);
     this.state.writeForOthers(slot);
@@ -389,7 +437,8 @@ export class KeyedRule {
     const { state } = this;
     const answer = writeList(this.#deps.codec, [this.#answer(slot, key, request, events)]);
     if (request[0] === 'describe' || request[0] === 'latest') return { answer };
-    // The changes go with the answer, so that a call which is sent again counts once. The write at the end of the turn releases their outputs.
+    // The changes are stored with the response, so that a retried call counts once. The write at the end of the turn
+    // releases their outputs.
     const { changes, confirmed } = state.store.takeChanges(slot);
     return { answer, others: changes, confirmed };
   }
@@ -422,8 +471,10 @@ export class KeyedRule {
   }
 
   /**
-   * An event keeps the time at which the first node took it, also if it has waited for a new owner. Returns why it has refused events with an id.
-   * Their senders repeat them, so a busy rule drops none. Nobody repeats the other events, so it takes these in any case.
+   * Processes forwarded events. Returns the reason if it has refused events with an id. Their senders repeat those, so
+   * a busy rule loses none. Nobody repeats the other events, so they are accepted regardless.
+   *
+   * An event keeps the time at which the first node received it, even if it has waited for a new owner.
    */
   #takeForwarded(slot: OwnedSlot, clockId: number, events: readonly ForwardedEvent[]): string | undefined {
     const { cluster } = this.#deps;
@@ -458,7 +509,10 @@ export class KeyedRule {
     return (id === undefined ? undefined : this.#deps.findTimeMs?.(id)) ?? this.state.time.now();
   }
 
-  /** Only a backlog explains a greater age. Otherwise a clock is wrong. */
+  /**
+   * True if an event keeps its original time. Only a backlog explains an age above `forwardMsMax`; otherwise a clock is
+   * wrong.
+   */
   #keepsTime(ageMs: number, id: string | undefined): boolean {
     return ageMs >= 0 && (ageMs <= forwardMsMax || (id !== undefined && this.state.hasBacklog));
   }
@@ -468,16 +522,19 @@ export class KeyedRule {
     return complete === undefined ? taken.event : complete(taken);
   }
 
-  /** Takes the events that came before an event with an id. Returns why that must be refused. */
+  /** Runs the queued events of a key before an event with an id. Returns the reason if that event must be refused. */
   #prepareReport(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
     const { quota, scheduler } = this.#deps;
-    // If events of the key are left, the rule must yield.
+    // If events of the key remain after this, the rule must yield, and so refuses the event.
     this.#keyQueue?.flushUntilYield(key, slot);
-    // The quota of a tenant, and the steps of a turn, can run low within one call.
+    // Check again for later events, because a tenant's quota and the steps of a turn can run low within one call.
     return isFirst || quota !== undefined || scheduler?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
   }
 
-  /** The newer report for which one is skipped may be its own repetition on a new connection. That must still count, so the id leaves `ids`. */
+  /**
+   * Processes or queues one event. The id of a report that is skipped for a newer one is removed from `ids`: the newer
+   * report may be its own retransmission on a new connection, which must still count.
+   */
   #takeOne(slot: OwnedSlot, taken: ForwardedEvent, ids: Set<string>): void {
     const { event, id } = taken;
     const queue = this.#queue;
@@ -487,7 +544,7 @@ export class KeyedRule {
     else if (!this.state.take(slot, taken) && id !== undefined) ids.delete(id);
   }
 
-  /** The ids go into the same write as the effects of their events. */
+  /** Adds the ids to the same write as the effects of their events. */
   #remember(slot: OwnedSlot, ids: readonly string[], [first]: readonly ForwardedEvent[]): void {
     if (ids.length === 0) return;
     const { codec, quota } = this.#deps;
@@ -505,8 +562,9 @@ export class KeyedRule {
   }
 
   /**
-   * The call to the owner ends with a write, also for a refusal, and a tenant at its limit refuses thousands of events a second. Two kinds of events
-   * are left to the owner: one that is stored already, which it acknowledges, and one behind others of its slot, which must keep its order.
+   * Refuses an event of an overloaded tenant without calling the owner. Even a refused call ends with a write, and a
+   * tenant at its limit refuses thousands of events per second. Two kinds of events are left to the owner: one that is
+   * already stored, which the owner acknowledges, and one behind other events of its slot, which must stay in order.
    */
   #findEarlyRefusal(index: number, { id, event }: ForwardedEvent): ClusterError | undefined {
     if (id === undefined || this.#deps.quota === undefined || this.#forwarder.isBusy(index)) return undefined;
@@ -526,19 +584,22 @@ export class KeyedRule {
     }
   }
 
-  /** Says whether the event with an id has had its effect already. */
+  /** Returns a predicate that checks whether the event with an id has already taken effect. */
   #findStored(slot: OwnedSlot): (id: string) => boolean {
     let stored: ReadonlySet<string> | undefined;
     return (id) => {
       const record = slot.seen?.findRecord(id);
       if (record === undefined) return false;
-      // If placement has refused that write, the effect of the event is gone too.
+      // Check that the record exists: if placement rejected its write, the effect of the event is gone too.
       stored ??= new Set(Array.from(this.#role.placed.records(slot.index), ([name]) => name));
       return stored.has(record);
     };
   }
 
-  /** An event of a tenant counts at the present time, because the timers of its key have gone on. Those of the operator have waited. */
+  /**
+   * Processes an event from the queue. A tenant's event counts at the current time, because the timers of its key have
+   * kept running. In a rule of the operator, the timers have waited.
+   */
   #takeDelayed({ key, event, takenMs }: ForwardedEvent, owned: OwnedSlot | undefined): void {
     const { state } = this;
     const { placed } = this.#role;
@@ -547,7 +608,7 @@ export class KeyedRule {
     const nowMs = state.time.now();
     const keepsTime = this.#keyQueue !== undefined && takenMs <= nowMs && nowMs - takenMs <= forwardMsMax;
     const taken = { key, event, takenMs: keepsTime ? takenMs : nowMs, id: undefined };
-    // The caller writes the changes, perhaps together with its answer.
+    // The caller writes the changes, possibly together with its response.
     if (owned !== undefined) return void state.take(owned, taken);
     if (slot === undefined || !placed.isServing(index)) return void this.#forwarder.add(index, taken);
     state.take(slot, taken);

@@ -14,64 +14,64 @@ const topicsMax = 100_000;
 
 interface Latest {
   readonly value: unknown;
-  /** Stands for the value if the heap has no capacity for that. */
+  /** The encoded value, stored instead of `value` if the heap has no capacity for that. */
   readonly record: Uint8Array | undefined;
-  /** See `isPartialReport`. */
+  /** True if the value is a report with only the changed fields, see `isPartialReport`. */
   readonly isPartial: boolean;
-  /** See `toBytes`. */
+  /** Estimated memory of the entry, see `toBytes`. */
   readonly bytes: number;
-  /** Only for a report that this node has heard itself. */
+  /** The order of the report. Set only if this node has received the report itself. */
   readonly order: ReportOrder | undefined;
 }
 
-/** A record that waits for `adopt`. */
+/** A record of a latest value that `adopt` has not decoded yet. */
 export interface UnreadLatest {
-  /** None for the answer of an owner. */
+  /** The slot that stores the record. Undefined if the record came in the response of another owner. */
   readonly slot: OwnedSlot | undefined;
   readonly key: string;
   readonly record: Uint8Array;
-  /** The record is damaged, or a tenant has no capacity for it. */
+  /** Called if the record is corrupt, or the tenant has no capacity for it. */
   readonly failed: (error: unknown, unread: UnreadLatest) => void;
 }
 
 /**
- * The last value of each topic of `with: latest`. Every node of the rule subscribes and has all of them. They are records too, for a node that
- * starts later.
+ * The latest value of each topic of `with: latest`. Every node of the rule subscribes to the topics, and has all
+ * values. They are also stored as records, for nodes that start later.
  */
 export class LatestValues {
   readonly #codec: Codec;
-  /** The oldest first. */
+  /** The values by topic, least recently updated first. */
   readonly #values = new Map<string, Latest>();
-  /** By topic. A topic is read before each use, so it seems to have been read at once. */
+  /** Undecoded records by topic. A topic is decoded before each use, so callers do not notice the lazy loading. */
   readonly #unread = new Map<string, readonly UnreadLatest[]>();
-  /** One iterator for all removals: a new one would walk over the removed entries each time. */
+  /** One iterator for consecutive evictions. A new one would have to skip the deleted entries each time. */
   #oldest: Iterator<string, undefined> | undefined;
   readonly #account: MemoryAccount | undefined;
   readonly #capacity: StateCapacity;
   #decodedBytes = 0;
   #largeBytes = 0;
 
-  /** With the account of a tenant it refuses a value for which that has no capacity. */
+  /** With the `account` of a tenant, values that do not fit into it are refused. */
   constructor(codec: Codec, account?: MemoryAccount, heapLimitBytes?: number) {
     this.#capacity = heapToCapacity(account === undefined ? heapLimitBytes : undefined);
     this.#codec = codec;
     this.#account = account;
   }
 
-  /** The rule no longer uses the values. */
+  /** Releases the memory when the rule no longer uses the values. */
   release(): void {
     this.#unread.clear();
     if (this.#account !== undefined) for (const topic of this.#values.keys()) this.#delete(topic);
   }
 
-  /** Notes a record without decoding it. That happens in `readSome`, or when its topic is used. */
+  /** Registers a record without decoding it. It is decoded in `readSome`, or when its topic is used. */
   postpone(unread: UnreadLatest): void {
     const topic = unread.key.slice(latestMark.length);
     const others = this.#unread.get(topic)?.filter(({ slot }) => slot !== unread.slot) ?? [];
     this.#unread.set(topic, [...others, unread]);
   }
 
-  /** Adopts noted records of about this size. Returns what it has read. */
+  /** Decodes about `bytesMax` of the postponed records. Returns the bytes read. */
   readSome(bytesMax: number): number {
     let bytes = 0;
     for (const topic of this.#unread.keys()) {
@@ -81,7 +81,10 @@ export class LatestValues {
     return bytes;
   }
 
-  /** Adopts the noted ones of these records whose topics this node has heard itself, because only they can be out of date. */
+  /**
+   * Decodes those postponed `records` whose topics this node has also received itself, because only they can be out of
+   * date.
+   */
   readHeard(records: () => Iterable<readonly [key: string, record: Uint8Array]>): void {
     if (this.#unread.size === 0 || this.#values.size === 0) return;
     for (const [key] of records()) {
@@ -95,12 +98,12 @@ export class LatestValues {
     return latest?.record === undefined ? latest?.value : readList(this.#codec, latest.record)[0];
   }
 
-  /** True if the value of a topic is from a newer report than one with this order. */
+  /** True if the stored value of a topic is from a newer report than `order`. */
   hasNewer(topic: string, order: ReportOrder | undefined): boolean {
     return order !== undefined && isOlderValue(0, 0, order, this.#find(topic)?.order);
   }
 
-  /** Returns the topic that had to make space. Throws `too-large` or `overloaded`. */
+  /** Stores a value. Returns the topic that was evicted to make room, if any. Throws `too-large` or `overloaded`. */
   set(topic: string, given: unknown, order?: ReportOrder): string | undefined {
     const wasLarge = (this.#find(topic)?.record?.length ?? 0) > smallRecordBytes;
     const earlier = isPartialReport(topic, given) ? this.get(topic) : undefined;
@@ -113,7 +116,7 @@ export class LatestValues {
     }
     const value = joinReports(topic, earlier, given);
     if (value !== given && weigh(value) > valueBytesMax) {
-      // Fields with ever new names must not end the value.
+      // Keep only the new report, so that ever-changing field names cannot make the value unusable.
       this.#put(topic, given, order);
       throw new ClusterError(
         'too-large',
@@ -143,7 +146,10 @@ export class LatestValues {
     return { key: latestMark + topic, value: value === undefined ? record : writeList(this.#codec, [value]) };
   }
 
-  /** Takes a record, unless this node has heard the topic itself. Then it only completes a partial report, and the record of an owned slot is brought up to date. */
+  /**
+   * Loads a stored record. If this node has received the topic itself, the record only completes a partial report, and
+   * the record of an owned slot is updated.
+   */
   adopt(slot: OwnedSlot | undefined, key: string, record: Uint8Array): void {
     const topic = key.slice(latestMark.length);
     if (this.#find(topic)?.isPartial === true) {
@@ -159,7 +165,7 @@ export class LatestValues {
     return this.#values.get(topic);
   }
 
-  /** Returns its cost in bytes. */
+  /** Decodes the postponed records of a topic, and returns the cost in bytes. */
   #readTopic(topic: string): number {
     const records = this.#unread.get(topic) ?? [];
     this.#unread.delete(topic);
@@ -201,7 +207,7 @@ export class LatestValues {
   }
 }
 
-/** The value and its record. */
+/** Estimates the memory of a value and of its record. */
 function toBytes(topic: string, value: unknown): number {
   return value === undefined ? 0 : 300 + 4 * topic.length + toHeapBytes(value) + weigh(value);
 }

@@ -5,28 +5,35 @@ import type { KeyedRule } from './keyed-rule.js';
 import type { RemovedDevice, RemovedDevices } from './removed-devices.js';
 import type { FindRemovals } from './rule-host.js';
 
-/** What the search needs. */
 export interface MissedRemovalsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly findRemovals: FindRemovals;
-  /** The parts of the version that runs now. */
+  /** Returns the parts of the running version of the rule. */
   readonly current: () => { readonly keyed: KeyedRule | undefined; readonly removed: RemovedDevices };
 }
 
-/** A device with an active alarm, and the last use of its key before the directory was asked. */
+/** A device with an active alarm, and the last use of its key before the directory was queried. */
 interface Candidate extends RemovedDevice {
   readonly key: string;
   readonly usedMs: number;
 }
 
 const periodMs = 30_000;
-/** Each one is a read in the directory. A longer list continues in the next period. */
+/**
+ * Maximum number of alarms checked per period. Each costs a directory read. A longer list continues in the next period.
+ */
 const alarmsMax = 500;
-/** Events that were on their way may follow a removal, and the clocks of two nodes differ. A later event shows that somebody still uses the name. */
+/**
+ * Tolerance for events after a removal: some may have been in flight, and the clocks of two nodes differ. A later event
+ * shows that the device name is still in use.
+ */
 const lateMs = 60_000;
 
-/** The event of a removal can be lost with a node. So the owner of each active alarm asks the directory from time to time whether its device was removed. */
+/**
+ * Clears the alarms of removed devices whose removal event was lost with a node. The owner of each active alarm
+ * periodically checks the directory for a removal of its device.
+ */
 export class MissedRemovals {
   readonly stop: CancelTimer;
   readonly #deps: MissedRemovalsDeps;
@@ -67,7 +74,7 @@ export class MissedRemovals {
     await Promise.all(
       devices.map(async ({ key, topic, usedMs }, at) => {
         const own = keyed?.findOwn(key);
-        // The device may have come back since the directory has answered.
+        // The device may have come back since the directory responded.
         if (own?.usedMs !== usedMs) return;
         if (own.usedMsMax <= (timesMs[at] ?? -Infinity) + lateMs) await keyed?.forget(key, topic);
       }),

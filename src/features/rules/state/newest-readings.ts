@@ -9,17 +9,17 @@ import type { OwnedSlot } from './owned-slot.js';
 interface Entry {
   readonly ownership: symbol;
   reading: Reading | undefined;
-  /** No earlier owner of the key has judged a newer one. */
+  /** True if no earlier owner of the key has evaluated a newer reading. */
   isNewest: boolean;
 }
 
-/** All rules of a tenant share this many entries, which is about 5 MiB. */
+/** Maximum number of entries for all rules of a tenant together, about 5 MiB. */
 const tenantEntriesMax = 20_000;
 const ofTenants = new WeakMap<TenantQuota, BoundedMap<string, Entry>>();
 
 /**
- * The `reading` of each key, which a report that changes nothing else does not write. What this node lacks, after a takeover or at the limit, the
- * latest values of the device have.
+ * Caches the `reading` of each key, because a report that changes nothing else is not written. After a takeover or an
+ * eviction, the missing reading can be recovered from the latest values of the device.
  */
 export class NewestReadings {
   readonly #entries: BoundedMap<string, Entry>;
@@ -35,13 +35,13 @@ export class NewestReadings {
     return this.#find(slot, key)?.isNewest === true;
   }
 
-  /** Gives a state the reading that its record lacks. */
+  /** Sets the cached reading on a state, whose record may have an older one or none. */
   restore(slot: OwnedSlot, state: KeyState): void {
     const entry = this.#find(slot, state.key);
     if (entry !== undefined) state.reading = entry.reading;
   }
 
-  /** Remembers the reading of a state that was restored, and has taken an event. */
+  /** Caches the reading of a state that went through `restore` and has processed an event. */
   note(slot: OwnedSlot, { key, reading }: KeyState): void {
     const known = this.#find(slot, key);
     if (known === undefined && (reading === undefined || reading[2])) return;
@@ -52,10 +52,10 @@ export class NewestReadings {
     entry.isNewest ||= (ownMs === undefined ? arrivedMs : ownMs - skewMsMax) > slot.ownedMs;
   }
 
-  /** Takes the newest reading of the latest values, for a state that was restored. */
+  /** Caches the newest reading found in the latest values, for a state that went through `restore`. */
   adopt(slot: OwnedSlot, { key, reading }: KeyState, found: Reading | undefined): void {
     const entry = this.#find(slot, key) ?? this.#add(slot, key);
-    // What an earlier owner has judged arrived before the takeover, whatever the clock of its gateway said.
+    // A reading that an earlier owner evaluated arrived before the takeover, whatever the clock of its gateway said.
     entry.reading = found === undefined || isOlderReading(found, reading) ? reading : limitArrival(found, slot.ownedMs);
     entry.isNewest = true;
   }

@@ -6,7 +6,10 @@ import type { RuleMessage } from '../api.js';
 import { KeptOutputs } from '../kept-outputs.js';
 import type { RemovedDevices } from './removed-devices.js';
 
-/** Tells the history of a change of an alarm, whatever the actions of its rule are. `cause` is the event that the alarm has judged. */
+/**
+ * Records an alarm change in the history, independently of the actions of its rule. `cause` is the event that the alarm
+ * evaluated.
+ */
 export function noteAlarm(
   notes: HistoryNotes,
   devices: RemovedDevices,
@@ -14,11 +17,11 @@ export function noteAlarm(
   cause: RuleMessage | undefined,
 ): void {
   const { rule, key, severity, raisedMs, atMs, by, note, escalation, reason } = alarm;
-  // The raise of an alarm in a mute is recorded already when the end of the mute announces it.
+  // A raise during a mute is already recorded when the end of the mute announces it.
   const change = alarm.change === 'raised' && atMs > raisedMs ? 'unmuted' : alarm.change;
-  // A reminder changes nothing.
+  // A reminder changes nothing, so it is not recorded.
   if (!notes.isOn || change === 'repeated') return;
-  // The key of a tenant's event may also be that of a device without a tenant.
+  // The key of a tenant's event could also match a device without a tenant, so no device is looked up for it.
   const device =
     alarm.tenant === undefined ? (devices.findDevice({ key, cause }) ?? devices.findDeviceOfKey(key)) : undefined;
   const product = toClusterName(findTenant(rule), device?.product ?? '');
@@ -49,7 +52,7 @@ export function noteAlarm(
   if (cause !== undefined) KeptOutputs.find(cause)?.waitFor(kept);
 }
 
-/** The alarm that an output of a rule with an alarm is about. */
+/** True if an output has the shape of an alarm, as the outputs of a rule with `alarm` do. */
 export function isAlarm(output: unknown): output is Alarm {
   return typeof output === 'object' && output !== null && 'raisedMs' in output;
 }

@@ -16,71 +16,86 @@ import type { OwnedSlot, PendingOutput } from './owned-slot.js';
 import { outputMark, readList, writeList } from './rule-role.js';
 import { decodedFactor, smallRecordBytes, type StateCapacity } from './state-capacity.js';
 
-/** What the outbox needs. */
 export interface OutboxDeps {
   readonly clock: Clock;
   readonly codec: Codec;
   readonly capacity: StateCapacity;
-  /** The quota of a tenant. Outputs and timers wait while it is low. */
+  /** The quota of the tenant, if the rule has one. Outputs and timers wait while it is low. */
   readonly quota?: TenantQuota | undefined;
-  /** See `TenantRequests.hasWaiting`. Further outputs then wait here, where they take far less memory than as actions. */
+  /**
+   * True if an HTTP request of the rule is waiting for a permit, see `TenantRequests.hasWaiting`. Further outputs then
+   * wait in the outbox, where they use far less memory than as running actions.
+   */
   readonly hasWaitingRequest?: (() => boolean) | undefined;
-  /** That of a rule of the operator. Outputs wait while an earlier one pauses. */
+  /** The scheduler of an operator's rule. Outputs wait while an earlier one is paused. */
   readonly outputScheduler?: RuleScheduler | undefined;
   readonly concurrencyMax: number;
-  /** Runs the actions. It never throws or rejects. */
+  /** Runs the actions for an output. Never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
-  /** With replication: the record of an output stays until all that its actions have sent is kept. */
+  /** Set with replication: the record of an output then stays until everything that its actions sent is stored. */
   readonly createOutputs?: (() => KeptOutputs) | undefined;
-  /** No output begins while this is true. */
+  /** No output starts while this returns true. */
   readonly isHeld?: (() => boolean) | undefined;
-  /** `sweep` has work. */
+  /** Called when `sweep` has records to delete. */
   finished(): void;
-  /** A slot has outputs that its next write releases. */
+  /** Called when a slot has new outputs that its next write releases. */
   added(): void;
 }
 
-/** `alarm` is the true change of a delayed output, see `mutedReminder`. */
+/** The record of an output. For a delayed output, `alarm` is the real change, see `mutedReminder`. */
 type StoredOutput = readonly [key: string, number: number, output: KeyOutput, alarm?: unknown];
 
-/** 98126cf8 knows no delayed output, and would run all actions again. For a change with these fields it runs none, and writes no history. */
+/**
+ * Fields that disguise a delayed output. Release 98126cf8 does not know delayed outputs, and would run all actions
+ * again. For a change with these fields it runs none, and writes no history.
+ */
 const mutedReminder = { change: 'repeated', muted: { id: '', untilMs: 0 } };
 
-// Each value names the commit that chose it. None of those records a measurement for the value.
-/** How often an operator's rule asks again whether its next output may begin (bbabce87a). */
+/** Poll interval with which an operator's rule checks whether its next output may start. */
 const pauseRetryMs = 2;
 /**
- * A tenant's rule begins this many actions that wait, and then yields until the next turn, write or end of an action. Only then does
- * `hasWaitingRequest` know of their requests. Without it, thousands would begin only to wait for one server (9fc68875d).
+ * A tenant's rule starts this many asynchronous actions, and then yields until the next turn, write or completed
+ * action. Only then does `hasWaitingRequest` see their requests. Otherwise thousands would start only to wait for one
+ * server.
  */
 const begunAtOnce = 2;
-/** Running outputs may take this many times the heap of queued ones. At their limit an output is delayed, and at the other it only stays encoded (09e49e903). */
+/**
+ * Running outputs may use this many times the heap of queued ones. Their limit delays an output, while that of the
+ * queue only keeps it encoded.
+ */
 const begunFactor = 4;
-/** From this fill on, outputs are decoded beyond the bytes of a turn, because the rule would soon have to refuse events (667110f51). */
+/**
+ * From this fill ratio on, outputs are decoded beyond the byte budget of a turn, because the rule would soon have to
+ * refuse events.
+ */
 const slicedFillMax = 0.75;
-/** Timers stop at half of the capacity. Delayed outputs stay below that, so that they cannot stop them (15b15ab21). */
+/** Fill ratio up to which outputs may be delayed. Timers stop at 0.5, so delayed outputs alone cannot stop them. */
 const delayedFillMax = 0.4;
-/** For each byte that a rule holds, it leaves at least this much of its tenant's capacity to the other rules (8282f1447). */
+/** For each byte that a rule holds, it leaves at least this many bytes of its tenant's capacity to the other rules. */
 const reserveFactorMin = 1 / 8;
-/** The capacity, in outputs (ed3329aed) and in bytes (bd8d796f8). At either limit the rule takes no further events. */
+/** Capacity of the outbox, in outputs and in bytes. At either limit the rule accepts no more events. */
 const pendingMax = 100_000;
 const pendingBytesMax = 128 * 1024 * 1024;
 
 /**
- * The transactional outbox of a rule. It is stage 8 in the comment of `RunningRule`.
+ * The transactional outbox of a rule. This is stage 8 in the comment of `RunningRule`.
  *
- * A node can die between raising an alarm and sending its mail. So an output is a record in the same write as the change that has caused it, and
- * stays until its actions have ended. The next owner of the *slot*, which is a group of keys that move together, runs the records that it finds.
- * So actions run at least once, and each time with the same id. An output is:
+ * A node can die between raising an alarm and sending its mail. An output is therefore stored as a record in the same
+ * write as the change that caused it, and stays until its actions have completed. The next owner of the *slot*, a group
+ * of keys that move together, runs the records that it finds. Actions thus run at least once, always with the same id.
+ * An output is:
  *
- * 1. Unconfirmed (`add`, `adopt`): the write of its slot is open. No action runs for a change that could still be lost.
- * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and steps. Beyond `capacity.decodedBytes` it waits encoded.
- * 3. Running (`#begin`): its actions run. With replication it then waits until their targets have stored what they sent.
+ * 1. Unconfirmed (`add`, `adopt`): the write of its slot is not confirmed. No action runs for a change that could still
+ *    be lost.
+ * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and budget steps. Beyond
+ *    `capacity.decodedBytes` it waits encoded.
+ * 3. Running (`#begin`): its actions run. With replication it then waits until their targets have stored what they
+ *    sent.
  * 4. Ended (`#finish`): it waits until the earlier outputs of its key have ended too.
- * 5. Finished: it no longer counts, and the second `sweep` from now deletes its record.
+ * 5. Finished: it no longer counts against the capacity, and the second `sweep` from now deletes its record.
  *
- * A message that `every` holds back (`delay`) waits in `delayed`, and enters state 1 when it is due. When a slot leaves this node (`released`), its
- * outputs are forgotten here, and their records stay for the next owner.
+ * A message that `every` holds back (`delay`) waits in `delayed`, and enters state 1 when it is due. When a slot leaves
+ * this node (`released`), its outputs are dropped from memory, and their records stay for the next owner.
  */
 export class Outbox {
   readonly delayed: DelayedOutputs;
@@ -88,14 +103,20 @@ export class Outbox {
   readonly #turn: NodeTurn;
   readonly #queue = new BoundedQueue<PendingOutput>(2 ** 30);
   #size = 0;
+  /** Size of the outputs in states 1 to 4, and of the delayed ones. */
   #bytes = 0;
-  /** The heap of the outputs that wait decoded. */
+  /** Heap used by the outputs that wait in decoded form. */
   #decodedBytes = 0;
-  /** The heap of the outputs whose actions run. */
+  /** Heap used by the outputs whose actions are running. */
   #begunBytes = 0;
-  /** The running actions that count for `concurrencyMax`. */
+  /**
+   * Number of running actions that count against `concurrencyMax`. It is an object, so that `overtakeBegun` can replace
+   * it while older actions still decrement theirs.
+   */
   #running = { count: 0 };
+  /** Outputs that have finished since the last `sweep`. */
   #finished: PendingOutput[] = [];
+  /** Finished outputs whose records the next `sweep` deletes. */
   #sweptOnce: PendingOutput[] = [];
   #isStopped = false;
   #isRetryPlanned = false;
@@ -114,19 +135,20 @@ export class Outbox {
     });
   }
 
-  /** Outputs whose actions have not ended. */
+  /** Number of outputs that are not finished. */
   get size(): number {
     return this.#size;
   }
 
-  /** The part of its limits that it uses. */
+  /** The used fraction of the capacity. */
   get fill(): number {
     return Math.max(this.#size / pendingMax, this.#bytes / pendingBytesMax);
   }
 
   /**
-   * True if the outputs of its tenant leave this rule no capacity. Alone it can fill `fillMax` of them, or 8/9 for a new event. The more it holds, the earlier
-   * it stops, so a stuck rule leaves capacity to the others: these are the dynamic thresholds of Choudhury and Hahne (1998).
+   * True if the tenant's output quota has no room for this rule. A single rule can fill the fraction `fillMax` of it,
+   * or 8/9 for a new event. The more a rule holds, the earlier it is stopped, so a stuck rule leaves capacity to the
+   * others: these are the dynamic thresholds of Choudhury and Hahne (1998).
    */
   isTenantFull(fillMax: number): boolean {
     const outputs = this.#deps.quota?.outputs;
@@ -145,7 +167,7 @@ export class Outbox {
     this.delayed.contradict(key, output.output);
   }
 
-  /** Adds an output that runs after a time. Throws `invalid-value` or `overloaded`. */
+  /** Adds an output that runs after `waitMs`. Throws `invalid-value` or `overloaded`. */
   delay(given: Omit<DelayedOutput, 'record'>, waitMs: number): void {
     const { slot, key, output } = given;
     if (this.#isStopped) return;
@@ -157,12 +179,12 @@ export class Outbox {
     this.delayed.add({ ...given, record: new Uint8Array(writeList(this.#deps.codec, stored)) }, waitMs);
   }
 
-  /** Takes the record of an earlier owner. */
+  /** Adds an output whose record is already stored, such as one of an earlier owner. */
   adopt(slot: OwnedSlot, record: Uint8Array): void {
     this.#addUnconfirmed(slot, this.#read(record), record);
   }
 
-  /** The write with these outputs is confirmed. Links each to the one before it of its key, for `#finish`, and queues it. */
+  /** Queues outputs whose write is confirmed. Each is linked to the previous output of its key, for `#finish`. */
   confirmed(outputs: readonly PendingOutput[]): void {
     for (const output of outputs.toSorted((left, right) => left.number - right.number)) {
       const last = output.slot.lastOutputs.get(output.key);
@@ -174,15 +196,21 @@ export class Outbox {
     this.#runNext();
   }
 
-  /** For a new version of a rule without state: further outputs do not wait for those that have begun, which may be stuck. */
+  /**
+   * Lets further outputs start without waiting for the running ones, which may be stuck. Used for a new version of a
+   * stateless rule.
+   */
   overtakeBegun(): void {
-    // One at a time is a promise of order.
+    // A concurrency of 1 guarantees order, so nothing may overtake.
     if (this.#deps.concurrencyMax === 1) return;
     this.#running = { count: 0 };
     if (this.#queue.size > 0) this.#retryLater();
   }
 
-  /** Deletes the records of outputs that ended before the last sweep: what they published has left this node by now. True if more will follow. */
+  /**
+   * Deletes the records of outputs that finished before the previous sweep: by now, the events that they published have
+   * left this node. Returns true if another sweep is needed.
+   */
   sweep(): boolean {
     for (const { slot, id } of this.#sweptOnce) slot.changes.push({ key: outputMark + id, value: undefined });
     this.#sweptOnce = this.#finished;
@@ -200,7 +228,7 @@ export class Outbox {
     slot.pending.clear();
   }
 
-  /** Actions that have not ended by now are left to the next owner. */
+  /** Stops the outbox. Outputs whose actions have not completed are left to the next owner. */
   stop(): void {
     this.#isStopped = true;
     this.delayed.release();
@@ -221,7 +249,7 @@ export class Outbox {
       number,
       id: output.id,
       sinceMs: Math.floor(this.#deps.clock.now()),
-      // The record may be a part of a much larger block.
+      // Copy the record, which may be a view into a much larger buffer.
       output: fits ? output : new Uint8Array(record),
       bytes: this.#weigh(output, record),
       decodedBytes,
@@ -260,7 +288,7 @@ export class Outbox {
     if (this.#deps.quota !== undefined) this.#deps.quota.outputs.bytes += bytes;
   }
 
-  /** The reasons to wait whose end nobody signals, so `#retryLater` polls them. */
+  /** Checks the reasons to wait whose end is not signaled, so `#retryLater` polls them. */
   #mustWait(): boolean {
     const { quota, outputScheduler, isHeld, hasWaitingRequest } = this.#deps;
     if (isHeld?.() === true || quota?.suspension.isOn === true) return true;
@@ -275,7 +303,10 @@ export class Outbox {
     if (this.#queue.size > 0) this.#turn.readDue(this.#runSome);
   }
 
-  /** Returns the bytes of the records that it has decoded. The other outputs are few, or small. */
+  /**
+   * Starts queued outputs, and returns the bytes of the records that it decoded. Outputs that are already decoded are
+   * not counted, because they are few or small.
+   */
   readonly #runSome = (bytesMax: number): number => {
     let bytes = 0;
     let begunCount = 0;
@@ -302,7 +333,7 @@ export class Outbox {
     return bytes;
   };
 
-  /** Returns true if an action waits. */
+  /** Runs the actions of an output. Returns true if they are asynchronous. */
   #begin(pending: PendingOutput): boolean {
     this.#deps.outputScheduler?.beginEvent();
     const outputs = this.#deps.createOutputs?.();
@@ -348,7 +379,10 @@ export class Outbox {
     else void outputs.kept().then((isKept) => (isKept ? this.#finish(pending) : undefined));
   }
 
-  /** A record stays as long as an earlier one of its key. Otherwise a new owner could repeat `raised` without the `cleared` behind it. */
+  /**
+   * Ends an output. Its record stays as long as an earlier record of its key does. Otherwise a new owner could repeat
+   * `raised` without the `cleared` that followed.
+   */
   #finish(ended: PendingOutput): void {
     const { slot, key } = ended;
     ended.hasEnded = true;

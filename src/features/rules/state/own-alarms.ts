@@ -10,15 +10,15 @@ export interface OwnAlarms {
   /** The slots that this node serves, each with the number of its active alarms. */
   readonly served: readonly (readonly [slot: number, count: number])[];
   readonly partial: boolean;
-  /** The answer of the node ends early with these alarms. The last one only shows that another page follows. */
+  /** True if the page was truncated because of its size. Its last alarm only indicates that another page follows. */
   readonly isCut?: true;
 }
 
-/** Counts the heap of one page of alarms. */
+/** Tracks the heap size of one page of alarms. */
 export class PageSize {
   #bytes = 0;
 
-  /** Returns false if the page was full before this alarm. */
+  /** Returns false if the page was already full before this alarm. */
   add(alarm: Alarm, bytesMax: number): boolean {
     if (this.#bytes > bytesMax) return false;
     this.#bytes += toHeapBytes(alarm.value);
@@ -26,7 +26,10 @@ export class PageSize {
   }
 }
 
-/** The first keys with an active alarm behind a key. Sorts only a few pages, however many alarms there are. */
+/**
+ * Returns the first `limit` keys with an active alarm that sort after `afterKey`. It sorts only a few pages, however
+ * many alarms there are.
+ */
 export function firstKeys(slots: readonly OwnedSlot[], afterKey: string, limit: number): string[] {
   let keys: string[] = [];
   let last: string | undefined;

@@ -2,12 +2,17 @@ import { hasFields, mergeByPath } from '../../../base/value-paths.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Says whether a value is the report of a device with only the fields that have changed. On other topics, `partial` may mean something else. */
+/**
+ * True if a value is a device report with only the changed fields. On other topics, `partial` may mean something else.
+ */
 export function isPartialReport(topic: string, value: unknown): value is Fields {
   return hasFields(value) && value['partial'] === true && topic.endsWith('/message/property/report');
 }
 
-/** Gives a partial report its other fields from the earlier one. The result is partial only if both are. Every other value stays as it is. */
+/**
+ * Completes a partial report with the fields of the earlier one. The result is partial only if both are. Any other
+ * value is returned unchanged.
+ */
 export function joinReports(topic: string, earlier: unknown, next: unknown): unknown {
   if (!isPartialReport(topic, next) || !hasFields(earlier)) return next;
   const { partial, quality, properties, ...rest } = next;
@@ -23,7 +28,10 @@ export function joinReports(topic: string, earlier: unknown, next: unknown): unk
   };
 }
 
-/** A name may have dots itself, so each dot of the path may be the end of one. */
+/**
+ * True if `changes` replaces the value at `path`. A name may itself contain dots, so each dot of the path is tried as a
+ * separator.
+ */
 function isReplaced(path: string, changes: unknown): boolean {
   if (!hasFields(changes) || Object.hasOwn(changes, path)) return true;
   return [...path.matchAll(/\./g)].some(({ index }) => {

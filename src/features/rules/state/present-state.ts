@@ -39,32 +39,51 @@ export interface PresentStateDeps {
   readonly uptime: Uptime | undefined;
 }
 
-/** Events wait this long at most for the values of their joins. */
+/** Maximum time that events wait for the values of their joins. */
 const holdMs = 2000;
-/** By then the keys have their owners. */
+/**
+ * Delay before the first round, by which time the keys have their owners. It is also the interval between checks for
+ * further rounds.
+ */
 const firstRoundMs = 1000;
-/** By then the directory and the broker of a new node run, and the devices of a node that has restarted are back. */
+/**
+ * Delay before the last round. By then the directory and the broker of a new node are running, and the devices of a
+ * restarted node have reconnected.
+ */
 const lastRoundMs = 30_000;
 const afterFailure = { budget: 'present state', pause: { backoffMs: 1000, backoffMaxMs: lastRoundMs } };
-/** A cluster that starts needs some tries. */
+/** Number of failed rounds that are only logged at debug level, because a starting cluster needs a few attempts. */
 const quietFailuresMax = 3;
 
 /**
- * Fills the joins and alarms of a rule with what the cluster knows. Each node does so for the keys that it owns. So no such event is forwarded,
- * and no node of an earlier release takes it for a new one.
+ * Backfills the joins and alarms of a rule that has just started with the current state of the cluster: device states,
+ * latest values and retained messages. Otherwise the rule would miss a condition that began before it.
+ *
+ * Each node backfills only the keys that it owns. These events are therefore never forwarded, and no node of an earlier
+ * release mistakes one for a new event.
+ *
+ * The work runs in rounds: a first one soon after the start, another whenever this node gains a slot or a round fails,
+ * and a last one after `lastRoundMs`. Only the last round evaluates devices that lost their node and may still
+ * reconnect. No round runs while the rule is paused or has a backlog. A key that already has newer state is skipped.
  */
 export class PresentState {
   readonly #deps: PresentStateDeps;
+  /** Topic patterns of the `latest` joins to backfill. */
   readonly #joined: readonly string[];
+  /** Topic patterns whose current values the alarm evaluates. Empty if the alarm is not backfilled. */
   readonly #judged: readonly string[];
   readonly #judgedPatterns: readonly TopicPattern[];
   readonly #pause: () => Promise<void>;
   readonly #stopChanges: Unlisten | undefined;
-  /** The slots that have served through a whole round. */
+  /**
+   * Ownership tokens of the slots that were serving throughout the last successful round. Undefined before the first
+   * one.
+   */
   #filled: ReadonlySet<symbol> | undefined;
   #lastRoundAt = Infinity;
   #failureCount = 0;
   #lastError: unknown;
+  /** Withdraws the error report about failing rounds, if one was made. */
   #endTrouble: (() => void) | undefined;
   #cancel: CancelTimer | undefined;
   #isStopped = false;
@@ -76,7 +95,8 @@ export class PresentState {
     this.#deps = deps;
     this.#pause = createYield(clock);
     this.#joined = rule.joins.flatMap(({ kind, source }) => (kind === 'latest' && hasPresent(source) ? [source] : []));
-    // A window and `times` count events, and these are no new ones. For a shared key, the order of the list would decide.
+    // Windows and `times` count events, and backfilled events are not new. For a shared key, the result would depend on
+    // the order of the list.
     const isFilled = alarm !== undefined && (window ?? alarm.times) === undefined && hasOwnKeys;
     this.#judged = isFilled ? rule.from.filter(hasPresent) : [];
     this.#judgedPatterns = this.#judged.flatMap((text) => parsePattern(text));
@@ -97,7 +117,11 @@ export class PresentState {
     this.#endTrouble?.();
   }
 
-  /** A node that starts after a crash finds its earlier devices lost only after its rules have begun. They get the same time to return. */
+  /**
+   * True for a `node-lost` event of a device, which is left to the last round. A node that restarts after a crash
+   * reports its former devices as lost only after its rules have started, and they get the same grace period to
+   * reconnect.
+   */
   readonly #isOfLostNode = ({ topic, value }: RuleEvent): boolean => {
     if (!topic.startsWith('/device-state/') || readField(value, 'reason') !== 'node-lost') return false;
     const segments = topicToSegments(topic);
@@ -114,7 +138,10 @@ export class PresentState {
     if (!this.#isStopped) this.#cancel = clock.setTimer(after(clock.now(), waitMs), () => void this.#run());
   }
 
-  /** Until the last round, a slot that comes to this node gets a round soon: its last owner may have given it away unfilled. */
+  /**
+   * Runs a round if one is due. Until the last round, a slot that moves to this node triggers one, because its previous
+   * owner may not have backfilled it.
+   */
   async #run(): Promise<void> {
     const { keyed, clock } = this.#deps;
     const isLast = this.#isLastRound();
@@ -133,7 +160,7 @@ export class PresentState {
     [this.#filled, this.#failureCount] = [new Set(owned.keys()), 0];
     this.#endTrouble?.();
     this.#endTrouble = undefined;
-    // A pause may have begun meanwhile.
+    // The rule may have been paused during the round.
     return isLast && !this.#deps.keyed.state.isPaused ? undefined : this.#plan(firstRoundMs);
   }
 
@@ -158,7 +185,10 @@ export class PresentState {
     }
   }
 
-  /** The setting for which the last report of a device has failed may be right now. */
+  /**
+   * Evaluates the last reports of a device again after its attributes change, because the setting that made them fail
+   * may now be correct.
+   */
   #onChange(device: string): void {
     const { readReports, monitor, keyed } = this.#deps;
     const { product, id } = nameToRef(device);
@@ -214,7 +244,10 @@ export class PresentState {
     }
   }
 
-  /** Most keys follow from the topic, which saves reading the values of those that have a state or another owner. */
+  /**
+   * False if the key of a topic needs no backfill. Most keys follow from the topic alone, which avoids reading the
+   * values for keys that have a state or another owner.
+   */
   #mayNeed(bare: RuleMessage, sinceMs: number | undefined): boolean {
     const { rule, keyed } = this.#deps;
     const key = rule.plan.keyCapture === undefined ? findKey(rule, bare) : bare.captures[rule.plan.keyCapture];
@@ -226,7 +259,8 @@ export class PresentState {
     const begin = (message: RuleMessage): undefined => {
       this.#begin(message, mayBegin);
     };
-    // Only the newest part is a whole report. An older one lacks the fields that have come again, and its own may have been left out since.
+    // Only the newest part is a complete report. An older one is missing the fields that were reported again, and its
+    // own fields may have been omitted since.
     for (const part of parts.slice(0, rule.plan.alarm?.readsAbsence() === true ? 1 : Infinity)) {
       const message = { ...bare, ...part };
       keyed.state.checkCapacity(0.5);
@@ -263,7 +297,7 @@ function findKey({ each }: CompiledRule, bare: RuleMessage): string | undefined 
   try {
     return each?.(bare) ?? singleKey;
   } catch {
-    // It needs the value or the facts. If it fails with them too, that is reported.
+    // `each` needs the value or the device attributes. If it fails with those too, the error is reported then.
     return undefined;
   }
 }
