@@ -20,22 +20,25 @@ import type { CompiledRule } from '../rule-reader.js';
 import type { RuleCluster } from './rule-host.js';
 
 const removal = 'unregistered';
-/** Below these, the next two segments of a topic name a device. */
+/** Topic roots after which the next two segments name a device. */
 const deviceRoots: ReadonlySet<string | undefined> = new Set(['device', 'device-state']);
 
-/** A device, with the topic of its removal. */
+/** A device, with the topic on which its removal is published. */
 export interface RemovedDevice {
   readonly product: string;
   readonly id: string;
   readonly topic: string;
 }
 
-/** Finds the key that a rule with an alarm has for a device that the directory has lost. */
+/**
+ * Maps between devices and the keys of a rule with an alarm, mainly to find the keys of a device that was removed from
+ * the directory.
+ */
 export class RemovedDevices {
-  /** The topics of the removals that concern the rule. */
+  /** Topic patterns of the removals that are relevant to the rule. */
   readonly topics: readonly string[];
   readonly #rule: CompiledRule;
-  /** The patterns below `deviceRoots` by `product/id`, where each may be `*`. */
+  /** The rule's patterns under `deviceRoots`, by `product/id`, where either part may be `*`. */
   readonly #byDevice = new Map<string, TopicPattern[]>();
   readonly #patternCount: number;
   readonly #hasOnlyDevices: boolean;
@@ -45,7 +48,7 @@ export class RemovedDevices {
     const patterns = rule.plan.alarm === undefined ? [] : rule.from.flatMap((text) => parsePattern(text));
     this.#patternCount = patterns.length;
     this.#hasOnlyDevices = patterns.every((pattern) => findDeviceName(pattern) !== undefined);
-    // A rule that names the removal has its own use for it.
+    // A rule that explicitly subscribes to removals handles them itself.
     const isNamed = patterns.some(({ text }) => text.endsWith(`/${removal}`));
     for (const pattern of isNamed ? [] : patterns) {
       const name = findDeviceName(pattern);
@@ -57,7 +60,7 @@ export class RemovedDevices {
     this.topics = Array.from(this.#byDevice.keys(), (name) => `/device/${name}/${removal}`);
   }
 
-  /** True for a removal that the rule also gets as an event. */
+  /** True for a removal that the rule also receives as an event. */
   isSelected(topic: string): boolean {
     if (this.topics.length === 0 || !topic.endsWith(removal)) return false;
     const given = topicToSegments(topic);
@@ -65,7 +68,7 @@ export class RemovedDevices {
     return isRemoval && this.#rule.from.some((pattern) => matchesPattern(pattern, given));
   }
 
-  /** The keys that belong to the device of a removal alone. */
+  /** Returns the keys that belong exclusively to the device of a removal topic. */
   findKeys(topic: string): readonly string[] {
     const device = topicToSegments(topic).slice(0, 3);
     const [, product = '', id = ''] = device.map((segment) => segmentToText(segment));
@@ -80,13 +83,13 @@ export class RemovedDevices {
     const keys = own.flatMap((pattern) => {
       const key = this.#keyOf(pattern, product, id);
       const hasId = key !== undefined && (key.includes(id) || key.includes(topicSegment(id)));
-      // The key of a group, such as the product, is that of other devices too.
+      // Skip a key that other devices share, such as the name of the product.
       return hasId && key !== this.#keyOf(pattern, product, `${id}2`) ? [key] : [];
     });
     return [...new Set(keys)];
   }
 
-  /** The device whose removal would end this key, going by the last event that its alarm has judged. */
+  /** Returns the device whose removal would delete this key, based on the last event that its alarm evaluated. */
   findDevice({ key, cause }: Pick<KeyState, 'key' | 'cause'>): RemovedDevice | undefined {
     const [root, product, id] = cause === undefined || cause.topic === '' ? [] : topicToSegments(cause.topic);
     if (!deviceRoots.has(root) || product === undefined || id === undefined) return undefined;
@@ -96,7 +99,10 @@ export class RemovedDevices {
       : undefined;
   }
 
-  /** The device of a key without an event, as after a window. The key must be `product/id`, or the id if the rule names one product. */
+  /**
+   * Finds the device of a key without an event, such as after a window. The key must be `product/id`, or the id if the
+   * rule names one product.
+   */
   findDeviceOfKey(key: string): Omit<RemovedDevice, 'topic'> | undefined {
     const named = Array.from(this.#byDevice.keys(), (name) => name.split('/'));
     const [, before = '*', behind = ''] = /^([^/]+)\/(.+)$/s.exec(key) ?? [];
@@ -109,7 +115,10 @@ export class RemovedDevices {
     return product === '*' ? undefined : { product: segmentToText(product), id: segmentToText(id) };
   }
 
-  /** See `Alarm.device`. Rights depend on it, so a key tells no device if other topics can have that key too. */
+  /**
+   * Finds the value for `Alarm.device`. Permissions depend on it, so a key does not identify a device if other topics
+   * can produce the same key.
+   */
   findForAlarm({ key, value, tenant }: Alarm, cause: RuleMessage | undefined): string | undefined {
     const named = findValueDevice(value);
     if (tenant !== undefined || named !== undefined) return named;
@@ -117,7 +126,10 @@ export class RemovedDevices {
     return found && `${found.product}/${found.id}`;
   }
 
-  /** The name in the cluster of the device that a key belongs to alone. Outside of `/device`, the key must be `product/id`. */
+  /**
+   * Returns the cluster-wide name of the device that a key belongs to exclusively. Outside of `/device`, the key must
+   * be `product/id`.
+   */
   findName({ key, cause }: { readonly key: string; readonly cause?: RuleMessage | undefined }): string | undefined {
     const { name: rule, plan } = this.#rule;
     const ofTopic = cause && findTopicDevice(rule, cause.topic);
@@ -131,7 +143,10 @@ export class RemovedDevices {
     return name && toClusterName(tenant, name);
   }
 
-  /** The key of an event that has only the name of the device; `undefined` if `each` needs more. */
+  /**
+   * Computes the key for a synthetic event that has only the name of the device. Returns `undefined` if `each` needs
+   * more.
+   */
   #keyOf({ segments, captures: named }: TopicPattern, product: string, device: string): string | undefined {
     const names = [segments[0] ?? '', product, device];
     const captures = Object.fromEntries(
@@ -148,7 +163,10 @@ export class RemovedDevices {
   }
 }
 
-/** What the alarms of a rule ask about their devices. `current` follows the versions of the rule. */
+/**
+ * Creates the mute and device lookups for the alarms of a rule. `current` returns the `RemovedDevices` of the running
+ * version.
+ */
 export function createFinders(
   rule: string,
   cluster: RuleCluster | undefined,
@@ -160,14 +178,17 @@ export function createFinders(
   };
 }
 
-/** True if the alarm of a key is about a device of another product with the same id, which a key without the product cannot tell. */
+/**
+ * True if the alarm of a key is about a device with the same id but another product. A key without the product cannot
+ * distinguish them.
+ */
 export function isOfOtherProduct({ cause }: KeyState, removalTopic: string): boolean {
   const [, product, id] = topicToSegments(removalTopic);
   const [root, causeProduct, causeId] = cause === undefined || cause.topic === '' ? [] : topicToSegments(cause.topic);
   return deviceRoots.has(root) && causeId === id && causeProduct !== product;
 }
 
-/** `product/id` of a pattern below `deviceRoots`, with `*` for each product or device. */
+/** Returns `product/id` for a pattern under `deviceRoots`, with `*` for a wildcard. */
 function findDeviceName({ text }: TopicPattern): string | undefined {
   const [, root, product = '*', device = '*'] = text.split('/', 4);
   if (!deviceRoots.has(root)) return undefined;

@@ -1,4 +1,7 @@
-/** How the roles of placement begin that this feature joins, by what they hold. The removal of a tenant finds only these. */
+/**
+ * Name prefixes of the placement roles of this feature, by what they store. The removal of a tenant finds only roles
+ * with these prefixes.
+ */
 export const rolePrefixes = {
   'states of rules': [
     'rule',
@@ -12,5 +15,8 @@ export const rolePrefixes = {
   'queues of messages': ['messages/rule', 'messages/receiver'],
 } as const;
 
-/** A prefix, and the name of a rule or receiver in the cluster. Each role MUST be named by this type, so that a new prefix does not compile until it is listed. */
+/**
+ * A prefix, followed by the cluster-wide name of a rule or receiver. Every role MUST be named with this type, so that a
+ * new prefix does not compile until it is listed.
+ */
 export type RoleName = `${(typeof rolePrefixes)[keyof typeof rolePrefixes][number]}/${string}`;

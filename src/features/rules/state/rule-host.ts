@@ -16,104 +16,123 @@ import type { ChangeAnswer } from './change-questions.js';
 import type { Uptime } from '../../devices/api/uptime.js';
 import type { SparedRecords } from '../../../state/placement/api/spared-records.js';
 
-/** What rules with state or with `with` take from their node. */
+/** The services that a node provides to rules with state or with `with`. */
 export interface RuleHost {
   readonly codec: Codec;
-  /** See `heapToCapacity`. */
+  /** Heap limit of the process, from which `heapToCapacity` derives the memory limits of a rule. */
   readonly heapLimitBytes?: number;
-  /** Without it the state stays in this process. */
+  /** Provides access to the other nodes. If undefined, the state is local to this process. */
   cluster?(): Promise<RuleCluster>;
-  /** Opens a CSV file that `ruleFile` names. `keyName` may name its key column. Rejects with `invalid-options`. */
+  /**
+   * Opens a CSV file that the rule file `ruleFile` refers to. `keyName` may name its key column. Rejects with
+   * `invalid-options`.
+   */
   openTable(name: string, ruleFile: string, onChange: () => void, keyName?: string): Promise<RuleTable>;
   openMap(name: string): Promise<Pick<LocalMap, 'get' | 'close'>>;
-  /** Without it a rule learns of removed devices only by their events. */
+  /** Queries the directory for removed devices. If undefined, a rule learns of removals only from their events. */
   readonly findRemovals?: FindRemovals;
-  /** Only rules that read the device of an event need it. `quota` is that of a tenant. */
+  /** Provides device attributes, for rules that read the device of an event. `quota` is set for a tenant's rule. */
   openFacts?(quota: TenantQuota | undefined): FactsLease;
-  /** What the cluster knows of the topics of these patterns: states of devices, latest values and retained messages. Without it a rule begins empty. */
+  /**
+   * Yields the current state of the topics that match the patterns: device states, latest values and retained messages.
+   * If undefined, a rule starts empty.
+   */
   readonly eachPresent?: (patterns: readonly string[]) => AsyncIterable<PresentTopic>;
-  /** The reports that the latest values of a device come from, the newest first. It takes the name in the cluster. */
+  /**
+   * Returns the reports that make up the latest values of a device, newest first. `device` is the cluster-wide name.
+   */
   readonly readReports?: (device: string) => Promise<readonly PresentEvent[]>;
-  /** Without it the downtime of the cluster counts against devices. */
+  /** Tracks the uptime of the cluster. If undefined, downtime of the cluster counts toward the waits of alarms. */
   readonly openUptime?: (() => Uptime) | undefined;
-  /** Only rules with a total need it. */
+  /** The device feed, which only rules with `total` need. */
   readonly devices?: DeviceFeed;
-  /** Gives the reasons of alarms their titles and units. It takes the name in the cluster. */
+  /** Finds the model of a product by its cluster-wide name, for the titles and units in the reason of an alarm. */
   readonly findModel?: FindModel | undefined;
-  /** Without it no history learns of alarms. */
+  /** Records alarm changes in the history. If undefined, they are not recorded. */
   readonly notes?: HistoryNotes;
-  /** Writes into the log of a device, which is given by its name in the cluster. */
+  /** Writes to the log of a device. `device` is the cluster-wide name. */
   readonly logAtDevice?: (device: string, text: string) => void;
-  /** Without it a rule has no receivers, and the messages of `notify` wait in this process. */
+  /**
+   * The message queues of the node. If undefined, a rule has no receivers, and the messages of `notify` are queued in
+   * this process.
+   */
   readonly queues?: QueueHost;
-  /** Without it a full rule only logs. */
+  /** The health warnings of the node. If undefined, a full rule only logs. */
   readonly concerns?: Pick<Concerns, 'raise' | 'addCheck'>;
 }
 
-/** The devices whose reports match some patterns. Their names are those of the cluster. */
+/** Provides the devices whose reports match topic patterns. Device names are cluster-wide. */
 export interface DeviceFeed {
-  /** Tells of changes in the directory. `onDoubt`: some may have been missed. `ready` resolves when all nodes tell, and never rejects. */
+  /**
+   * Subscribes to changes in the directory. `onDoubt` is called when changes may have been missed. `ready` resolves
+   * when all nodes know the subscription, and never rejects.
+   */
   follow(
     patterns: readonly string[],
     onChange: (device: ListedDevice) => void,
     onDoubt: (cause: 'loss' | 'members') => void,
   ): { readonly ready: Promise<unknown>; stop(): void };
-  /** In pages. */
+  /** Yields the matching devices in pages. */
   list(patterns: readonly string[]): AsyncIterable<readonly ListedDevice[]>;
   read(device: string): Promise<OrderedValues>;
 }
 
-/** A device that the directory has. */
+/** A device in the directory. */
 export type ListedDevice = Pick<DeviceInfo, 'device' | 'labels'>;
 
-/** A topic whose last value the cluster may know. */
+/** A topic whose latest value the cluster may know. */
 export interface PresentTopic {
   readonly topic: string;
-  /** Only for the state of a device: when it began. */
+  /** When the state began. Set only for the state of a device. */
   readonly sinceMs?: number;
-  /** The device has lost its node, and may be about to connect again. */
+  /** True if the device has lost its node, and may be about to reconnect. */
   readonly mayReturn?: boolean;
-  /** `whole` is `undefined` if nothing is known. `parts` are the events that it is made of, the newest first. */
+  /**
+   * Reads the value. `whole` is `undefined` if it is unknown. `parts` are the events that it is merged from, newest
+   * first.
+   */
   read(): Promise<{ readonly whole: unknown; readonly parts: readonly PresentEvent[] }>;
 }
 
-/** An event from before a rule. */
+/** An event from before the rule started. */
 export type PresentEvent = Pick<RuleMessage, 'value' | 'headers'>;
 
-/** For each device the wall time of its removal from the directory, if it is known as removed. */
+/**
+ * Returns for each device the wall-clock time of its removal from the directory, or `undefined` if no removal is known.
+ */
 export type FindRemovals = (
   devices: readonly { readonly product: string; readonly id: string }[],
 ) => Promise<readonly (number | undefined)[]>;
 
-/** The other nodes that run rules. */
+/** The interface to the other nodes that run rules. */
 export interface RuleCluster {
-  /** Missing without a data folder. */
+  /** Records that are retained for a rollback. Undefined without a data directory. */
   readonly spared?: SparedRecords | undefined;
   readonly placement: Pick<Placement, 'join' | 'call'>;
-  /** Slots of each rule. */
+  /** Number of slots of each rule. */
   readonly slots: number;
   /** The id of this node's clock. */
   readonly clockId: number;
-  /** By how many milliseconds this node's clock is ahead of another one; 0 if that is unknown. */
+  /** Returns how many milliseconds this node's clock is ahead of another clock, or 0 if that is unknown. */
   aheadOf(clockId: number): number;
-  /** True while a node with rules does not know held events. */
+  /** True while a node with rules runs a release that does not support held events. */
   hasOldNodes?(): boolean;
-  /** Without it each event is forwarded to the owner of its key. */
+  /** Sends and serves change queries. If undefined, every event is forwarded to the owner of its key. */
   readonly questions?: RuleQuestions;
-  /** Without it no alarm is muted. */
+  /** The mutes of the cluster. If undefined, no alarm is muted. */
   readonly mutes?: Pick<MuteTable, 'finderFor'>;
 }
 
-/** How the nodes of a rule ask each other whether events change anything. */
+/** The transport of change queries, with which the nodes of a rule check whether events would change any state. */
 export interface RuleQuestions {
   serve(role: string, answer: (events: Uint8Array) => ChangeAnswer): Unlisten;
-  /** `undefined` without an owner, and for one of an earlier release. */
+  /** Returns `undefined` if the key has no owner, or its owner runs an earlier release. */
   findOwner(role: string, key: string): string | undefined;
-  /** See `ChangeQuestionsDeps.ask`. */
+  /** Sends a query to an owner. Never rejects: if there is no response in time, the result is empty. */
   ask(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer>;
 }
 
-/** Rows by their key. */
+/** A table of rows, indexed by key. */
 export interface RuleTable {
   rows(): ReadonlyMap<string, unknown>;
   close(): void;

@@ -3,7 +3,7 @@ import type { JoinPlan } from '../fields/read-joins.js';
 import type { LatestValues } from './latest-values.js';
 import type { RuleHost, RuleTable } from './rule-host.js';
 
-/** The tables, maps and last values that `with` names. */
+/** The tables, maps and latest values that a rule joins through `with`. */
 export class RuleJoins {
   readonly latest: LatestValues | undefined;
   readonly #sources: { readonly plan: JoinPlan; readonly get: (key: string) => unknown }[] = [];
@@ -14,7 +14,7 @@ export class RuleJoins {
     this.latest = latest;
   }
 
-  /** `onRows` is called when `watchedKeys` may have changed. */
+  /** Opens the source of one join. `onRows` is called when `watchedKeys` may have changed. */
   async open(plan: JoinPlan, host: RuleHost, ruleFile: string, onRows: () => void): Promise<void> {
     if (plan.kind === 'latest') this.#sources.push({ plan, get: (topic) => this.latest?.get(topic) });
     else if (plan.kind === 'map') {
@@ -39,7 +39,7 @@ export class RuleJoins {
     for (const { plan, get } of this.#sources) variables[plan.name] = get(plan.keyOf(message)) ?? null;
   }
 
-  /** The keys that count as silent also if they never spoke. */
+  /** Returns the keys that are monitored for silence even if they have never sent an event. */
   watchedKeys(): Iterable<string> {
     return this.#watched?.rows().keys() ?? [];
   }

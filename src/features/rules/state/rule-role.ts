@@ -4,7 +4,7 @@ import { recordVersion } from '../machine/key-record.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeyCall, PlacedRole, PlacementRole } from '../../../state/placement/api.js';
 
-/** What a rule needs of placement. */
+/** The subset of placement that a rule uses. */
 export interface RuleRole {
   readonly placed: Pick<
     PlacedRole,
@@ -23,21 +23,24 @@ export interface RuleRole {
   call(request: Omit<KeyCall, 'role'>): Promise<Uint8Array>;
 }
 
-/** The new value of a record; `undefined` deletes it. */
+/** A change of a record. A `value` of `undefined` deletes it. */
 export interface SlotChange {
   readonly key: string;
   readonly value: Uint8Array | undefined;
 }
 
-/** Begins the key of an output that waits for its actions. */
+/** Key prefix of the record of an output that waits for its actions. */
 export const outputMark = '\u0001';
-/** Begins the key of the last value of a topic. */
+/** Key prefix of the record of a topic's latest value. */
 export const latestMark = '\u0002';
 
-/** Begins the key of some ids of events. No topic begins with `#`, and an older node deletes such a record. */
+/**
+ * Key prefix of a record with event ids. It extends `latestMark`: no topic begins with `#`, and an older node deletes
+ * such a record.
+ */
 export const seenMark = '\u0002#';
 
-/** True for the keys that `each` may give. */
+/** True for a valid result of `each`. Keys with one of the reserved prefixes are not valid. */
 export function isStateKey(key: string): boolean {
   return key.length <= 256 && key.charCodeAt(0) > 2 && isWellFormed(key);
 }
@@ -51,12 +54,12 @@ export function checkKey(key: string): string {
   );
 }
 
-/** A list of values behind the version. Throws `invalid-value`. */
+/** Encodes a list of values, preceded by the format version. Throws `invalid-value`. */
 export function writeList(codec: Codec, list: readonly unknown[]): Uint8Array {
   return codec.encode([recordVersion, ...list]);
 }
 
-/** Reads what `writeList` wrote on a member of the cluster. Throws `invalid-value`. */
+/** Decodes a list that `writeList` encoded on a member of the cluster. Throws `invalid-value`. */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the version stands for the form, which the caller knows
 export function readList<List extends readonly unknown[]>(codec: Codec, bytes: Uint8Array): List {
   const list = codec.decode(bytes);
@@ -67,7 +70,7 @@ export function readList<List extends readonly unknown[]>(codec: Codec, bytes: U
   return list as unknown as List;
 }
 
-/** One slot in this process, for a dry run without a cluster. */
+/** Creates a role with one in-memory slot, for use without a cluster, such as in a dry run. */
 export function createLocalRole(role: PlacementRole): RuleRole {
   const records = new Map<string, Uint8Array>();
   const writeSlot: PlacedRole['writeSlot'] = async (_slot, changes) => {

@@ -30,7 +30,6 @@ import { RuleTime } from './rule-time.js';
 import { SeenIds } from './seen-ids.js';
 import { remedies } from './state-capacity.js';
 
-/** What the state of a rule needs. */
 export interface RuleStateDeps
   extends
     KeyStoreDeps,
@@ -38,48 +37,77 @@ export interface RuleStateDeps
     Pick<RuleHost, 'openUptime'>,
     Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputScheduler' | 'isHeld' | 'hasWaitingRequest'> {
   readonly clock: Clock;
-  /** Both only for a rule of the operator. */
+  /** `scheduler` and `queue` are set only for a rule of the operator. */
   readonly scheduler?: RuleScheduler | undefined;
   readonly queue?: Pick<KeyQueue, 'has' | 'oldestMs'> | undefined;
-  /** See `RuleHost.readReports`. It resolves with `undefined` if the directory is out of reach. */
+  /** Like `RuleHost.readReports`, but by topic. Resolves with `undefined` if the directory is unreachable. */
   readonly readReports?: ((topic: string) => Promise<readonly PresentEvent[] | undefined>) | undefined;
-  /** A device can have several keys, such as one for each channel. */
+  /** Checks whether an event belongs to a key. A device can have several keys, such as one per channel. */
   readonly isOfKey?: (event: RuleEvent, key: string) => boolean;
-  /** See `RuleState.hasBacklog`. */
+  /** True while acknowledged reports may be waiting in the backlog of the rule. */
   readonly hasBacklog?: () => boolean;
   joins(): RuleJoins;
 }
 
-/** Changes without an output are written after this time. */
+/** Delay before writing changes that have no output. */
 const writeAfterMs = 150;
-/** With more decoded keys the write comes earlier: young objects are cheap for the garbage collector. */
+/**
+ * With this many changed keys the write happens early, because short-lived objects are cheap for the garbage collector.
+ */
 const changedMax = 1024;
-/** Noting a record takes as long as reading this many bytes. */
+/** Cost of registering a record without decoding it, in equivalent bytes read. */
 const namedBytes = 64;
-/** After this time an event is judged without the latest values, because an alarm must not depend on the directory. */
+/**
+ * Timeout for reading the latest values of a device. The event is then evaluated without them, because an alarm must
+ * not depend on the directory.
+ */
 const recallMsMax = 3000;
-/** How often the timers look whether the backlog has ended. */
+/** Poll interval with which the timers check whether the backlog has ended. */
 const backlogLookMs = 250;
+/** Size above which the changes of a slot are split into several writes. */
 const writeBytesMax = 8 * 1024 * 1024;
 
-/** Runs the state machine of a rule for the slots that this node owns, with one timer. */
+/**
+ * The driver of a stateful rule on this node. `KeyedRule` passes it the events of the slots that this node owns. It
+ * runs `RuleMachine` on the keys in `store`, writes the changes to placement, and releases the outputs through
+ * `outbox`. One timer (`time`) serves all deadlines and writes.
+ *
+ * A slot starts as `new`. Loading first registers its keys as unread, and then converts them over several turns, or
+ * when an event needs one. A new version of the rule, the end of a pause or a clock step makes the slots `stale`, and
+ * they are loaded again.
+ *
+ * Invariants:
+ * - An output is written together with the change that caused it, at the end of the turn. Its actions run only after
+ *   that write is confirmed.
+ * - Changes without an output are written after `writeAfterMs`, or earlier under memory pressure.
+ * - No timer fires while the rule is paused or has a backlog.
+ * - A change query (`judge`) gets an outcome only from state that every later owner would find too.
+ */
 export class RuleState {
   readonly store: KeyStore;
   readonly outbox: Outbox;
   readonly time: RuleTime;
   readonly readings: NewestReadings;
-  /** While the present state is read: the keys whose alarm has judged an event since, which is newer. */
+  /**
+   * Set during a round of `PresentState`: the keys whose alarm has evaluated an event since the round began, which is
+   * newer than the backfill.
+   */
   judgedKeys: Set<string> | undefined = undefined;
-  /** Until the present state is read for the last time: says whether an event is left to that reading. */
+  /**
+   * Set until the last round of `PresentState`: returns true for an event that is skipped now and left to that round.
+   */
   isJudgedLater: ((event: RuleEvent) => boolean) | undefined = undefined;
   readonly #deps: RuleStateDeps;
   readonly #effects: RuleEffects;
   readonly #timers: KeyTimers;
   #dryRun: DryRun | undefined;
+  /** When the next delayed write is due, or `Infinity` if none is scheduled. */
   #writeMs = Infinity;
+  /** True if a write of the slots with new outputs is scheduled for the end of the turn. */
   #isCommitPlanned = false;
+  /** When the current pause began, or `undefined` if the rule is not paused. */
   #pausedMs: number | undefined;
-  /** The output of the event that is being taken, for those who watch. */
+  /** The output of the event that is being processed, for watchers. */
   #lastOutput: KeyOutput | undefined;
 
   constructor(deps: RuleStateDeps, plan: RulePlan) {
@@ -125,7 +153,10 @@ export class RuleState {
     });
   }
 
-  /** False if each event must reach its key for real: it would change it, or somebody watches. */
+  /**
+   * True if change queries are useful. False if every event must really reach its key, because it would change the key
+   * or the rule has watchers.
+   */
   get mayJudge(): boolean {
     return mayStayUnchanged(this.store.machine.plan) && this.#deps.monitor.watchers.size === 0;
   }
@@ -134,19 +165,22 @@ export class RuleState {
     return this.#pausedMs !== undefined;
   }
 
-  /** True while acknowledged reports may wait for the rule. They count at their own time, so no timer and no newer value may get ahead of them. */
+  /**
+   * True while acknowledged reports may be waiting for the rule. They count at their original time, so no timer and no
+   * newer value may overtake them.
+   */
   get hasBacklog(): boolean {
     return this.#deps.hasBacklog?.() === true;
   }
 
-  /** For how long the oldest output has waited at this node. */
+  /** Returns how long the oldest output has been waiting on this node. */
   findOldestMs(): number {
     const { slots, clock } = this.#deps;
     const times = Array.from(slots.values(), ({ pending }) => pending.oldest?.sinceMs ?? Infinity);
     return Math.max(0, clock.now() - Math.min(...times));
   }
 
-  /** A slot that this node owns, ready for events. A key that is still unread is read when it is needed. */
+  /** Returns an owned slot, ready for events. Keys that are still unread are loaded on demand. */
   slot(index: number): OwnedSlot | undefined {
     if (this.#writeMs === Infinity) this.#followClock();
     return this.#findLoaded(index);
@@ -158,14 +192,14 @@ export class RuleState {
     return slot;
   }
 
-  /** The same with all its keys read, however long that takes. */
+  /** Like `slot`, but loads all keys synchronously, however long that takes. */
   wholeSlot(index: number): OwnedSlot | undefined {
     const slot = this.slot(index);
     if (slot?.isRead === false) this.#readKeys(slot, Infinity);
     return slot;
   }
 
-  /** Throws `overloaded` if the outputs that wait fill this part of their limit. */
+  /** Throws `overloaded` if the pending outputs have reached the fraction `fillMax` of their limit. */
   checkCapacity(fillMax: number): void {
     const outputs = this.#deps.quota?.outputs;
     if (outputs !== undefined && this.outbox.isTenantFull(fillMax)) throw outputs.refuse();
@@ -174,8 +208,8 @@ export class RuleState {
   }
 
   /**
-   * Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkCapacity`. Returns false for a report
-   * that it has skipped in favour of a newer one.
+   * Processes an event that reached the rule at `takenMs`. For an event with an id, the caller MUST have called
+   * `checkCapacity`. Returns false for a report that was skipped in favor of a newer one.
    */
   take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): boolean {
     const { store } = this;
@@ -210,7 +244,7 @@ export class RuleState {
     return !isSkipped;
   }
 
-  /** True if the event counts as skipped. */
+  /** Reports a late event. Returns true if it counts as skipped. */
   #noteLate(event: RuleEvent): boolean {
     const { time, ordersReadings } = this.store.machine.plan;
     if (time !== undefined) this.#deps.monitor.late(event);
@@ -223,7 +257,10 @@ export class RuleState {
     } else this.store.save(slot, state);
   }
 
-  /** True if this node serves a key that knows nothing, or nothing since `sinceMs`. So a restart does not undo what a person has cleared. */
+  /**
+   * True if this node serves a key that has no state, or no change since `sinceMs`, and so needs a backfill. The time
+   * check keeps a restart from raising an alarm that a person has cleared.
+   */
   lacksPresent(key: string, sinceMs = -Infinity): boolean {
     const { placed } = this.#deps;
     const slot = placed.isServing(placed.slotOf(key)) ? this.slot(placed.slotOf(key)) : undefined;
@@ -232,7 +269,10 @@ export class RuleState {
     return state === undefined || sinceMs > Math.max(state.usedMs, state.alarm?.atMs ?? 0);
   }
 
-  /** Gives a key for which `lacksPresent` is true an event from before the rule, which no counter of events gets. Throws if that fails. */
+  /**
+   * Backfills a key for which `lacksPresent` is true with an event from before the rule started. The event is not
+   * counted as received. Throws if its evaluation fails.
+   */
   begin(key: string, event: RuleEvent): void {
     const { store } = this;
     const { placed, scheduler, monitor } = this.#deps;
@@ -253,7 +293,10 @@ export class RuleState {
     }
   }
 
-  /** True for a report that would change its alarm, while an earlier owner of the key may have judged a newer one. It must wait for `recall`. */
+  /**
+   * True if a report would change its alarm, but an earlier owner of the key may have evaluated a newer report. The
+   * report must then wait for `recall`.
+   */
   mustRecall(slot: OwnedSlot, { key, event }: ForwardedEvent): boolean {
     const { readReports, scheduler, quota } = this.#deps;
     const isOrdered = this.store.machine.plan.ordersReadings && readReports !== undefined;
@@ -269,7 +312,7 @@ export class RuleState {
     return turns;
   }
 
-  /** Learns the newest reading of a key from the latest values of its device. It never rejects. */
+  /** Recovers the newest reading of a key from the latest values of its device. Never rejects. */
   async recall(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
     const { readReports, isOfKey, clock, scheduler } = this.#deps;
     const reading = Promise.resolve(readReports?.(event.topic));
@@ -288,9 +331,13 @@ export class RuleState {
     this.readings.adopt(slot, this.#copy(slot, key), found);
   }
 
-  /** For each event its outcome if it changes nothing, so that it is done without a write. */
+  /**
+   * Serves a change query. Returns for each event its outcome if it changes nothing, so that it completes without a
+   * write, and otherwise `null`.
+   */
   judge(events: readonly ForwardedEvent[]): readonly (QuietOutcome | null)[] {
-    // The events of such a key are all forwarded. The reading of a later one would make the earlier ones late.
+    // Keys with a change, whose events are all forwarded. Later events are not evaluated, because their reading would
+    // make the earlier ones late.
     const changed = new Set<string>();
     if (this.#writeMs === Infinity) this.#followClock();
     const nowMs = this.time.now();
@@ -317,19 +364,22 @@ export class RuleState {
     return outcome ?? null;
   }
 
-  /** Keeps an event of a rule without state until its actions have ended. Each is its own key, so none holds the record of another. */
+  /**
+   * Stores an event of a stateless rule until its actions have completed. Each event is its own key, so none retains
+   * the record of another.
+   */
   keep(slot: OwnedSlot, event: KeyOutput): void {
     this.#addOutput(slot, event.id, event);
     this.planWrite();
   }
 
-  /** `undefined` if this node does not own the key. */
+  /** True if a key has an active alarm, or `undefined` if this node does not own the key. */
   hasAlarm(key: string): boolean | undefined {
     const slot = this.slot(this.#deps.placed.slotOf(key));
     return slot && this.store.find(slot, key)?.alarm?.active === true;
   }
 
-  /** For how long the active alarm of a key is still muted; 0 if it is not. */
+  /** Returns the remaining time of the mute of a key's active alarm, or 0 if it is not muted. */
   findMutedMs(key: string): number {
     const slot = this.slot(this.#deps.placed.slotOf(key));
     const [state, nowMs] = [slot && this.store.find(slot, key), this.time.now()];
@@ -338,8 +388,9 @@ export class RuleState {
   }
 
   /**
-   * See `Outbox.delay`. If the key has moved, its next owner runs the output again from which this one comes. Beside a node of 23bcc59 the
-   * output is dropped, because that node would run all actions for its record.
+   * Delays an output, see `Outbox.delay`. If the key has moved, its next owner reruns the original output. While the
+   * cluster has a node of release 23bcc59, the output is dropped, because that node would run all actions for its
+   * record.
    */
   delay(key: string, line: string, output: KeyOutput, waitMs: number): void {
     const slot = this.slot(this.#deps.placed.slotOf(key));
@@ -347,13 +398,13 @@ export class RuleState {
     this.planWrite();
   }
 
-  /** Something has changed that nobody waits for. */
+  /** Schedules a delayed write for changes that nobody waits for. */
   planWrite(): void {
     if (this.#writeMs === Infinity) this.#writeMs = this.time.now() + writeAfterMs;
     this.#arm();
   }
 
-  /** Limits the memory of a burst. */
+  /** Writes immediately if many keys are decoded, to limit the memory of a burst. */
   writeIfMany(): void {
     if (this.store.changedCount >= changedMax || this.store.isHeavy) this.writeAll();
   }
@@ -362,7 +413,7 @@ export class RuleState {
     for (const slot of this.#deps.slots.values()) this.write(slot);
   }
 
-  /** Gives the changes of a slot to placement, and runs the actions when the followers have them. */
+  /** Writes the changes of a slot to placement, and releases its outputs once the replicas have them. */
   write(slot: OwnedSlot): void {
     this.store.memory?.onWritten(slot);
     if (slot.changed.size + slot.changes.length + slot.unconfirmed.length === 0) return;
@@ -375,7 +426,7 @@ export class RuleState {
         return this.outbox.confirmed(outputs);
       },
       (error: unknown) => {
-        // The next owner runs the outputs that it finds.
+        // The next owner runs the outputs that it finds in the records.
         if (slot.phase === 'released') return;
         if (readField(error, 'code') !== 'link-lost') this.#deps.monitor.report(error);
         slot.unconfirmed = [...outputs, ...slot.unconfirmed];
@@ -384,13 +435,19 @@ export class RuleState {
     );
   }
 
-  /** `write` before another node or a later start reads the records. They get the latest values that this node heard before it had the slot. */
+  /**
+   * Like `write`, before another node or a later start reads the records. It includes the latest values that this node
+   * received before it owned the slot.
+   */
   writeForOthers(slot: OwnedSlot): void {
     this.#deps.joins().latest?.readHeard(() => this.#deps.placed.records(slot.index));
     this.write(slot);
   }
 
-  /** Before a handover: a node of an earlier release may get the slot, and would not see its held events. */
+  /**
+   * Releases held events to their windows before a handover, if a node of an earlier release could get the slot. That
+   * node would not see them.
+   */
   releaseHeld(slot: OwnedSlot): void {
     const { store } = this;
     const { time, window } = store.machine.plan;
@@ -409,7 +466,7 @@ export class RuleState {
     slot.seen?.release();
   }
 
-  /** Reads all keys again: for another version of the rule, or with timers that end later by `shiftMs`. */
+  /** Loads all keys again, for another version of the rule or to postpone the timers by `shiftMs`. */
   reload(plan: RulePlan, shiftMs = 0): void {
     this.writeAll();
     for (const slot of this.#deps.slots.values()) {
@@ -423,12 +480,12 @@ export class RuleState {
     this.planLoad();
   }
 
-  /** Keys are read a few in each turn of the event loop, or when an event needs them. */
+  /** Schedules loading the keys, a few per turn of the event loop. A key that an event needs is loaded earlier. */
   planLoad(): void {
     NodeTurn.of(this.#deps.clock).load(this.#loadSome);
   }
 
-  /** Takes the latest values that an owner has sent. They are read like keys. */
+  /** Adds the latest values that an owner has sent. They are decoded lazily, like keys. */
   adoptLatest(records: readonly (readonly [key: string, record: Uint8Array])[]): void {
     if (this.time.isStopped) return;
     const { latest } = this.#deps.joins();
@@ -436,7 +493,7 @@ export class RuleState {
     this.planLoad();
   }
 
-  /** Timers stand still during a pause. Otherwise every device would be silent after it. */
+  /** Pauses or resumes the rule. Timers are frozen during a pause, or every device would count as silent after it. */
   pause(isPaused: boolean): void {
     const nowMs = this.time.now();
     const sinceMs = this.#pausedMs ?? nowMs;
@@ -444,7 +501,10 @@ export class RuleState {
     if (!isPaused) this.reload(this.store.machine.plan, nowMs - sinceMs);
   }
 
-  /** The slot of a key, if every later owner finds the key as it is here now, and this turn has steps for a question. */
+  /**
+   * Returns the slot of a key if every later owner would find the key in its current state, and this turn has steps
+   * left for a query.
+   */
   #findConfirmed(key: string): OwnedSlot | undefined {
     const { placed, scheduler, queue } = this.#deps;
     const slot = queue?.has(key) === true ? undefined : this.#findLoaded(placed.slotOf(key));
@@ -452,7 +512,10 @@ export class RuleState {
     return slot.changed.has(key) || slot.unconfirmedKeys.has(key) || slot.unread?.has(key) === true ? undefined : slot;
   }
 
-  /** The key of an event. Throws `overloaded` if the rule has no capacity for what the event adds. */
+  /**
+   * Finds or creates the state for an event. Throws `overloaded` if the rule has no capacity for what the event would
+   * add.
+   */
   #open(slot: OwnedSlot, key: string, event: RuleEvent, nowMs: number): KeyState {
     const { scheduler, monitor } = this.#deps;
     const hasCapacity = this.store.makeLargeSpace(nowMs);
@@ -466,7 +529,7 @@ export class RuleState {
       return state;
     }
     if (state.heardMs !== undefined && grown.heardMs !== state.heardMs) {
-      // The device is not silent.
+      // The event is refused, but it still shows that the device is not silent.
       state.heardMs = grown.heardMs;
       this.store.save(slot, state);
     }
@@ -514,7 +577,7 @@ export class RuleState {
     return bytes + latest.readSome(bytesMax - bytes);
   };
 
-  /** Returns its cost in bytes. */
+  /** Loads about `bytesMax` of the unread keys of a slot, and returns the cost in bytes. */
   #readKeys(slot: OwnedSlot, bytesMax: number): number {
     const { store } = this;
     let bytes = 0;
@@ -532,7 +595,10 @@ export class RuleState {
     return bytes + (1 + store.changedCount - changedCount) * keyCostBytes;
   }
 
-  /** Notes the names of the keys, and of the latest values, and reads all other records. Returns its cost in bytes. */
+  /**
+   * Registers the keys and latest values of a slot without decoding them, and reads all other records. Returns the cost
+   * in bytes.
+   */
   #load(slot: OwnedSlot): number {
     const { placed, cluster } = this.#deps;
     const isNew = slot.phase === 'new';
@@ -552,7 +618,7 @@ export class RuleState {
     return bytes;
   }
 
-  /** Returns its cost in bytes. */
+  /** Loads a record that is not the state of a key, and returns the cost in bytes. */
   #adoptOther(slot: OwnedSlot, key: string, record: Uint8Array, isNew: boolean): number {
     const { codec, quota } = this.#deps;
     const { latest } = this.#deps.joins();
@@ -656,12 +722,18 @@ export class RuleState {
   }
 }
 
-/** True for a later report of the same connection. It is still on its way to the rule, so it must not hide the earlier one. */
+/**
+ * True if `later` is a later report of the same connection. It is still on its way to the rule, so it must not hide the
+ * earlier one.
+ */
 function follows(later: ReportOrder | undefined, first: ReportOrder | undefined): boolean {
   return later !== undefined && later[0] === first?.[0] && later[1] > first[1];
 }
 
-/** Outputs stand before the keys, so a failure between two parts repeats an output and loses none. */
+/**
+ * Splits changes into writes of about `writeBytesMax`. Outputs precede keys, so a failure between two writes can repeat
+ * an output but never lose one.
+ */
 function splitChanges(changes: SlotChange[]): SlotChange[][] {
   let bytes = 0;
   const end = changes.findIndex(({ value }, index) => (bytes += value?.length ?? 0) > writeBytesMax && index > 0);

@@ -4,10 +4,10 @@ import type { Codec } from '../../../io/codec/api.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';
 
-/** A device sends a report again within this time. */
+/** How long ids are retained. A device retransmits a report within this time. */
 const keepMs = 600_000;
 
-/** What an id or a batch takes beside its text. */
+/** Memory overhead of an id or a batch, besides its characters. */
 const idBytes = 80;
 
 /** The ids of one call. */
@@ -17,48 +17,58 @@ interface Batch {
   readonly ids: readonly string[];
 }
 
-/** The ids of the last acknowledged events of a slot. They are records, written together with the effects of their events. */
+/**
+ * The ids of a slot's recent acknowledged events, for deduplication. They are stored as records, in the same write as
+ * the effects of their events.
+ */
 export class SeenIds {
+  /** The number of the batch of each id. */
   readonly #numbers = new Map<string, number>();
-  /** Oldest first, unless `adopt` has added some. */
+  /** The batches, oldest first if `#isSorted` is true. */
   readonly #batches: Batch[] = [];
   #isSorted = true;
   #next = 0;
-  /** No id ages before this time. Its event may have waited for the rule while that did not run here, or had a backlog. */
+  /**
+   * Ids start aging no earlier than this time. Their events may have waited while the rule was not running here, or had
+   * a backlog.
+   */
   #agesFromMs: number | undefined;
   readonly #account: MemoryAccount | undefined;
   readonly #clock: Clock | undefined;
 
-  /** With the account of a tenant it forgets old ids while that is full. With the clock of the node it forgets none for a jump. */
+  /**
+   * With the `account` of a tenant, old ids are evicted while it is full. With the `clock` of the node, a jump of the
+   * wall clock expires no ids.
+   */
   constructor(account?: MemoryAccount, clock?: Clock) {
     this.#clock = clock;
     this.#account = account;
   }
 
-  /** The slot has left this node. */
+  /** Releases the memory when the slot has left this node. */
   release(): void {
     for (const batch of this.#batches.splice(0)) this.#count(batch, -1);
   }
 
-  /** The key of the record that names an id. */
+  /** Returns the key of the record that contains an id. */
   findRecord(id: string): string | undefined {
     const number = this.#numbers.get(id);
     return number === undefined ? undefined : seenMark + number;
   }
 
-  /** Takes the record of an earlier owner. */
+  /** Loads a record of an earlier owner. */
   adopt(codec: Codec, record: Uint8Array): void {
     const [number, atMs, ids] = readList<[number, number, string[]]>(codec, record);
     this.#hold({ number, atMs, ids });
     this.#isSorted = false;
   }
 
-  /** The time of all ids begins again with the next `add`. */
+  /** Restarts the retention time of all ids at the next `add`. */
   renew(): void {
     this.#agesFromMs = undefined;
   }
 
-  /** Returns the changes that store the ids, and that delete old ones. */
+  /** Adds ids. Returns the changes that store them and delete old ones. */
   add(codec: Codec, ids: readonly string[], atMs: number, idsMax: number): SlotChange[] {
     this.#agesFromMs ??= atMs;
     if (!this.#isSorted) this.#batches.sort((left, right) => left.number - right.number);

@@ -1,20 +1,26 @@
 import { shareOfHeap } from '../../../base/heap-table.js';
 
-/** The memory that the state of one rule may take on a node. */
+/** Memory limits for the state of one rule on a node. */
 export interface StateCapacity {
-  /** The heap for each kind of decoded values: keys, outputs, latest values, and a page of alarms. The rest stays encoded, outside the heap. */
+  /**
+   * Heap limit for each kind of decoded value: keys, outputs, latest values, and a page of alarms. Values beyond it
+   * stay encoded, outside the heap.
+   */
   readonly decodedBytes: number;
-  /** For the records of large keys, and again for those of large latest values. */
+  /** Limit for the records of large keys and, separately, for those of large latest values. */
   readonly largeBytes: number;
 }
 
-/** Only their number limits records up to this size, so large values never take the capacity of usual reports. */
+/**
+ * Records up to this size are limited only by their number, so that large values never take the capacity of ordinary
+ * reports.
+ */
 export const smallRecordBytes = 2048;
 
-/** A decoded record can be this much larger than its bytes. */
+/** Upper estimate of the ratio between the heap size of a decoded record and its encoded size. */
 export const decodedFactor = 32;
 
-/** What the operator can do when its capacity is used up. */
+/** Advice for the operator when a capacity is used up. */
 export const remedies = {
   keys: 'add a node, or raise keysMax',
   large: 'send smaller values, add a node, or raise --max-old-space-size',
@@ -22,7 +28,7 @@ export const remedies = {
   tenant: 'raise ruleMax of the tenant',
 } as const;
 
-/** A heap of unknown size limits nothing. */
+/** Derives the limits from the heap limit. If that is unknown, there are no limits. */
 export function heapToCapacity(heapLimitBytes: number = Infinity): StateCapacity {
   return {
     decodedBytes: shareOfHeap('ruleDecoded', heapLimitBytes),

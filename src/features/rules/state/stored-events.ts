@@ -4,18 +4,22 @@ import { KeyedRule, type KeyedRuleDeps } from './keyed-rule.js';
 import { RuleJoins } from './rule-joins.js';
 
 /**
- * With replication: keeps the acknowledged events of a rule without state until their steps have ended. An event goes into a slot of the
- * node that has taken it, so its steps run where `placement` says. The next owner of that slot runs them again.
+ * Stores the acknowledged events of a stateless rule until their steps have completed, if replication is on. An event
+ * goes into a slot of the node that received it, so its steps run where the rule's `placement` says. After a failover,
+ * the next owner of that slot runs them again.
  */
 export class StoredEvents {
   readonly keyed: KeyedRule;
   readonly #keys: readonly string[];
-  /** It changes only with the owner of its slot, so that events keep their order. */
+  /**
+   * The key under which events are added. It changes only when this node stops serving its slot, so that events stay in
+   * order.
+   */
   #key = singleKey;
 
   constructor(deps: Omit<KeyedRuleDeps, 'joins'>, plan: RulePlan) {
     const joins = new RuleJoins(undefined);
-    // The halves of a partition only add events.
+    // The sides of a partition only add events, so merging them loses nothing.
     const role = { name: `rule-steps/${plan.name}`, keepsEvents: true, isLossless: true } as const;
     this.keyed = new KeyedRule({ ...deps, joins: () => joins }, plan, role);
     this.#keys = this.keyed.findSlotKeys();

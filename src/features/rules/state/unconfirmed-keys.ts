@@ -1,13 +1,19 @@
-/** With more writes, or with more keys in one of them, all keys count. */
+/** Beyond `writesMax` open writes, or `keysMax` keys in one write, all keys count as unconfirmed. */
 const writesMax = 32;
 const keysMax = 1024;
 
-/** The keys of a slot whose records the next owner may not find as they are now. Placement confirms the writes of a slot in their order. */
+/**
+ * Tracks the keys of a slot with unconfirmed writes, which the next owner might not see. Placement confirms the writes
+ * of a slot in order.
+ */
 export class UnconfirmedKeys {
   readonly #writes: { readonly number: number; readonly keys: ReadonlySet<string> }[] = [];
   #last = 0;
   #confirmed = 0;
-  /** Until this write is confirmed, all keys count. What the last owner has left may not be confirmed either. */
+  /**
+   * All keys count as unconfirmed until the write with this number is confirmed. It starts at 1, because the records of
+   * the previous owner may be unconfirmed too.
+   */
   #allUntil = 1;
 
   has(key: string): boolean {
@@ -16,12 +22,15 @@ export class UnconfirmedKeys {
     return false;
   }
 
-  /** All keys count until the next write is confirmed. */
+  /** Marks all keys as unconfirmed until the next write is confirmed. */
   addAll(): void {
     this.#allUntil = this.#last + 1;
   }
 
-  /** A write begins. Returns what to call when it is confirmed. It keeps only the names, because decoded keys would fill the heap while the disk works. */
+  /**
+   * Registers a write, and returns the function to call when it is confirmed. Only the key names are retained, because
+   * decoded keys would fill the heap during a slow disk write.
+   */
   add(keys: ReadonlyMap<string, unknown>): () => void {
     const number = (this.#last += 1);
     if (keys.size > keysMax || this.#writes.length >= writesMax) this.#allUntil = number;

@@ -8,7 +8,7 @@ import { stateKeyOf } from '../state/alarm-topic.js';
 import type { DelayedOutputs } from '../state/delayed-outputs.js';
 import { NotifySteps } from './notify-steps.js';
 
-/** The part of `KeyedRule` that keeps messages. */
+/** The part of `KeyedRule` that stores delayed messages. */
 interface KeyedRule {
   readonly state: {
     readonly time: { now(): number };
@@ -19,18 +19,20 @@ interface KeyedRule {
   };
 }
 
-/** The step that a delayed message is for, and the id that the message had there. */
+/** The step that a delayed message is for, and the id that the message had at that step. */
 interface Delay {
   readonly step: string;
   readonly id: string;
-  /** See `NotifySteps.marksOf`. */
+  /** Identifies the step across versions of the rule, see `NotifySteps.marksOf`. */
   readonly marks: readonly string[] | undefined;
 }
 
-/** A mute can be ended early, so a message that waits for it asks again after this time. */
+/** Poll interval of a message that waits for the end of a mute, because a mute can be ended early. */
 const muteCheckMs = 60_000;
 
-/** `undefined` for an output that all actions get. */
+/**
+ * Returns the delay information of a delayed message, or `undefined` for a regular output, which goes to all actions.
+ */
 export function findDelay(message: RuleMessage): Delay | undefined {
   const delay = readField(message, 'delay');
   const [step, id] = [readField(delay, 'step'), readField(delay, 'id')];
@@ -47,31 +49,34 @@ export class AlarmMessages {
     this.#keyed = keyed;
   }
 
-  /** Only the steps of a rule with an alarm have it. */
+  /** Returns the instance for a step, or `undefined` unless its rule has an alarm. */
   static of(context: RuleContext): AlarmMessages | undefined {
     const messages = readField(context, 'alarmMessages');
     return messages instanceof AlarmMessages ? messages : undefined;
   }
 
-  /** False if the alarm has begun or ended since this change. */
+  /** False if the alarm has been raised or cleared since the change in this message. */
   isTrue(message: RuleMessage): boolean {
     const isActive = this.#keyed()?.state.hasAlarm(stateKeyOf(message));
     return isActive === undefined || isActive === readField(message.output, 'active');
   }
 
-  /** False for a delayed message that is no longer true, or that now waits for the end of a mute. Throws `overloaded`. */
+  /**
+   * False for a delayed message that is outdated, or that is delayed again because its alarm is now muted. Throws
+   * `overloaded`.
+   */
   isDue(context: RuleContext, message: RuleMessage): boolean {
     const mutedMs = this.#keyed()?.state.findMutedMs(stateKeyOf(message)) ?? 0;
     if (mutedMs > 0) this.delay(context, message, Math.min(mutedMs, muteCheckMs));
     return mutedMs === 0 && this.isTrue(message);
   }
 
-  /** A step has got a message, which takes the place of the one that waits. */
+  /** Discards the delayed message of a step, because the step has received a newer one. */
   replace(step: string, message: RuleMessage): void {
     this.#keyed()?.state.outbox.delayed.replace(stateKeyOf(message), lineOf(step, message), message.output);
   }
 
-  /** Gives the message to this step again after a time. Throws `overloaded`. */
+  /** Passes the message to this step again after `waitMs`. Throws `overloaded`. */
   delay(context: RuleContext, message: RuleMessage, waitMs: number): void {
     const state = this.#keyed()?.state;
     if (state === undefined || !this.isTrue(message)) return;
@@ -79,19 +84,22 @@ export class AlarmMessages {
     const { step = '' } = context;
     const [line, marks] = [lineOf(step, message), NotifySteps.of(context)?.marksOf(step)];
     const kept = { topic, value, headers, source, captures, variables, facts, output, delay: { step, id, marks } };
-    // The record of its last wait is deleted when this step has ended, so each wait has an id of its own.
+    // Each delay needs its own id, because the record of the previous delay is deleted when this step completes.
     const recordId = `${id}/${hashText(line) >>> 0}/${state.time.now()}+${Math.ceil(waitMs)}`;
     state.delay(stateKeyOf(message), line, { ...kept, id: recordId }, waitMs);
   }
 }
 
-/** False for the key of a limit that many alarms share. Their messages wait in the queue of the rule, which joins them. */
+/**
+ * True if a limit key is specific to one alarm. The messages of a key that many alarms share wait in the queue of the
+ * rule, which joins them.
+ */
 export function isLimitOfAlarm(limitKey: string, message: RuleMessage): boolean {
   const key = stateKeyOf(message);
   return key === singleKey || limitKey.includes(toJson(key).slice(1, -1));
 }
 
-/** Each item of a `forEach` may be another receiver. */
+/** Identifies a step together with its `forEach` item, because each item may be a different recipient. */
 export function lineOf(step: string, { variables }: RuleMessage): string {
   return `${step} ${toJson(variables?.['item'] ?? null)}`;
 }

@@ -10,15 +10,17 @@ import { set } from './set.js';
 import { to } from './to.js';
 import { where } from './where.js';
 
-/** Steps that a program cannot replace. Filters run in this order. */
+/** Steps that an application cannot replace. Filters run in this order. */
 export const fixedSteps: RuleSteps = { where, everyMs, to, command };
 
 /**
- * The steps that every rule can have, by the name of their field. A new step needs one file and one name here. A program's own step of that
- * name wins, so a new step breaks no program. A step can be run again from its start (see `sliceFlow`), so it MUST NOT
- * evaluate an expression between its first effect and its first wait.
+ * The steps that every rule can use, by field name. A new step needs one file and one entry here. A custom step with
+ * the same name takes precedence, so adding a step breaks no application.
+ *
+ * A step can be restarted from its beginning (see `sliceFlow`), so it MUST NOT evaluate an expression between its first
+ * side effect and its first wait.
  */
 export const builtInSteps: RuleSteps = { ...fixedSteps, call, http, notify, stream, bridge, set, delay };
 
-/** The steps that keep tenants apart; see `toTenantDeps`. The rule of a tenant has no other. */
+/** The only steps that a tenant's rule can use, because they keep tenants isolated. See `toTenantDeps`. */
 export const tenantSteps: RuleSteps = { ...fixedSteps, http, notify, stream, delay };

@@ -5,14 +5,14 @@ import { callFields } from '../options.js';
 import { countHop } from '../rule-hops.js';
 import { createAction, selectedValue, servicesOf, withStepId } from './step-parts.js';
 
-/** `call`: calls a method of a service and hands on its answer. */
+/** `call`: calls a method of a service and passes on its result. */
 export const call: RuleStep<Resolved<typeof callFields>> = {
   read: (field: FileField) => field.read(callFields),
   compile: ({ service, method, input, timeoutMs }, context) => {
     const services = servicesOf(context);
     return createAction('call', (message) => {
       const value = input === undefined ? selectedValue(context, message) : input(message);
-      // Services may trust the headers of a call, so those of a device stay behind.
+      // Services may trust the headers of a call, so the headers of a device are not forwarded.
       const { traceparent } = message.headers;
       const headers = countHop(
         { ...withStepId(context, message), headers: traceparent === undefined ? {} : { traceparent } },

@@ -8,7 +8,7 @@ import { commandFields } from '../options.js';
 import { countHop, idHeader } from '../rule-hops.js';
 import { servicesOf, publishOutput, withStepId } from './step-parts.js';
 
-/** `command`: sends a command to a device and hands on its answer. */
+/** `command`: sends a command to a device and passes on its reply. */
 export const command: RuleStep<CommandSettings> = {
   read: (field: FileField): CommandSettings => {
     const fields = field.open(commandFields);
@@ -20,9 +20,9 @@ export const command: RuleStep<CommandSettings> = {
   compile: (settings, context) => new CommandNode(context, settings),
 };
 
-/** Which device gets which command. */
+/** The parsed settings of a `command` step. */
 export interface CommandSettings extends Omit<Resolved<typeof commandFields>, keyof CommandDelivery> {
-  /** With it the command goes through the directory of devices. */
+  /** If set, the command is sent through the device directory instead of directly over the bus. */
   readonly delivery?: CommandDelivery | undefined;
 }
 
@@ -75,7 +75,7 @@ class CommandNode implements RuleNode {
     if (delivery !== undefined) {
       return servicesOf(this.#context).command(device, name, input, { ...delivery, timeoutMs, cancel });
     }
-    // The gateway reads `wait`, and the id is that of another output. Neither must come from the event.
+    // Drop two headers of the event: the gateway would act on `wait`, and the id belongs to another output.
     const { wait: _wait, [idHeader]: _id, ...passed } = message.headers;
     const headers = { ...passed, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
     const answer = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });

@@ -3,7 +3,9 @@ import type { FileField } from '../fields/file-field.js';
 import { stepFields } from '../options.js';
 import { createAction, wait } from './step-parts.js';
 
-/** `delay`: waits before the next step. The message keeps its place among those that the rule handles at the same time. */
+/**
+ * `delay`: waits before the next step. Meanwhile the message still counts against the concurrency limit of the rule.
+ */
 export const delay: RuleStep<number> = {
   read: (field: FileField) => field.read(stepFields.shape.delay),
   compile: (delayMs, context) => createAction('delay', () => wait(context, delayMs)),

@@ -5,7 +5,7 @@ import type { FileField } from '../fields/file-field.js';
 import { actionFields } from '../options.js';
 import { createTimes } from '../quota/shared-times.js';
 
-/** `every`: in that time at most one message of each key goes on. The key is the rule's `key`, or else the topic. */
+/** `every`: passes at most one message per key in each period. The key is the rule's `key`, or else the topic. */
 export const everyMs: RuleStep<number> = {
   role: 'filter',
   read: (field: FileField) => field.read(actionFields.everyMs),
@@ -15,20 +15,24 @@ export const everyMs: RuleStep<number> = {
   },
 };
 
-/** Keys that a throttle remembers: enough for the devices of one node. */
+/** Maximum number of keys that a throttle tracks: enough for the devices of one node. */
 const throttleKeysMax = 100_000;
 
-/** How a throttle behaves. */
 export interface ThrottleOptions {
-  /** At most one message of a key passes in this time; the first one at once. */
+  /** At most one message per key passes in this period. The first one passes immediately. */
   readonly periodMs: number;
-  /** What is throttled separately, for example each device. */
+  /** Returns the key by which messages are throttled separately, such as the device. */
   readonly key: (message: RuleMessage) => string;
-  /** Keys that are remembered, or a table that limits them. Beyond it the oldest key is forgotten and may pass too early. */
+  /**
+   * Maximum number of tracked keys, or a table with its own limit. Beyond it the oldest key is evicted, and may pass
+   * too early.
+   */
   readonly keysMax: number | KeyTimes;
 }
 
-/** Passes one message of each key in a period and drops the others. Its memory does not move to another node. */
+/**
+ * Passes one message per key and period, and drops the others. Its state is local, and does not move to another node.
+ */
 export class Throttle implements RuleNode {
   readonly kind = 'throttle';
   readonly #clock: Clock;

@@ -14,7 +14,7 @@ import { createAction, findActionId, selectedValue, servicesOf } from './step-pa
 import { UsedSecrets } from './used-secrets.js';
 import { readStepTls, type StepTls } from './step-tls.js';
 
-/** `http`: sends a request and hands on `{ status, body }`. A status outside 200 to 299 fails the step. */
+/** `http`: sends a request and passes on `{ status, body }`. A status outside 200 to 299 fails the step. */
 export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined }> = {
   read: (field: FileField) => {
     const fields = field.open(httpFields);
@@ -30,7 +30,7 @@ export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined 
   },
 };
 
-/** Where a request goes. */
+/** The destination and settings of an HTTP request. */
 export interface HttpTarget {
   readonly method: string;
   readonly url: SecretText['piecesOf'];
@@ -55,7 +55,10 @@ export function readHttpTarget(
   return { url: readUrl(fields.required(urlName)), headers, tls: readStepTls(fields.optional('tls')) };
 }
 
-/** A secret in a header may have braces, which begin an expression, or a comma, after which YAML reads a name. No error shows these parts. */
+/**
+ * Keeps the contents of a header out of error messages. A secret in a header may contain braces, which start an
+ * expression, or a comma, after which YAML reads a new name.
+ */
 function hideParts(field: FileField): FileField {
   const { report, expressions } = field.scope;
   if (field.node === undefined) {
@@ -67,7 +70,10 @@ function hideParts(field: FileField): FileField {
   return field.with({ expressions: expressions.withReport((place) => report(place, expected, found)) });
 }
 
-/** Rejects with `unavailable` for a status that may pass, and with `rejected` for other statuses outside 200 to 299. */
+/**
+ * Sends the request of a step. Rejects with `unavailable` for a transient status, and with `rejected` for any other
+ * status outside 200 to 299.
+ */
 export async function sendRequest(
   target: HttpTarget,
   context: RuleContext,
@@ -84,7 +90,7 @@ export async function sendRequest(
   const secrets = new UsedSecrets(services);
   for (const [name, text] of target.headers) headers[name] = await secrets.resolve(text.piecesOf(message));
   const url = await secrets.resolve(target.url(message));
-  // The path of a webhook is its secret, also where no variable gives it.
+  // The path of a webhook is a secret, even if it does not come from a variable.
   secrets.keep(url.replace(/^\w+:\/\/[^/?]*/, ''));
   const secure = await target.tls(message, new UsedSecrets(services));
   const answer = await services.fetch({ method, url, headers, body, timeoutMs, ...secure }, context.cancel);
@@ -112,7 +118,7 @@ async function encodeBody(
   return { body: await writeAnswerJson(clock, value), headers: { 'content-type': 'application/json' } };
 }
 
-/** The host is fixed, so that no device can choose where a request goes. */
+/** Reads the URL. The host must not contain expressions, so that no device can choose where a request goes. */
 function readUrl(field: FileField): HttpTarget['url'] {
   const url = field.read(httpFields.shape.url);
   const text = url.outline.startsWith(secretMark) ? `https://${url.outline}` : url.outline;
@@ -126,7 +132,10 @@ function readUrl(field: FileField): HttpTarget['url'] {
   };
 }
 
-/** No escape keeps these segments from changing the path: `/meters/{id}` would mean all meters. */
+/**
+ * Counts the empty, `.` and `..` segments of a URL. No escaping keeps these from changing the path: with an empty id,
+ * `/meters/{id}` would mean all meters.
+ */
 function countNameless(url: string): number {
   return url
     .replace(/[?#].*/s, '')

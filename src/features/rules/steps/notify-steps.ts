@@ -2,35 +2,40 @@ import { type ClusterError, readField } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
 import type { RuleContext, RuleMessage } from '../api.js';
 
-/** Sends a stored text, with `to` only to those addresses of its mail. Resolves with 0, or with the time after which the limit of the step may be open. */
+/**
+ * Resends a stored message; with `to`, a mail goes only to those addresses. Resolves with 0 if it was sent, or else
+ * with the time until the repeat limit may allow it.
+ */
 type SendAgain = (event: RuleMessage, text: string, limitKey: string, to?: readonly string[]) => Promise<number>;
 
-/** A running step `notify`. */
+/** A running `notify` step. */
 export interface Sender {
   readonly path: string;
   readonly name: string | undefined;
-  /** Hashes of what the rule file says about the people who get its messages, and about its text. */
+  /**
+   * `target` and `text` are hashes of the step's recipients and of its message template, as written in the rule file.
+   */
   readonly target: string;
   readonly text: string;
   readonly send: SendAgain;
-  /** False for a variable that `send` does not read. */
+  /** False for a variable that `send` does not read, and that therefore need not be stored. */
   readonly needs: (variable: string) => boolean;
 }
 
-/** One message of a step `notify`. */
+/** One message of a `notify` step. */
 export interface StepMessage {
   readonly context: RuleContext;
   readonly event: RuleMessage;
   readonly text: string;
-  /** Only for a step with `every`. */
+  /** The key of the repeat limit. Set only for a step with `every`. */
   readonly limitKey: string | undefined;
-  /** Texts for different addresses are never joined. */
+  /** Identifies the recipients. Messages with different addresses are never joined. */
   readonly address: string;
-  /** With it, the texts that wait are joined up to this length. */
+  /** If set, queued messages are joined up to this length. */
   readonly joinedBytesMax: number | undefined;
 }
 
-/** Where the steps of a rule leave their messages. See `RuleMessages`. */
+/** The interface through which steps queue their messages and report outcomes. `RuleMessages` implements it. */
 export interface StepMessages {
   tell(receiver: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void>;
   hold(given: StepMessage, waitMs: number): Promise<void>;
@@ -38,33 +43,39 @@ export interface StepMessages {
   sent(given: StepMessage, isForReceiver: boolean): void;
 }
 
-/** Joined texts fit each chat. */
+/** Maximum length of a joined message, which fits every chat service. */
 export const chatBytesMax = 2000;
 
-/** The steps `notify` of one version of a rule, by their paths. */
+/** The `notify` steps of one version of a rule, by path. */
 export class NotifySteps {
   readonly messages: StepMessages;
   readonly senders: Map<string, Sender> = new Map();
-  /** Made at its first use, when all steps are known. A mark that several steps have names none. */
+  /**
+   * Index of the steps by mark, built on first use, when all steps are known. A mark that several steps share maps to
+   * `undefined`.
+   */
   #byMark: Map<string, Sender | undefined> | undefined;
 
   constructor(messages: StepMessages) {
     this.messages = messages;
   }
 
-  /** Only the steps of a running rule have it. */
+  /** Returns the instance for a step, or `undefined` unless the step belongs to a running rule. */
   static of(context: RuleContext): NotifySteps | undefined {
     const steps = readField(context, 'notifySteps');
     return steps instanceof NotifySteps ? steps : undefined;
   }
 
-  /** What a later version of the rule can know this step by, the surest first. Its path alone would lead a message to other people. */
+  /**
+   * Returns the fingerprints by which a later version of the rule can recognize this step, most reliable first. The
+   * path alone could send a message to the wrong people.
+   */
   marksOf(path: string): readonly string[] {
     const sender = this.senders.get(path);
     return sender === undefined ? [] : toMarks(sender).filter((mark) => this.#findOnly(mark) === sender);
   }
 
-  /** The step that has written a message with these marks. */
+  /** Finds the step that wrote a message with these marks. */
   find(marks: readonly string[]): Sender | undefined {
     return marks.map((mark) => this.#findOnly(mark)).find((sender) => sender !== undefined);
   }
@@ -80,7 +91,7 @@ export class NotifySteps {
   }
 }
 
-/** Two hashes, so that two addresses, events or steps are not taken for the same. */
+/** Combines two hashes, to make a collision between addresses, events or steps unlikely. */
 export function toHash(text: string): string {
   return `${hashText(text, 1) >>> 0}.${hashText(text, 2) >>> 0}`;
 }

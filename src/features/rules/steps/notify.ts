@@ -16,8 +16,9 @@ import { readStepTls } from './step-tls.js';
 import { UsedSecrets } from './used-secrets.js';
 
 /**
- * `notify`: sends a text to people, by mail, webhook or receiver. It hands on the text, or nothing if the repeat limit held it back. A message about
- * an alarm is then sent later. So is a message whose attempt has failed, although the step fails, unless `retry` allows one attempt.
+ * `notify`: sends a message to people, by mail, webhook or receiver. It passes on the message, or nothing if the repeat
+ * limit suppressed it. A suppressed message about an alarm is sent later. If an attempt fails, the step fails, but the
+ * message is queued for retries, unless `retry` allows only one attempt.
  */
 export const notify: RuleStep<NotifySettings> = {
   read: (field: FileField): NotifySettings => {
@@ -45,7 +46,7 @@ export const notify: RuleStep<NotifySettings> = {
   compile: (settings, context) => new NotifyStep(settings, context),
 };
 
-/** Where the texts of a step go. */
+/** The destination of a step's messages. */
 interface Target {
   readonly send: (
     context: RuleContext,
@@ -53,16 +54,22 @@ interface Target {
     text: string,
     only?: readonly string[],
   ) => Promise<unknown>;
-  /** Differs for messages that go to different people. It gets the text only if that may be joined with others. */
+  /**
+   * Returns a string that differs for different recipients. `text` is passed only if the message may be joined with
+   * others.
+   */
   readonly addressOf: (message: RuleMessage, text: string | undefined) => string;
-  /** The length up to which texts are joined. */
+  /** Maximum length up to which messages are joined. */
   readonly bytesMax: number;
   readonly isReceiver?: true;
 }
 
 interface NotifySettings extends Target {
   readonly text: RuleValue<string>;
-  /** What the rule file says. `sending` has the fields that each attempt evaluates. */
+  /**
+   * Derived from the source in the rule file: `target` and `text` are hashes, and `sending` is the source of the fields
+   * that each attempt evaluates.
+   */
   readonly source: Readonly<Record<'target' | 'text' | 'sending', string>>;
   readonly everyMs: number | undefined;
   readonly key: RuleValue | undefined;
@@ -122,14 +129,17 @@ class NotifyStep implements RuleNode {
     return this.#limit?.run(key, send) ?? send().then(() => 0);
   }
 
-  /** An expression that pauses throws before the promise exists, and so stores nothing. */
+  /**
+   * Makes one attempt, and records its outcome. An expression that pauses throws before the promise exists, so nothing
+   * is stored in that case.
+   */
   #attempt(given: StepMessage): Promise<void> {
     const { event, text } = given;
     return this.#settings.send(this.#context, event, text).then(
       () => this.#messages?.sent(given, this.#settings.isReceiver === true),
       async (thrown: unknown) => {
         const error = ClusterError.from(thrown, 'unavailable');
-        // `retry` would send a mail to all its addresses again, so only the queue repeats it for the deferred ones.
+        // `retry` would resend a mail to all its addresses, so only the queue retries the deferred ones.
         const isLast =
           (isFinal(error) && readDeferred(error) === undefined) || readField(this.#context, 'attempts') === 1;
         if (isLast || isFinal(error) || !hasRetry(event)) await this.#messages?.failed(given, error, isLast);
@@ -153,7 +163,10 @@ class NotifyStep implements RuleNode {
 
 type NotifyMap = FileMap<typeof notifyFields.shape>;
 
-/** The message about a raised alarm must not hold back the one about its end, or about a higher severity. */
+/**
+ * The default key of the repeat limit. It includes `active` and `severity`, so that the message about a raise does not
+ * suppress the one about the end or a higher severity.
+ */
 function defaultKey({ key }: RuleContext, message: RuleMessage): unknown {
   const alarm = message.variables?.['alarm'];
   return [key?.(message) ?? message.topic, readField(alarm, 'active'), readField(alarm, 'severity')];
@@ -181,7 +194,7 @@ function readWebhook(fields: NotifyMap): Target {
   const addressOf: Target['addressOf'] = (message, text) => {
     const url = toOutline(target.url(message));
     if (text === undefined) return url;
-    // The rest of the body can name a chat too, as that for Telegram does.
+    // The rest of the body can also select a chat, as it does for Telegram.
     return url + toJson(bodyOf(message, text)).replaceAll(toJson(text).slice(1, -1), secretMark);
   };
   return { send, addressOf, bytesMax: chatBytesMax };

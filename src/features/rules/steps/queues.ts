@@ -6,7 +6,7 @@ import type { StepTarget } from '../step-retries.js';
 import { actionFields } from '../options.js';
 import { createAction, servicesOf, toOutput } from './step-parts.js';
 
-/** `stream`: appends the selected value to a stream and hands on its sequence number. */
+/** `stream`: appends the selected value to a stream and passes on its sequence number. */
 export const stream: RuleStep<Target> = {
   read: (field: FileField) => toTarget(field.read(actionFields.stream)),
   compile: ({ name, topic }, context) => {
@@ -37,7 +37,8 @@ function createSender(
   outputOf: (message: RuleMessage) => RuleOutput,
   send: (output: RuleOutput, isKept: boolean) => Promise<unknown>,
 ): RuleNode {
-  // The attempts that have not failed. Both `retry` and the kept outputs repeat a step, and only one of them may succeed.
+  // The pending or successful attempt of each message. Both `retry` and `KeptOutputs` repeat a step, and only one
+  // attempt may succeed.
   const attempts = new WeakMap<RuleMessage, Promise<unknown>>();
   return createAction(target.kind, (message) => {
     const output = outputOf(message);

@@ -5,23 +5,30 @@ import type { RuleContext } from '../api.js';
 import { createTimes } from '../quota/shared-times.js';
 import { servicesOf } from './step-parts.js';
 
-/** The shared map that has, for each rule, step and key, the time of the last message. */
+/** Name of the shared map that stores the time of the last message for each rule, step and key. */
 export const repeatLimitMap = 'scalebus.rule-notices.1';
 
-/** Beyond it the oldest key is forgotten here, and the shared map is asked again. */
+/**
+ * Maximum number of keys in the local cache. Beyond it the oldest key is evicted, and is read from the shared map
+ * again.
+ */
 const keysMax = 100_000;
-/** A message that is on its way may fail, and then closes nothing. */
+/**
+ * Delay before checking again while a message of the key is in flight. That message may fail, and then starts no
+ * period.
+ */
 const sendingMs = 5000;
 
 /**
- * Lets one message of each key pass in a period, also after the rule has moved to another node. A message counts only when it was sent. If the
- * shared map cannot be reached, this node decides alone: one message too many is better than none.
+ * Lets one message per key pass in each period, even after the rule has moved to another node. A message counts only
+ * once it is sent. If the shared map is unreachable, this node decides alone: an extra message is better than a missed
+ * one.
  */
 export class RepeatLimit {
   readonly #context: RuleContext;
   readonly #periodMs: number;
   readonly #shared: ReturnType<RuleServices['map']>;
-  /** By the monotonic clock; infinite while a message is on its way. */
+  /** By key, the monotonic time until which messages are suppressed. It is `Infinity` while a message is in flight. */
   readonly #closedUntil: KeyTimes;
 
   constructor(context: RuleContext, periodMs: number) {
@@ -31,7 +38,10 @@ export class RepeatLimit {
     this.#shared = servicesOf(context).map(repeatLimitMap);
   }
 
-  /** Resolves with 0 after `send`, or else with the time after which the key may be open. */
+  /**
+   * Calls `send` if the limit allows it, and then resolves with 0. Otherwise resolves with the time until the key may
+   * be allowed again.
+   */
   async run(given: string, send: () => Promise<void>): Promise<number> {
     const { clock, rule, step = '' } = this.#context;
     const whole = `${rule}/${step}/${given}`;

@@ -19,48 +19,51 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'cancelled',
 ]);
 
-/** True if the same message would fail in the same way again. */
+/** True if an error is permanent, so a retry of the same message would fail in the same way. */
 export function isFinal({ code }: ClusterError): boolean {
   return finalCodes.has(code);
 }
 
-/** The message for an attempt after which `retry` makes another one. */
+/** Marks a message to show that `retry` makes another attempt if this one fails. */
 export function withRetry(message: RuleMessage): RuleMessage {
   return Object.assign({ hasRetry: true }, message);
 }
 
-/** See `withRetry`. */
+/** True for a message that `withRetry` has marked. */
 export function hasRetry(message: RuleMessage): boolean {
   return readField(message, 'hasRetry') === true;
 }
 
-/** The `output` of a step whose result nobody uses. A step that gets it need not build a result. */
+/** The `output` callback for a step whose result is unused. A step that receives it need not build a result. */
 export function ignoreOutput(): void {
   // Nobody reads the result.
 }
 
-/** A step that waits for something, and hands on the result as its value. */
+/** Creates an asynchronous step that passes on the result of `run` as its value. */
 export function createAction(kind: string, run: (message: RuleMessage) => Promise<unknown>): RuleNode {
   return { kind, handle: async (message, output) => output({ ...message, value: await run(message) }) };
 }
 
-/** Throws `invalid-options` for a rule that runs without a node. */
+/** Returns the services of the node. Throws `invalid-options` for a rule that runs without a node. */
 export function servicesOf({ services, rule }: RuleContext): RuleServices {
   if (services !== undefined) return services;
   throw new ClusterError('invalid-options', `the steps of rule ${rule} need a node; start it with startRules`);
 }
 
-/** What an action sends: the result of `select`, or else the value of the event. */
+/** Returns the value that an action sends: the result of `select`, or else the value of the event. */
 export function selectedValue({ select }: RuleContext, message: RuleMessage): unknown {
   return select === undefined ? message.value : select(message);
 }
 
-/** The same for each repetition of one step, and different for two steps. */
+/** Returns the idempotency id of an action. It is the same for each retry of one step, and differs between steps. */
 export function findActionId({ step = '' }: RuleContext, { id }: RuleMessage): string | undefined {
   return id === undefined ? undefined : `${id}/${step}`;
 }
 
-/** The message with the id for the header `rule-id`. Two steps of a list must not look like repetitions of each other. */
+/**
+ * Returns the message with the id for the header `rule-id`. A nested step appends its path, so that two steps of a list
+ * are not mistaken for duplicates.
+ */
 export function withStepId({ step = '' }: RuleContext, message: RuleMessage): RuleMessage {
   return message.id !== undefined && step.includes('.') ? { ...message, id: `${message.id}/${step}` } : message;
 }
@@ -74,7 +77,7 @@ export function publishOutput(context: RuleContext, message: RuleMessage, { topi
   return local + nodes + groups;
 }
 
-/** The event that a stream or a bridge gets. */
+/** Builds the event that is sent to a stream or a bridge. */
 export function toOutput(context: RuleContext, message: RuleMessage, topic: string): RuleOutput {
   const id = findActionId(context, message);
   return {
@@ -86,7 +89,7 @@ export function toOutput(context: RuleContext, message: RuleMessage, topic: stri
   };
 }
 
-/** Waits. Rejects with `cancelled` when the rule stops. */
+/** Sleeps for `waitMs`. Rejects with `cancelled` if the rule stops first. */
 export async function wait({ clock, cancel }: Pick<RuleContext, 'clock' | 'cancel'>, waitMs: number): Promise<void> {
   const isCancelled = await waitFor(clock, waitMs, (done) => cancel.listen(done));
   if (!isCancelled) return;
