@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events';
 import { AbortListener } from '../../src/base/abort-listener.js';
 
 describe('base/abort-listener', () => {
-  it('adds one event listener for all, and removes it with the last', () => {
+  it('shares one event listener between all callbacks, and removes it when the last one stops', () => {
     const { signal } = new AbortController();
     const listeners = Array.from({ length: 50 }, () => new AbortListener(signal));
     for (const listener of listeners) listener.start(() => assert.fail('nothing was aborted'));
@@ -13,7 +13,7 @@ describe('base/abort-listener', () => {
     listeners[0]?.stop();
   });
 
-  it('calls one that begins after all earlier ones have stopped', () => {
+  it('calls a callback that starts after all earlier ones have stopped', () => {
     const abort = new AbortController();
     const [early, late] = [new AbortListener(abort.signal), new AbortListener(abort.signal)];
     const seen: string[] = [];
@@ -25,7 +25,7 @@ describe('base/abort-listener', () => {
     assert.deepEqual(seen, ['late']);
   });
 
-  it('calls each one once, in order, and not those that an earlier one stopped', () => {
+  it('calls each callback once, in order, and skips those that an earlier one stopped', () => {
     const abort = new AbortController();
     const seen: string[] = [];
     const [first, second, third] = [1, 2, 3].map(() => new AbortListener(abort.signal));
@@ -40,7 +40,7 @@ describe('base/abort-listener', () => {
     assert.equal(getEventListeners(abort.signal, 'abort').length, 0);
   });
 
-  it('calls at once when the signal is aborted already', () => {
+  it('calls back synchronously if the signal is already aborted', () => {
     let reason: unknown;
     new AbortListener(AbortSignal.abort('before')).start((given) => {
       reason = given;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { ByteReader, ByteWriter, sameBytes } from '../../src/base/bytes.js';
 
 describe('ByteWriter', () => {
-  it('lets a caller store bytes itself, between those that it writes', () => {
+  it('lets a caller write directly to the buffer between its own writes', () => {
     const writer = new ByteWriter(4);
     writer.u8(1);
     const at = writer.open(100);
@@ -14,7 +14,7 @@ describe('ByteWriter', () => {
     assert.equal(new ByteReader(writer.view(), 3).varint(), 300);
   });
 
-  it('fills in the length of a block, however long it became', () => {
+  it('fills in the length prefix of a block of any size', () => {
     for (const length of [0, 1, 127, 128, 0x3fff, 0x4000, 0x20_0000]) {
       const writer = new ByteWriter(8);
       writer.u8(7);

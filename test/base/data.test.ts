@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 import { findDataFault, isData, toOwnData } from '../../src/base/data.js';
 
 describe('base/data', () => {
-  it('names the place where a value contains itself', () => {
+  it('reports the path of a circular reference', () => {
     const readings: unknown[] = [1];
     const report = { device: { readings } };
     readings.push(report);
@@ -16,7 +16,7 @@ describe('base/data', () => {
     assert.deepEqual(findDataFault({ map }), { path: 'map<self>', why: 'it contains itself' });
   });
 
-  it('reads a value once to find its fault, however deep that lies', () => {
+  it('traverses a value once to locate an error at any depth', () => {
     let reads = 0;
     const counted = Object.defineProperty({}, 'one', { enumerable: true, get: () => (reads += 1) });
     let deep: unknown = [counted, [[[[]]]]];
@@ -25,7 +25,7 @@ describe('base/data', () => {
     assert.equal(reads, 2, 'the fast check, and the search');
   });
 
-  it('distinguishes that from a value that is nested too deeply, and from one that is there twice', () => {
+  it('distinguishes a circular reference from excessive nesting and from a shared reference', () => {
     let deep: unknown = 1;
     for (let index = 0; index < 65; index += 1) deep = [deep];
     assert.equal(findDataFault(deep)?.why, 'it is nested deeper than 64');
@@ -56,19 +56,19 @@ describe('base/data with values of another realm', () => {
     });
   });
 
-  it('returns a value of this realm itself', () => {
+  it('returns a value of this realm without copying it', () => {
     const value = { list: [1] };
     assert.equal(toOwnData(value), value);
   });
 
-  it('names what is not data inside of it', () => {
+  it('reports the path of a nested value that is not data', () => {
     const fault = findDataFault(foreign('({ readings: [{ read() {} }] })'));
     assert.deepEqual(fault, { path: 'readings[0].read', why: 'a function is not data' });
     assert.match(findDataFault(foreign('new (class Boiler {})()'))?.why ?? '', /instance of Boiler/);
     assert.match(findDataFault(foreign('const a = {}; a.a = a; a.b = a; a'))?.why ?? '', /contains itself/);
   });
 
-  it('says so when reading a value fails', () => {
+  it('reports an error thrown while reading a value', () => {
     const value = {
       get broken(): never {
         throw new Error('no power');

@@ -17,13 +17,13 @@ describe('error body', () => {
     assert.deepEqual(chain(read), ['RangeError: too far', 'TypeError: no number']);
   });
 
-  it('names the node where it happened first, over any number of hops', () => {
+  it('preserves the originating node across any number of hops', () => {
     const first = new ClusterError('not-found', 'no such device', { node: 'far' });
     const read = readErrorBody({ data: writeErrorBody(first, quiet), node: 'x', ran: true, code: 'remote' });
     assert.equal(read.node, 'far');
   });
 
-  it('can be written of whatever user code throws', () => {
+  it('serializes any value thrown by user code, even one whose getters throw', () => {
     const hostile = {
       get message(): string {
         throw new Error('not this either');
@@ -53,7 +53,7 @@ describe('error body', () => {
     assert.deepEqual([error.code, error.message, error.ran], ['not-found', '[not-found] no such device', true]);
   });
 
-  it('carries stacks where they are asked for, and nowhere else', () => {
+  it('includes stack traces only on request', () => {
     const error = new ClusterError('internal', 'broken', { cause: new Error('inside') });
     const loud = writeErrorBody(error, { node: 'here', exposeStacks: true });
     const read = readErrorBody({ data: loud, node: 'x', ran: true, code: 'remote' });
@@ -64,7 +64,7 @@ describe('error body', () => {
     assert.ok(!new TextDecoder().decode(writeErrorBody(error, quiet)).includes('error-body.test'));
   });
 
-  it('says whether it ran as the other side knows it, whatever the code', () => {
+  it('takes the ran flag from the remote side, regardless of the code', () => {
     const data = writeErrorBody(new ClusterError('not-executed', 'elsewhere'), quiet);
     const codes = [true, false].map((ran) => mayHaveRun(readErrorBody({ data, node: 'x', ran, code: 'remote' })));
     assert.deepEqual(codes, [true, false]);
@@ -72,7 +72,7 @@ describe('error body', () => {
     assert.equal(mayHaveRun(new ClusterError('link-lost', 'x')), true);
   });
 
-  it('can always be written, and is bounded', () => {
+  it('always serializes, to a bounded size', () => {
     const cycle: Record<string, unknown> = {};
     cycle['self'] = cycle;
     let deep = new Error('x'.repeat(100_000));
@@ -85,7 +85,7 @@ describe('error body', () => {
     }
   });
 
-  it('can be written of whatever was thrown', () => {
+  it('serializes thrown values that are not well-formed errors', () => {
     const odd = Object.assign(new Error('x'), { message: { no: 'text' }, stack: 7, name: undefined });
     const bare: unknown = Object.create(null);
     for (const thrown of [odd, bare, Symbol('s'), undefined, { toString: 1 }, new Proxy({}, { get: () => bare })]) {
@@ -98,7 +98,7 @@ describe('error body', () => {
     }
   });
 
-  it('reads any bytes as an error of the code that the frame stands for', () => {
+  it('parses arbitrary bytes as an error with the code of the frame', () => {
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), fc.json().map(textToBytes)), (data) => {
         const read = readErrorBody({ data, node: 'peer', ran: false, code: 'not-executed' });

@@ -6,13 +6,13 @@ const sharesOf = (group: string): number[] =>
   Object.values(rows).flatMap((row) => ('group' in row && row.group === group ? [row.share] : []));
 const sumOf = (group: string): number => sharesOf(group).reduce((sum, share) => sum + share, 0);
 
-describe('the table of the heap', () => {
-  it('keeps the resident shares below the first step of the guard, with space for any one burst', () => {
+describe('the heap budget table', () => {
+  it('keeps the resident shares below the first threshold of the guard, with room for any one burst', () => {
     assert.ok(sumOf('resident') < nearShare);
     assert.ok(sumOf('resident') + Math.max(...sharesOf('burst')) < urgentShare);
   });
 
-  it('lets a new burst have only what another one gives up', () => {
+  it('caps the sum of the burst shares', () => {
     assert.ok(sumOf('burst') <= 3 / 2);
   });
 

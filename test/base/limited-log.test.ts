@@ -3,8 +3,8 @@ import { LimitedLog } from '../../src/base/limited-log.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
-describe('a limited log', () => {
-  it('writes some lines a minute, then says how many it left out', () => {
+describe('a rate-limited log', () => {
+  it('writes a limited number of lines per minute, then reports how many it suppressed', () => {
     const clock = new Simulator({ seed: 1 });
     const lines: unknown[] = [];
     const log = new LimitedLog({ ...silentLogger, warn: (text, fields) => lines.push([text, fields]) }, clock, 2);

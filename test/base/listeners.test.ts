@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { Listeners } from '../../src/base/listeners.js';
 
 describe('base/listeners', () => {
-  it('are all called when one throws, and pass on each error, if the caller wants that', () => {
+  it('are all called when one throws, and pass each error to an optional handler', () => {
     const listeners = new Listeners<number>();
     const got: number[] = [];
     const thrown: unknown[] = [];
@@ -15,7 +15,7 @@ describe('base/listeners', () => {
     assert.throws(() => listeners.tell(7), /first/);
   });
 
-  it('hand on the error of an async listener too', async () => {
+  it('pass on the rejection of an async listener', async () => {
     const listeners = new Listeners<number>();
     const thrown: unknown[] = [];
     const listener: (event: number) => unknown = () => Promise.reject(new Error('later'));
@@ -27,7 +27,7 @@ describe('base/listeners', () => {
     assert.deepEqual(thrown, [new Error('later')]);
   });
 
-  it('call a function as often as it was added, and remove it one by one', () => {
+  it('call a function once per registration, and remove registrations individually', () => {
     const listeners = new Listeners<number>();
     const got: number[] = [];
     const listener = (event: number): void => void got.push(event);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { completeLogger } from '../../src/base/logger.js';
 
-describe('a logger of a program', () => {
-  it('gets warnings as errors when it has no warn', () => {
+describe('a user-supplied logger', () => {
+  it('receives warnings as errors if it has no warn method', () => {
     class Kept {
       readonly lines: string[] = [];
       error(text: string): void {
@@ -21,7 +21,7 @@ describe('a logger of a program', () => {
     assert.deepEqual(kept.lines, ['error a', 'error a', 'info a', 'debug a']);
   });
 
-  it('disturbs nothing when it throws', () => {
+  it('does not affect the caller when it throws', () => {
     const thrown: unknown[] = [];
     const logger = completeLogger(
       {

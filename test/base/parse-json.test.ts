@@ -4,7 +4,7 @@ import { losesDigits, parseExactJson, parseJson } from '../../src/base/parse-jso
 import { fuzzRuns } from '../fuzz-runs.js';
 
 describe('parseJson', () => {
-  it('reads each number of JavaScript as it was, and changes no digit, with losesDigits', () => {
+  it('round-trips every JavaScript number and preserves all digits with losesDigits', () => {
     fc.assert(
       fc.property(fc.bigInt(-(2n ** 72n), 2n ** 72n), fc.string(), (id, text) => {
         const value = [Number(id), `${text}" ${id}`, Number(id) / 7];
@@ -15,7 +15,7 @@ describe('parseJson', () => {
     );
   });
 
-  it('keeps the digits of each integer, and leaves texts and other numbers alone', () => {
+  it('preserves the digits of every integer, and leaves strings and other numbers unchanged', () => {
     const integer = fc.bigInt(-(2n ** 70n), 2n ** 70n);
     fc.assert(
       fc.property(integer, fc.string(), fc.double({ noNaN: true, noDefaultInfinity: true }), (id, text, double) => {
@@ -28,7 +28,7 @@ describe('parseJson', () => {
     );
   });
 
-  it('refuses what is no JSON, and too many levels', () => {
+  it('rejects invalid JSON and excessive nesting', () => {
     for (const text of ['nan', '{"a":nano}', '{12345678901234567890:1}', '[1,]']) {
       throws(() => parseJson(text), SyntaxError);
     }

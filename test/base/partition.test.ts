@@ -10,7 +10,7 @@ describe('the partition of a key', () => {
     );
   });
 
-  it('is that of the first levels of a topic, behind the root of a tenant', () => {
+  it('is derived from the first levels of a topic, after any tenant prefix', () => {
     const keys = {
       '/device/boiler/b1/message/report': '/device/boiler/b1',
       '/device/boiler/b1': '/device/boiler/b1',

@@ -40,8 +40,8 @@ const { json } = fc.letrec<{ json: string; list: string; object: string }>((tie)
     .map((fields) => `{${fields.map((parts) => parts.join('')).join(',')}}`),
 }));
 
-describe('JSON that is parsed in slices', () => {
-  it('gives what JSON.parse gives, also with a mistake', () => {
+describe('sliced JSON parsing', () => {
+  it('matches JSON.parse, including for malformed input', () => {
     const added = fc.constantFrom('', ',', ':', '[', ']', '{', '}', '"', '\\', '1', '\u00A0', '[]', ',,');
     const property = fc.property(
       json,
@@ -61,7 +61,7 @@ describe('JSON that is parsed in slices', () => {
     ok([...parseJsonInSlices(JSON.stringify({ value: [wide] }), 500)].length > 15);
   });
 
-  it('shows each field in a short piece, with the depth of that piece', () => {
+  it('passes every field to the callback in a small chunk, with the depth of that chunk', () => {
     const wide = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => [`f${at}`, 1]));
     const names: string[] = [];
     const work = parseJsonInSlices(JSON.stringify({ value: [wide] }), 500, (piece, depth) => {
@@ -73,15 +73,15 @@ describe('JSON that is parsed in slices', () => {
     deepEqual(names, Object.keys(wide));
   });
 
-  it('takes 1,000 levels and no more', () => {
+  it('accepts at most 1,000 levels of nesting', () => {
     const parse = (depth: number): unknown => finishNow(parseJsonInSlices('['.repeat(depth) + ']'.repeat(depth), 99));
     equal(JSON.stringify(parse(1000)).length, 2000);
     throws(() => parse(1001), RangeError);
   });
 });
 
-describe('JSON with long integers that is read in slices', () => {
-  it('gives what one step gives', () => {
+describe('sliced parsing of JSON with long integers', () => {
+  it('matches unsliced parsing', () => {
     const long = '12345678901234567890';
     const part = fc.constantFrom(
       long,
@@ -101,14 +101,14 @@ describe('JSON with long integers that is read in slices', () => {
     throws(() => finishNow(parseExactJsonInSlices(`{${long}:1}`)), SyntaxError);
   });
 
-  it('pauses in the second reading too', () => {
+  it('also pauses during the second pass', () => {
     const count = (last: string): number => [...parseExactJsonInSlices(`[${'1,'.repeat(5000)}${last}]`, 500)].length;
     ok(count('12345678901234567890') > 1.9 * count('1'));
   });
 });
 
-describe('the search for what is not data in parsed JSON', () => {
-  it('finds what the search in one step finds', () => {
+describe('the sliced search for non-data values in parsed JSON', () => {
+  it('matches the unsliced search', () => {
     const deep = (levels: number): string => `{"a":[1,${'['.repeat(levels - 2)}${']'.repeat(levels - 2)}]}`;
     for (const text of ['1', 'null', '[{"a":[null,{"__proto__":1}]}]', '{"a":{"b":2}}', deep(64), deep(65)]) {
       const value: unknown = JSON.parse(text);
@@ -116,7 +116,7 @@ describe('the search for what is not data in parsed JSON', () => {
     }
   });
 
-  it('pauses between many fields', () => {
+  it('pauses within an object with many fields', () => {
     const wide = Object.fromEntries(Array.from({ length: 33_000 }, (_, at) => [at, 1]));
     equal([...findFaultInSlices(wide)].length, 2);
   });

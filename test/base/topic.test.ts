@@ -44,7 +44,7 @@ describe('base/topic', () => {
     assert.equal(normalizeTopic('/a'), '/a');
   });
 
-  it('says what is wrong with a topic', () => {
+  it('explains why a topic is invalid', () => {
     const wrong: readonly (readonly [string, RegExp])[] = [
       ['', /empty segment/],
       ['/', /empty segment/],
@@ -66,7 +66,7 @@ describe('base/topic', () => {
     }
   });
 
-  it('says what is wrong with a pattern and where', () => {
+  it('explains why and where a pattern is invalid', () => {
     const wrong: readonly (readonly [string, RegExp])[] = [
       ['', /segment 1 is empty/],
       ['/a//b', /segment 2 is empty/],
@@ -87,7 +87,7 @@ describe('base/topic', () => {
     }
   });
 
-  it('reads a run of ** as one, and a final # behind it too', () => {
+  it('collapses consecutive **, and a final # after them, into one **', () => {
     for (const pattern of ['/a/**', '/a/**/**', '/a/#', '/a/**/#', 'a/**/**/#/']) {
       assert.deepEqual(
         parsePattern(pattern).map(({ text, segments }) => [text, segments]),
@@ -123,17 +123,17 @@ describe('base/topic', () => {
     }
   });
 
-  it('reads captures behind a **', () => {
+  it('reads captures after a **', () => {
     const pattern = parsePattern('/a/**/{last}/x')[0] ?? assert.fail();
     assert.deepEqual(readCaptures(pattern, '/a/1/2/3/x'), { last: '3' });
     assert.deepEqual(readCaptures(pattern, '/b/1/x'), {});
   });
 
-  it('takes MQTT wildcards as its own', () => {
+  it('accepts MQTT wildcards as aliases', () => {
     assert.equal(parsePattern('a/+/#')[0]?.text, '/a/*/**');
   });
 
-  it('reads zero segments into **, anywhere', () => {
+  it('matches zero segments with ** at any position', () => {
     for (const [pattern, topic] of [
       ['/a/**', '/a'],
       ['/**/a', '/a'],
@@ -143,14 +143,14 @@ describe('base/topic', () => {
     }
   });
 
-  it('accepts only texts for segments', () => {
+  it('accepts only strings as segments', () => {
     for (const name of [5, undefined, null, {}]) {
       assert.throws(() => topicSegment(name as never), { code: 'invalid-topic' });
       assert.throws(() => segmentToText(name as never), { code: 'invalid-topic' });
     }
   });
 
-  it('makes one segment of any name, and the name of the segment', () => {
+  it('encodes any name as one segment, and decodes it again', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme', maxLength: 60 }), (name) => {
         const segment = topicSegment(name);
@@ -161,7 +161,7 @@ describe('base/topic', () => {
     );
   });
 
-  it('throws nothing but invalid-topic, whatever the text is', () => {
+  it('throws only invalid-topic for any input string', () => {
     fc.assert(
       fc.property(fc.string({ maxLength: 80 }), (text) => {
         for (const read of [normalizeTopic, parsePattern]) {

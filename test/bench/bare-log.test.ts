@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
 import { BareLog, batchSizeAt, createFramer, packetSizeAt, readBatch } from '../../bench/plant/bare-log.js';
 
-describe('the log of the bare limit', () => {
+describe('the log of the bare-socket baseline', () => {
   const toPacket = (topic: string): Buffer =>
     generate({ cmd: 'publish', topic, payload: `{"of":"${topic}"}`, qos: 1, messageId: 7, dup: false, retain: false });
 
@@ -30,7 +30,7 @@ describe('the log of the bare limit', () => {
     assert.deepEqual(committed, ['a', 'b']);
   });
 
-  it('confirms a batch only after a sync that began behind its write, and lets later batches share that sync', () => {
+  it('confirms a batch only after a sync that began after its write, and lets later batches share that sync', () => {
     const { log, syncs } = openLog();
     const synced: string[] = [];
     for (const name of ['a', 'b', 'c']) log.store(Buffer.from(name), () => synced.push(name));
@@ -40,7 +40,7 @@ describe('the log of the bare limit', () => {
     assert.deepEqual([synced, syncs.length], [['a', 'b', 'c'], 2]);
   });
 
-  it('gives the same bytes to peers and disk, reads them back, and finds damage', () => {
+  it('writes the same bytes to peers and disk, reads them back, and detects corruption', () => {
     const { log, sent, written } = openLog();
     log.lead([toPacket('a'), toPacket('b/c')], () => undefined);
     const [batch = Buffer.alloc(0)] = written;
@@ -53,7 +53,7 @@ describe('the log of the bare limit', () => {
     assert.throws(() => readBatch(batch.fill(0, batch.length - 1), () => undefined), /damaged/);
   });
 
-  it('finds the same packets and batches wherever the reads end', () => {
+  it('parses the same packets and batches regardless of read boundaries', () => {
     const { log, written } = openLog();
     const packets = [toPacket('a'), toPacket('b/c'), toPacket('d')];
     for (const packet of packets) log.lead([packet], () => undefined);

@@ -12,7 +12,7 @@ describe('the bridge of mosquitto in the bench', () => {
     return figureLine(someMachine, subject, rounds).figures;
   };
 
-  it('has its rate from all rounds, and shows a single round with a wrong order', () => {
+  it('takes its rate from all rounds, and reports even one round that is out of order', () => {
     assert.deepEqual(figuresOf(good, { rate: 20, isInOrder: false }, { rate: 50, isInOrder: true }), {
       own: 1,
       'mosquitto /s': 20,
@@ -22,7 +22,7 @@ describe('the bridge of mosquitto in the bench', () => {
     });
   });
 
-  it('has no rate if it fails in one round, and leaves the figures of scalebus', () => {
+  it('has no rate if one round fails, which does not affect the figures of scalebus', () => {
     assert.deepEqual(figuresOf(good, undefined, good), {
       own: 1,
       'mosquitto: rounds out of order': 0,

@@ -18,7 +18,7 @@ await roles.program({ program: process.execPath, args: ['-e', ${JSON.stringify(p
 
 describe('the server of a broker', () => {
   for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
-    it(`ends with the process that runs it, also by ${signal}`, async () => {
+    it(`exits with its parent process, including on ${signal}`, async () => {
       const listener = createServer().listen(0, '127.0.0.1');
       await once(listener, 'listening');
       const parent = startRunner(listener);

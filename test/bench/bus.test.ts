@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { entries } from '../../bench/contenders.js';
 import { lostOf } from '../../bench/suite/bus.js';
 
-describe('an event that is lost while everybody lives', () => {
-  it('fails scalebus and the bare sockets, like a repeated event', () => {
+describe('an event that is lost while all processes are alive', () => {
+  it('fails the run for scalebus and the bare sockets, as does a duplicate', () => {
     const strict = entries.filter(({ name }) => /^(?:scalebus|limit)/.test(name));
     assert.ok(strict.length >= 4);
     for (const entry of strict) {
@@ -13,7 +13,7 @@ describe('an event that is lost while everybody lives', () => {
     }
   });
 
-  it('is a figure of the others', () => {
+  it('is only reported as a figure for the other systems', () => {
     const entry = entries.find(({ name }) => name === 'nats');
     assert.ok(entry !== undefined);
     assert.deepEqual([lostOf(entry, 100, 99), lostOf(entry, 100, 100), lostOf(entry, 100, 101)], [1, 0, 0]);

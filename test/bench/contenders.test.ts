@@ -14,24 +14,24 @@ describe('bench contenders', () => {
     }
   });
 
-  it('are ours and the limit by default, ours first', () => {
+  it('default to scalebus and the bare-socket baseline, in that order', () => {
     const names = chooseEntries({ kind: 'rpc', ours: true, peers: ['limit'] }).map(({ name }) => name);
     assert.deepEqual(names, ['scalebus', 'limit']);
   });
 
-  it('come by family with all variants that can carry the payload', () => {
+  it('are selected by family, with all variants that support the payload', () => {
     const names = (payload: 'iot' | number): string[] =>
       chooseEntries({ kind: 'bus', ours: false, peers: ['nats'], payload }).map(({ name }) => name);
     assert.deepEqual(names('iot'), ['nats', 'nats-msgpackr', 'nats-batched']);
     assert.deepEqual(names(200), ['nats']);
   });
 
-  it('leave out who cannot do it', () => {
+  it('exclude systems that do not support the workload', () => {
     const names = new Set(chooseEntries({ kind: 'stream', ours: false, peers: ['all'] }).map(({ name }) => name));
     assert.ok(names.has('grpc') && !names.has('nats') && !names.has('limit-unix'));
   });
 
-  it('stay awake only where they are asked for by name', () => {
+  it('include the awake variants only when requested by name', () => {
     const names = (peers: readonly string[], ours = true): string[] =>
       chooseEntries({ kind: 'rpc', ours, peers, payload: 100 }).flatMap(({ name }) =>
         /awake/.test(name) ? [name] : [],
@@ -41,17 +41,17 @@ describe('bench contenders', () => {
     assert.deepEqual(names(['scalebus-awake', 'limit-awake'], false), ['limit-awake']);
   });
 
-  it('take a Unix socket along where a case names it, and nowhere else', () => {
+  it('include the Unix socket baseline only in cases that name it', () => {
     assert.deepEqual(joinersOf('rpc', '100 B x64'), ['limit-unix']);
     assert.deepEqual(joinersOf('bus', '1:1 16 B'), ['limit-unix']);
     assert.deepEqual(joinersOf('bus', '100 B x64'), []);
   });
 
-  it('refuse a name that nobody has', () => {
+  it('reject an unknown name', () => {
     assert.throws(() => chooseEntries({ kind: 'rpc', ours: true, peers: ['nots'] }), RangeError);
   });
 
-  it('divide by the TCP limit, never by the Unix socket', () => {
+  it('are compared with the TCP baseline, never with the Unix socket', () => {
     assert.equal(familyOf('limit'), 'limit');
     assert.equal(familyOf('limit-unix'), 'limit-unix');
     assert.equal(familyOf('moleculer-cbor'), 'moleculer');

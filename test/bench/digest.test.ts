@@ -15,13 +15,13 @@ const machine = {
 describe('bench digest', () => {
   const needed = [line('rsocket-java', 20_000), line('nats-go', 10_000)];
 
-  it('shows ours and the best of the others, with the bench and the commit', () => {
+  it('shows scalebus and the best other system, with the bench and the commit', () => {
     const text = digestText([line('scalebus', 300_000), line('limit', 400_000), ...needed, line('cote', 30_000)]);
     assert.match(text, /\| \*\*300k\/s\*\* \| 30k\/s \(cote\) \| `rpc` \| abc \|/);
     assert.match(text, /a processor, 2 cores, Node v20/);
   });
 
-  it('says so where another system is better, or as good', () => {
+  it('shows when another system is better or equal', () => {
     const row = (rate: number): string => digestText([line('scalebus', rate), ...needed]);
     assert.match(row(15_000), /\| 15k\/s \| \*\*20k\/s\*\* \(rsocket-java\) \|/);
     assert.match(row(20_000), /\| \*\*20k\/s\*\* \| \*\*20k\/s\*\* \(rsocket-java\) \|/);
@@ -50,7 +50,7 @@ describe('bench digest', () => {
     assert.match(digestText([cost('scalebus', 30, 40, 50), cost('mosquitto', 30)]), /\| 40 µs \| 30 µs \(mosquitto\)/);
   });
 
-  it('names no best without the strongest rivals or when the budget left somebody out', () => {
+  it('names no winner if the strongest rivals are missing or the budget skipped a system', () => {
     const ours = line('scalebus', 300_000);
     const skipped = (why: string): Line => {
       return { kind: 'skipped', bench: 'rpc', case: '100 B x64', peer: 'cote', why, ...machine };
@@ -60,12 +60,12 @@ describe('bench digest', () => {
     assert.match(digestText([ours, ...needed, skipped('no server')]), /\| \*\*300k\/s\*\* \| 20k\/s \(rsocket-java\)/);
   });
 
-  it('leaves out what was not measured, and says so when nothing was', () => {
+  it('omits what was not measured, and says so when nothing was', () => {
     assert.equal(digestText([]), 'Nothing was measured yet.');
     assert.equal(digestText([line('nats', 20_000)]), 'Nothing was measured yet.');
   });
 
-  it('replaces what stands between the marks, and nothing else', () => {
+  it('replaces only the content between the markers', () => {
     const before = withDigest(readFileSync('README.md', 'utf8'), 'earlier figures');
     const after = withDigest(before, 'later figures');
     assert.equal(findDigest(after), 'later figures');

@@ -4,7 +4,7 @@ import { assertAccounted, failureFigures, type FailureSeen } from '../../bench/s
 type LossReport = FailureSeen['result']['told'][number];
 
 describe('bench/suite/failure-figures', () => {
-  it('counts what was accepted for a node and did not come there, and nothing when all came', () => {
+  it('counts events that were accepted for a node but never arrived, and none when all arrived', () => {
     assert.deepEqual(lossesOf({ counts: [100, 60] }), { lost: 0, told: 0, untold: 0 });
     assert.deepEqual(lossesOf({ counts: [100, 55] }), { lost: 5, told: 0, untold: 5 });
     assert.deepEqual(lossesOf({ counts: [97, 60] }), { lost: 3, told: 0, untold: 3 });
@@ -23,7 +23,7 @@ describe('bench/suite/failure-figures', () => {
     assert.deepEqual(lossesOf({ counts: [93, 60], byLoader, bySurvivor }), { lost: 7, told: 4, untold: 3 });
   });
 
-  it('lets no report about one way excuse a loss on another', () => {
+  it('does not let a report about one path account for a loss on another', () => {
     const aboutVictim: LossReport = { side: 'publisher', about: 'node-2', count: 1000 };
     assert.deepEqual(lossesOf({ counts: [97, 60], byLoader: aboutVictim }), { lost: 3, told: 0, untold: 3 });
     // Every survivor gets this report about the dead node, even if that node never published.
@@ -51,7 +51,7 @@ describe('bench/suite/failure-figures', () => {
     assert.deepEqual(lossesOf({ counts: [100, 70], acceptedBy: undefined }), { lost: 0, told: 0, untold: 0 });
   });
 
-  it('lets nothing that came after the signal make up for what was published before it', () => {
+  it('does not let events that arrived after the signal offset losses from before it', () => {
     const seen = seenOf({ counts: [100, 60], acceptedBy: undefined });
     const [survivor = new Set<number>(), victim = new Set<number>()] = seen.came;
     const { untold } = failureFigures({ ...seen, came: [survivor, new Set([...victim, ...numbers(30, 70)])] });

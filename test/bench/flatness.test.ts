@@ -11,13 +11,13 @@ import {
 
 const level: Sample = { 'live MiB': 150, 'resident MiB': 500, 'open files': 3100, 'CPU us': 400 };
 
-describe('the verdict of a soak', () => {
+describe('the verdict of a soak test', () => {
   const growing = (change: (at: number) => Partial<Sample>): string[] =>
     judgeTrends(Array.from({ length: sampleCount }, (_, at) => ({ ...level, ...change(at) })))
       .filter(({ isFlat }) => !isFlat)
       .map(({ figure }) => figure);
 
-  it('passes a warm-up, and one slow sample', () => {
+  it('tolerates a warm-up and one slow sample', () => {
     assert.deepEqual(
       growing((at) => ({ 'live MiB': Math.min(150, 50 + at * 20), 'CPU us': at === 28 ? 4000 : 400 })),
       [],
@@ -33,7 +33,7 @@ describe('the verdict of a soak', () => {
     }
   });
 
-  it('finds a leak that the restart has emptied once', () => {
+  it('detects a leak even though a restart reset it once', () => {
     assert.deepEqual(
       growing((at) => ({ 'live MiB': 150 + (at < restartSample ? at * 50 : at) })),
       ['live MiB'],

@@ -4,11 +4,11 @@ import type { Load } from '../../bench/plant/fleet.js';
 import { findHighestRate } from '../../bench/plant/highest-rate.js';
 
 describe('the search for the highest rate of the plant', () => {
-  it('descends from the rate of a short load to one that holds for a minute', async () => {
+  it('steps down from the rate of a short load to one that is sustained for a minute', async () => {
     assert.deepEqual(await search(({ rate, seconds }) => rate <= (seconds === 60 ? 700 : 1000)), [625, 1, 1]);
   });
 
-  it('goes on with a new system after each overload, and checks the last one', async () => {
+  it('continues with a new system after each overload, and verifies the last one', async () => {
     const holds = ({ rate, seconds }: Load): boolean => {
       if (rate > (seconds === 60 ? 700 : 1000)) throw new OverloadError('the broker has closed 3 connections');
       return true;
@@ -16,7 +16,7 @@ describe('the search for the highest rate of the plant', () => {
     assert.deepEqual(await search(holds), [625, 4, 1]);
   });
 
-  it('finds no rate if none holds', async () => {
+  it('returns no rate if none is sustained', async () => {
     assert.deepEqual(await search(() => false), [undefined, 1, 1]);
   });
 

@@ -11,7 +11,7 @@ import { someMachine as machine } from './some-machine.js';
 const subject = { bench: 'rpc', case: '100 B x64', peer: 'scalebus', payload: '100 B', concurrency: 64 };
 
 describe('bench lines', () => {
-  it('take the median of each figure and say how far the rounds were apart', () => {
+  it('take the median of each figure and report the spread of the rounds', () => {
     const rounds = [80, 100, 120].map((opsPerSec) => ({
       opsPerSec,
       p50us: opsPerSec * 2,
@@ -28,7 +28,7 @@ describe('bench lines', () => {
     assert.equal(line.rounds, 3);
   });
 
-  it('carry what the issue of the bench lists', () => {
+  it('contain all required fields', () => {
     const round = { opsPerSec: 10, p50us: 1, p99us: 2, p999us: 3, cpuUsPerOpBySide: { client: 1 }, rssPeakMiB: 50 };
     const line: object = JSON.parse(JSON.stringify(figureLine(machine, subject, [round], 20))) as object;
     const keys = Object.keys(line);
@@ -37,13 +37,13 @@ describe('bench lines', () => {
     for (const key of wanted.split(' ')) assert.ok(keys.includes(key), key);
   });
 
-  it('leave out what was not measured', () => {
+  it('omit what was not measured', () => {
     const line = figureLine(machine, subject, [{ figures: { 'joined ms': 210.4 } }]);
     assert.deepEqual(line.figures, { 'joined ms': 210 });
     assert.ok(!('opsPerSec' in line) && !('cpuUsPerOp' in line) && !('ratioToLimit' in line));
   });
 
-  it('survive half a line of a killed run', () => {
+  it('are parsed despite a truncated line from a killed run', () => {
     const line = figureLine(machine, subject, [{ opsPerSec: 1 }]);
     const text = `${JSON.stringify(line)}\n{"kind":"figure","ben\n{"kind":"other"}\n42\n`;
     assert.deepEqual(parseLines(text), [line]);
@@ -55,7 +55,7 @@ describe('the commit of a line', () => {
   before(() => (dir = mkdtempSync(join(tmpdir(), 'scalebus-commit-'))));
   after(() => rmSync(dir, { recursive: true }));
 
-  it('has a mark when the checkout was changed, but not for the page that the report wrote', () => {
+  it('is marked if the checkout is dirty, unless only the generated page changed', () => {
     const write = (path: string, text: string): void => writeFileSync(join(dir, path), text);
     const git = (...args: readonly string[]): void => {
       const who = ['-c', 'user.name=nobody', '-c', 'user.email=nobody@example.org', '-c', 'commit.gpgsign=false'];
@@ -85,17 +85,17 @@ describe('bench costs', () => {
     assert.deepEqual(cost, { cpuUsPerOpBySide: { subscriber: 20 }, rssPeakMiB: 3, wireBytesPerOp: 10 });
   });
 
-  it('have the bytes that only their reader has counted', () => {
+  it('include bytes that only their reader counted', () => {
     const usage = { cpuUs: 100, rssPeakBytes: 2 ** 20, writtenBytes: 0, readBytes: 50 };
     assert.equal(costOf(10, [['server', usage]]).wireBytesPerOp, 5);
   });
 
-  it('are memory alone where operations are not alike', () => {
+  it('include only memory if operations are not comparable', () => {
     const usage = { cpuUs: 100, rssPeakBytes: 2 ** 20, writtenBytes: 50, readBytes: 50 };
     assert.deepEqual(costOf(10, memoryAlone([['client', usage]])), { cpuUsPerOpBySide: {}, rssPeakMiB: 1 });
   });
 
-  it('count both ways where a broker stands between', () => {
+  it('count both directions if there is a broker', () => {
     const publisher = { cpuUs: 1, rssPeakBytes: 0, writtenBytes: 100, readBytes: 10 };
     const { wireBytesPerOp } = costOf(10, [
       ['publisher', publisher],
@@ -106,7 +106,7 @@ describe('bench costs', () => {
 });
 
 describe('bench tables', () => {
-  it('write amounts as people read them', () => {
+  it('format amounts in human-readable form', () => {
     assert.deepEqual([1_234_567, 45_678, 1234.5, 0.1234, undefined].map(amount), [
       '1.23M',
       '45.7k',
@@ -116,7 +116,7 @@ describe('bench tables', () => {
     ]);
   });
 
-  it('leave out empty columns and name missing contenders', () => {
+  it('omit empty columns and name missing contenders', () => {
     const text = tableText([
       figureLine(machine, subject, [{ opsPerSec: 1_000_000 }]),
       absent('skipped', '100 B x64', 'nats', 'nats-server is not installed\nbut could be'),

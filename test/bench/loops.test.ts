@@ -9,7 +9,7 @@ const samples = new Samples();
 const isRight = (sent: unknown, got: unknown): boolean => sent === got;
 
 describe('bench loops', () => {
-  it('keep exactly the asked number of calls in flight', async () => {
+  it('keep exactly the requested number of calls in flight', async () => {
     let inFlight = 0;
     let most = 0;
     let begun = 0;
@@ -32,7 +32,7 @@ describe('bench loops', () => {
     assert.deepEqual([result.wrong, result.failed, result.hanging], [0, 0, 0]);
   });
 
-  it('notice wrong answers', async () => {
+  it('detect wrong responses', async () => {
     const { wrong } = await closedLoop((_value, done) => setImmediate(done, 'no'), {
       concurrency: 64,
       seconds: 0.05,
@@ -53,7 +53,7 @@ describe('bench loops', () => {
     assert.equal(ops, 0);
   });
 
-  it('start operations at the asked rate and measure from when they were due', async () => {
+  it('start operations at the requested rate and measure latency from their scheduled time', async () => {
     const started: number[] = [];
     // The first answer is delayed by 50 ms. Operations that are due meanwhile still start.
     const { sent, done, delays } = await openLoop(
@@ -70,7 +70,7 @@ describe('bench loops', () => {
     assert.ok(Math.abs((started.at(-1) ?? 0) - first - 99) < 0.001);
   });
 
-  it('charge a blocked loop for everything that was due meanwhile', async () => {
+  it('add the time of a blocked loop to the latency of every operation that was due meanwhile', async () => {
     let blocked = false;
     const { delays } = await openLoop(
       (_value, dueMs, settled) => {
@@ -87,7 +87,7 @@ describe('bench loops', () => {
     assert.ok(delays.p50us > 1000, `${delays.p50us.toString()} us`);
   });
 
-  it('start no more than a system takes at once, and charge for the wait', async () => {
+  it('cap concurrent operations at the limit of the system, and count the wait as latency', async () => {
     const waiting: (() => void)[] = [];
     let most = 0;
     const answerAll = (): void => {
@@ -107,7 +107,7 @@ describe('bench loops', () => {
     assert.deepEqual([sent, done, most], [10_000, 10_000, 8192]);
   });
 
-  it('take no delay of what was due before they settled, and still wait for it', async () => {
+  it('record no latency for operations due in the settling period, but still wait for them', async () => {
     let first: number | undefined;
     const { sent, done, delays } = await openLoop(
       (_value, dueMs, settled) => {

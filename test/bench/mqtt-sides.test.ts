@@ -6,7 +6,7 @@ const clean: Traffic = { topics: 1, subscribers: 1, qos: 1, burst: 1 };
 const lengths = { rounds: 2, seconds: 1, warmSeconds: 0 };
 
 describe('the contenders of the MQTT bench', () => {
-  it('send clean and persistent messages in turns in each round', async () => {
+  it('alternate between clean and persistent messages in each round', async () => {
     const turns: string[] = [];
     const sides = new Sides(async (name) => createSide((at) => turns.push(`${name} ${at}`)));
     const { costs } = await sides.measure(['a', 'b'], [clean, { ...clean, isStored: true }], lengths);
@@ -15,7 +15,7 @@ describe('the contenders of the MQTT bench', () => {
     assert.equal(JSON.stringify(costs.get('a')), '[[10,10],[20,20]]');
   });
 
-  it('fail alone, and take part in the next case with new processes', async () => {
+  it('fail independently, and join the next case with new processes', async () => {
     const [started, stopped]: [string[], string[]] = [[], []];
     const sides = new Sides(async (name) => {
       if (name === 'aedes') throw new Error('no start');

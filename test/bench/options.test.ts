@@ -4,7 +4,7 @@ import { type BenchOptions, isKept, parseOptions } from '../../bench/options.js'
 const names = ['all', 'rpc', 'bus'];
 
 describe('bench options', () => {
-  it('reads everything that the issue of the bench names', () => {
+  it('parses all basic flags', () => {
     const options = run('rpc --peers limit,moleculer --payload 1KiB --concurrency 64 --rounds 3 --seconds 0.5 --json');
     assert.equal(options.bench, 'rpc');
     assert.deepEqual(options.peers, ['limit', 'moleculer']);
@@ -16,7 +16,7 @@ describe('bench options', () => {
     assert.equal(options.ours, true);
   });
 
-  it('compares with the limit in five rounds when nothing else is said', () => {
+  it('compares with the bare-socket baseline in five rounds by default', () => {
     const { peers, rounds, payload } = run('bus');
     assert.deepEqual({ peers, rounds, payload }, { peers: ['limit'], rounds: 5, payload: undefined });
   });
@@ -27,13 +27,13 @@ describe('bench options', () => {
     assert.equal(run('--list').list, true);
   });
 
-  it('takes ours and the limit alone for a smoke run, and shortly', () => {
+  it('runs only scalebus and the bare-socket baseline, briefly, in a smoke run', () => {
     const { peers, rounds, seconds, bench } = run('--smoke --peers nats');
     assert.deepEqual({ peers, rounds, bench }, { peers: ['limit'], rounds: 1, bench: undefined });
     assert.ok(seconds < 1);
   });
 
-  it('compares with everybody in short rounds within a budget', () => {
+  it('compares with all peers in short rounds when given a budget', () => {
     const { peers, rounds, seconds, budgetSeconds } = run('bus --budget-minutes 0.5');
     assert.deepEqual({ peers, rounds, budgetSeconds }, { peers: ['all'], rounds: 5, budgetSeconds: 30 });
     assert.ok(seconds < run('bus').seconds);
@@ -41,13 +41,13 @@ describe('bench options', () => {
     assert.equal(run('bus').budgetSeconds, undefined);
   });
 
-  it('takes flags of Node as one text, dashes and all', () => {
+  it('accepts Node flags as one string, including their dashes', () => {
     const { nodeFlags } = run('rpc --node-flags=--initial-old-space-size=64');
     assert.equal(nodeFlags, '--initial-old-space-size=64');
     assert.equal(run('rpc').nodeFlags, undefined);
   });
 
-  it('keeps no run that says nothing beside others', () => {
+  it('does not store a run whose results are not comparable', () => {
     assert.equal(isKept(run('rpc --rounds 3')), true);
     for (const more of ['--smoke', '--profile out', '--node-flags=--jitless']) {
       assert.equal(isKept(run(`all ${more}`)), false, more);
@@ -58,11 +58,11 @@ describe('bench options', () => {
     assert.deepEqual([run('rpc').nodes, run('rpc --nodes 1').nodes, run('rpc --nodes 3').nodes], [undefined, 1, 3]);
   });
 
-  it('soaks for 30 minutes unless it is given others', () => {
+  it('soaks for 30 minutes by default', () => {
     assert.deepEqual([run('rpc').soak, run('rpc --soak').soak, run('rpc --soak 2').soak], [undefined, 30, 2]);
   });
 
-  it('measures the page with all peers, in rounds that make a median', () => {
+  it('measures the page with all peers, in enough rounds for a median', () => {
     const { peers, rounds, suites, short } = run('all --short --suites rpc,bus');
     assert.deepEqual(
       { peers, rounds, suites, short },
@@ -70,7 +70,7 @@ describe('bench options', () => {
     );
   });
 
-  it('leaves scalebus out when told so', () => {
+  it('omits scalebus with --no-ours', () => {
     assert.equal(run('rpc --no-ours').ours, false);
   });
 
@@ -88,7 +88,7 @@ describe('bench options', () => {
     'rpc --nodes 2',
     'rpc --nothing',
   ]) {
-    it(`refuses ${wrong}`, () => {
+    it(`rejects ${wrong}`, () => {
       const parsed = parseOptions(wrong.split(' '), names);
       assert.ok(parsed.kind === 'text' && parsed.exitCode !== 0 && parsed.text !== '');
     });

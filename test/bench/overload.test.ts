@@ -16,7 +16,7 @@ const patienceMs = 240_000;
 describe('three nodes that get twice their highest rate of reports for a minute', function overload() {
   this.timeout(0);
 
-  it('stay within a bound of memory, and keep each report that they have acknowledged', async () => {
+  it('stay within a memory bound, and store every report that they acknowledged', async () => {
     await compile();
     await withSystem('three nodes', { devices, isSoak: true }, async ({ fleet, keepers }) => {
       // The highest rate is that of nodes which know their devices.

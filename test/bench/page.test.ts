@@ -10,14 +10,14 @@ import { someMachine as early } from './some-machine.js';
 
 const late: Machine = { ...early, at: '2026-01-02T00:00:00.000Z' };
 
-describe('the page of the bench', () => {
+describe('the bench page', () => {
   const lines = readPage();
 
-  it('gives the README of the package its comparison, which says what is missing', () => {
+  it('generates the comparison for the README, and marks what was not measured', () => {
     assert.match(comparisonText(lines.filter(({ bench }) => bench !== 'copies')), /not measured \(Kafka\)/);
   });
 
-  it('takes the single round of the ordinary fleet, and shows its cores, memory and p99', () => {
+  it('accepts a single round for the ordinary fleet, and shows its cores, memory and p99', () => {
     const page = nextPage(
       [],
       [plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.2, MiB: 700, 'p99 ms': 230 })],
@@ -27,7 +27,7 @@ describe('the page of the bench', () => {
     }
   });
 
-  it('gives the guide to sizing its table, which tells measured rows from calculated ones', () => {
+  it('generates the table of the sizing guide, which distinguishes measured rows from calculated ones', () => {
     const text = sizingText([plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.3, MiB: 900 })]);
     assert.deepEqual(text.split('\n').slice(2, 4), [
       '| 10,000 | 60 s | 170 | 0.1 | 300 MiB | 5.2 GB | measured |',
@@ -65,20 +65,20 @@ describe('the lines of the page', () => {
   const page = [figure(early, 'scalebus'), figure(early, 'limit'), figure(early, 'nats', 1)];
   const newer = [figure(late, 'scalebus'), figure(late, 'limit')];
 
-  it('come back as they were written, each machine once', () => {
+  it('round-trip through the page text, which lists each machine once', () => {
     const lines = [...page, ...newer, goal(late, '100 B x64')];
     assert.deepEqual(parsePage(pageText(lines)), lines);
     assert.equal(pageText(lines).match(/some processor/g)?.length, 2);
   });
 
-  it('are those of the newest run of each case, whole', () => {
+  it('all come from the newest run of each case', () => {
     const whole = [...newer, figure(late, 'nats'), goal(late, '100 B x64')];
     assert.deepEqual(nextPage(page, whole), { lines: whole, refused: [] });
     assert.deepEqual(nextPage([], [...whole, ...page]).lines, whole);
     assert.deepEqual(nextPage(whole, page).lines, whole);
   });
 
-  it('are not replaced by a run without a contender that they have, but for a missing server', () => {
+  it('are not replaced by a run that omits one of their contenders, unless its server is missing', () => {
     const { lines, refused } = nextPage(page, newer);
     assert.deepEqual(lines, page);
     assert.deepEqual(refused, [`rpc, 100 B x64, ${late.at}: without nats`]);
@@ -90,7 +90,7 @@ describe('the lines of the page', () => {
     );
   });
 
-  it('are not replaced by a run that measured scalebus in fewer rounds than make a median, nor by goals alone', () => {
+  it('are not replaced by a run with too few rounds of scalebus for a median, nor by goals alone', () => {
     const quick = [figure(late, 'scalebus', 2), figure(late, 'limit'), figure(late, 'nats')];
     for (const run of [quick, quick.slice(1), [goal(late, '100 B x64')]]) {
       assert.deepEqual(nextPage(page, run).lines, page);
@@ -112,19 +112,19 @@ describe('the lines of the page', () => {
     assert.deepEqual(replaceCases(page, [failed]), [failed]);
   });
 
-  it('take a failure from a single run, and lose it only to a run that has tried again', () => {
+  it('accept a failure from a single run, and clear it only after a run that retried the case', () => {
     const failed: Line = { kind: 'failed', bench: 'rpc', case: '100 B x64', peer: 'scalebus-awake', why: '', ...early };
     const again = { ...failed, ...late };
     assert.deepEqual(nextPage([figure(early, 'scalebus-awake')], [again]).lines, [again]);
     assert.deepEqual(nextPage([failed], newer).lines, [failed]);
   });
 
-  it('take one round for a case that has no more', () => {
+  it('accept a single round for a case that only has one', () => {
     const once = [figure(late, 'scalebus', 1)];
     assert.deepEqual(nextPage([figure(early, 'scalebus', 1)], once).lines, once);
   });
 
-  it('take such a case also if the page does not have it yet', () => {
+  it('accept a single-round case that is not on the page yet', () => {
     const runs = [
       ...[highestCase, idleCase].map((name) => plantLine(name, 'scalebus-three-nodes', { MiB: 1 })),
       { ...plantLine('200 devices: writing', 'scalebus', { 'bytes for a reading': 3 }), bench: 'history' },
@@ -132,7 +132,7 @@ describe('the lines of the page', () => {
     assert.deepEqual(nextPage([], runs), { lines: runs, refused: [] });
   });
 
-  it('keep the commit of each case that a short run leaves out, and no old peer in the others', () => {
+  it('keep the commit of cases that a short run skips, and drop stale peers from the other cases', () => {
     const other = { ...figure(early, 'scalebus'), case: '16 B x64' };
     assert.deepEqual(replaceCases([...page, other], newer), [...newer, other]);
   });

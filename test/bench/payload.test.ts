@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { bytesOf, iotEvent, isSame, makePool, parsePayload, payloadText, textOf } from '../../bench/payload.js';
 
 describe('bench payload', () => {
-  it('makes a device event of about 230 bytes as JSON, with five numbers and two texts', () => {
+  it('generates a device event of about 230 bytes as JSON, with five numbers and two strings', () => {
     const { length } = JSON.stringify(iotEvent(4711));
     assert.ok(length >= 210 && length <= 270, `${length.toString()} bytes`);
     const kinds = Object.values(iotEvent(0).properties).map((value) => typeof value);
@@ -24,7 +24,7 @@ describe('bench payload', () => {
     assert.equal(pool.length, 2);
   });
 
-  it('tells a wrong answer from a right one', () => {
+  it('distinguishes a wrong response from a correct one', () => {
     assert.ok(isSame(bytesOf(16, 1), new Uint8Array(bytesOf(16, 1))));
     assert.ok(!isSame(bytesOf(16, 1), bytesOf(16, 2)));
     assert.ok(!isSame(bytesOf(16, 1), 'text'));
@@ -34,7 +34,7 @@ describe('bench payload', () => {
     assert.ok(!isSame(iotEvent(1), undefined));
   });
 
-  it('reads and writes sizes', () => {
+  it('parses and formats sizes', () => {
     assert.equal(parsePayload('iot'), 'iot');
     assert.equal(parsePayload('15MiB'), 15 * 2 ** 20);
     assert.equal(payloadText(parsePayload('16KiB')), '16 KiB');

@@ -20,14 +20,14 @@ describe('the profiling tools', () => {
     );
   });
 
-  it('are listed apart by --list', () => {
+  it('are listed separately by --list', () => {
     const args = [...typescriptFlags, 'bench/main.ts', '--list'];
     const { stdout } = spawnSync(process.execPath, args, { cwd: rootDir, encoding: 'utf8' });
     const [benchmarks = '', tools = ''] = stdout.split('\n\n');
     assertApart(findAll(benchmarks, /^ *([\w-]+) {2}/gm), findAll(tools, /^ *([\w-]+) {2}/gm));
   });
 
-  it('are listed apart by --help, and after an unknown name', () => {
+  it('are listed separately by --help, and after an unknown name', () => {
     for (const word of ['--help', 'unknown']) {
       const parsed = parseOptions([word], names);
       assert.equal(parsed.kind, 'text');
@@ -43,7 +43,7 @@ describe('the profiling tools', () => {
     assertApart(findAll(benchmarks, /^\| `([\w-]+)`/gm), findAll(tools, /^\| `([\w-]+)`/gm));
   });
 
-  it('keep their commands: by name, with --suites, and as a part of all', () => {
+  it('can still be run by name, with --suites, and as part of all', () => {
     const choose = (...args: string[]): string[] => chooseSuites(parse(args)).map(({ name }) => name);
     for (const name of profilingTools) {
       assert.equal(parse([name]).bench, name);

@@ -37,7 +37,7 @@ describe('the lines of a headline run', () => {
     assert.equal(judge({ ...goal, atLeast: 1 }, createRun(1.05)).isClose, false);
   });
 
-  it('replace their case on the page, and leave the others their commit and version', () => {
+  it('replace their case on the page, while other cases keep their commit and version', () => {
     const other = { ...createLine('scalebus', 1, someMachine), case: '100 B x1' };
     const page = [createLine('scalebus', 1, someMachine), createLine('cote', 1, someMachine), other];
     assert.deepEqual(nextPage(page, createRun(1.05)), { lines: [...createRun(1.05), other], refused: [] });

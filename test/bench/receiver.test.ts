@@ -14,20 +14,20 @@ const setup: Setup = {
   grouped: false,
 };
 
-describe('what a subscriber of a bench calls wrong', () => {
-  it('is an event that is not the next one', () => {
+describe('a bench subscriber', () => {
+  it('counts an out-of-sequence event as wrong', () => {
     assert.deepEqual(seenBy(undefined, [iotEvent(0), iotEvent(1), iotEvent(2)]), { count: 3, wrong: 0 });
     assert.deepEqual(seenBy(undefined, [iotEvent(0), iotEvent(2)]), { count: 2, wrong: 1 });
   });
 
-  it('is in a group an event that nobody published, whichever of them came', () => {
+  it('counts only events that were never published as wrong if it is in a group', () => {
     const { headers, ...rest } = iotEvent(7);
     const changed = { ...rest, headers: { ...headers, gateway: 'another' } };
     assert.deepEqual(seenBy('workers', [iotEvent(3), iotEvent(9)]), { count: 2, wrong: 0 });
     assert.deepEqual(seenBy('workers', [iotEvent(3), changed, undefined]), { count: 3, wrong: 2 });
   });
 
-  it('says nothing of the time, which is a stamp of the publisher', () => {
+  it('ignores the time, which is stamped by the publisher', () => {
     assert.deepEqual(seenBy('workers', [{ ...iotEvent(3), time: 1 }]), { count: 1, wrong: 0 });
   });
 });

@@ -114,7 +114,7 @@ describe('bench report', () => {
     assert.deepEqual(widths(plot?.text ?? ''), [59, 590]);
   });
 
-  it('says so when nothing was measured', () => {
+  it('states that nothing was measured if there are no results', () => {
     const readme = makeReport({ lines: [], benches, entries: [], versions: {} }).at(-1);
     assert.ok(readme?.text.includes('Nothing was measured yet'));
   });
@@ -130,7 +130,7 @@ describe('bench plots', () => {
     assert.ok(!svg.includes('NaN') && !svg.includes('Infinity'));
   });
 
-  it('break a long caption behind commas, inside the picture', () => {
+  it('wrap a long caption after commas, within the image', () => {
     const parts = Array.from({ length: 60 }, (_, index) => `part ${index},`);
     const svg = plotSvg({ title: 'a plot', groups: [], caption: [parts.join(' ')] });
     const rows = [...svg.matchAll(/y="(\d+)" font-size="11"[^>]*>([^<]+)</g)];
@@ -139,7 +139,7 @@ describe('bench plots', () => {
     assert.ok(Number(rows.at(-1)?.[1]) < Number(/height="(\d+)"/.exec(svg)?.[1]));
   });
 
-  it('escape what is not text in XML', () => {
+  it('escape XML special characters', () => {
     assert.equal(escapeXml('<a & "b">'), '&lt;a &amp; &quot;b&quot;&gt;');
     const svg = plotSvg({ title: '<script>', groups: [] });
     assert.ok(!svg.includes('<script>'));

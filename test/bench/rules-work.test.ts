@@ -6,7 +6,7 @@ describe('the averages of the rules bench', () => {
     await run(0);
   });
 
-  it('fail if a measured report was not taken', async () => {
+  it('fail if a measured report was not processed', async () => {
     await assert.rejects(run(1), /each report was taken/);
   });
 });

@@ -8,7 +8,7 @@ import { itself } from '../../bench/contenders.js';
 const one = { name: 'a case', payload: undefined, concurrency: 1 };
 
 describe('bench/harness/run', () => {
-  it('fails when ours or the limit breaks, or gives a wrong answer', async () => {
+  it('fails when scalebus or the bare-socket baseline breaks or returns a wrong response', async () => {
     for (const broken of ['scalebus', 'scalebus-awake', 'limit', 'limit-awake']) {
       const run = new Run('rpc', smoke());
       await run.measure(
@@ -24,7 +24,7 @@ describe('bench/harness/run', () => {
     }
   });
 
-  it('passes whatever the figures are, and judges no time', async () => {
+  it('passes regardless of the figures, even if a goal is missed', async () => {
     const run = new Run('rpc', smoke());
     await run.measure('rpc', [one], ({ name }) => Promise.resolve({ opsPerSec: name === 'limit' ? 1e6 : 1 }));
     run.ratioGoal(one.name, 'limit', 0.6);
@@ -35,7 +35,7 @@ describe('bench/harness/run', () => {
     assert.equal(run.failed, false);
   });
 
-  it('has a line that says how to get a missing server, and goes on without it', async () => {
+  it('explains how to install a missing server, and continues without it', async () => {
     const run = new Run('rpc', smoke());
     const broker = { program: 'no-such-server', get: 'apt-get install no-such-server', args: () => [] };
     const entry = { ...itself, name: 'nats', family: 'nats', broker };
@@ -62,7 +62,7 @@ describe('bench/harness/run', () => {
     assert.ok(run.lines.some((line) => line.kind === 'figure' && line.peer === 'events'));
   });
 
-  it('leaves other systems out of a marked case on the page, but not in the bench itself', async () => {
+  it('omits other systems from a marked case on the page, but not from the bench itself', async () => {
     const listAsked = async (bench: string): Promise<string[]> => {
       const run = new Run('local', { ...smoke(), bench, peers: ['events'] });
       await run.measure('local', [{ ...one, hasNoPeersOnPage: true }], () => Promise.resolve({ opsPerSec: 1 }));
@@ -77,8 +77,8 @@ describe('bench/harness/run', () => {
   });
 });
 
-describe('what a ratio to the limit divides by', () => {
-  it('is the limit, and for what stays awake a limit that does', async () => {
+describe('the divisor of ratioToLimit', () => {
+  it('is the bare-socket baseline, or its awake variant for an awake contender', async () => {
     const run = new Run('rpc', smoke());
     const rates = new Map([
       ['scalebus', 2],

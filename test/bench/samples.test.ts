@@ -13,7 +13,7 @@ describe('bench samples', () => {
     assert.ok(Math.abs(maxUs - 10_000) <= 10);
   });
 
-  it('takes one delay of each stride', () => {
+  it('samples one delay per stride', () => {
     const samples = new Samples(8);
     const taken = Array.from({ length: 64 }, () => samples.due()).filter(Boolean);
     assert.equal(taken.length, 8);
@@ -29,11 +29,11 @@ describe('bench samples', () => {
     );
   });
 
-  it('says zero when nothing was measured', () => {
+  it('reports zero when nothing was measured', () => {
     assert.deepEqual(new Samples().percentiles(), { count: 0, p50us: 0, p90us: 0, p99us: 0, p999us: 0, maxUs: 0 });
   });
 
-  it('forgets a warm-up', () => {
+  it('discards the warm-up on reset', () => {
     const samples = new Samples();
     samples.add(1_000_000);
     samples.reset();

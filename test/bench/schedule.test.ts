@@ -5,7 +5,7 @@ import { nextShare, turnsOf } from '../../bench/harness/schedule.js';
 describe('bench schedule', () => {
   const entries = ['scalebus', 'limit', 'nats', 'cote'].map(entryOf);
 
-  it('goes in turn, everybody in each round, without a budget', () => {
+  it('runs every contender in turn in each round if there is no budget', () => {
     assert.equal(turns({ rounds: 2 }), 'scalebus 1, limit 1, nats 1, cote 1, scalebus 2, limit 2, nats 2, cote 2');
   });
 
@@ -14,21 +14,21 @@ describe('bench schedule', () => {
     assert.equal(turns({ rounds: 3, budgetSeconds: 100, main: ['scalebus', 'limit', 'nats'] }), expected);
   });
 
-  it('spends a budget on all rounds of those that matter before it measures the others', () => {
+  it('spends a budget on all rounds of the main contenders before it measures the others', () => {
     const main = ['scalebus'];
     const five = 'scalebus 1, scalebus 2, scalebus 3, scalebus 4, scalebus 5';
     assert.equal(turns({ rounds: 5, budgetSeconds: 5, main }), five);
     assert.equal(turns({ rounds: 5, budgetSeconds: 7, main }), `${five}, limit 1, nats 1`);
   });
 
-  it('runs all contenders in a case that names the best, with any budget', () => {
+  it('runs all contenders in a case that names a winner, regardless of the budget', () => {
     const main = ['scalebus', 'limit'];
     const first = 'scalebus 1, limit 1, nats 1, cote 1, scalebus 2, limit 2, scalebus 3, limit 3';
     assert.equal(turns({ rounds: 5, budgetSeconds: 0, main, isWhole: true }), first);
     assert.equal(turns({ rounds: 5, budgetSeconds: 9, main, isWhole: true }), `${first}, scalebus 4, limit 4`);
   });
 
-  it('takes fewer rounds when the budget is spent, but three of those that matter', () => {
+  it('runs fewer rounds when the budget is spent, but at least three of the main contenders', () => {
     const main = ['scalebus', 'limit'];
     assert.equal(
       turns({ rounds: 5, budgetSeconds: 0, main }),
@@ -36,7 +36,7 @@ describe('bench schedule', () => {
     );
   });
 
-  it('shares what is left by weight', () => {
+  it('divides the remaining budget by weight', () => {
     assert.equal(nextShare(100, 1, 4), 25);
     assert.equal(nextShare(-5, 1, 4), 0);
     assert.equal(nextShare(30, 0, 0), 30);

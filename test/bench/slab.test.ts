@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { until } from '../../bench/harness/clock.js';
 import { dial, FrameReader, listen, SlabWriter } from '../../bench/limit/slab.js';
 
-describe('the frame reader of the limit', () => {
-  it('leaves frames as they are until the promises that they settle have run', () => {
+describe('the frame reader of the bare-socket baseline', () => {
+  it('does not overwrite frames until the promises that they settle have run', () => {
     const seen: Uint8Array[] = [];
     const reader = new FrameReader((_id, bytes, start, end) => void seen.push(bytes.subarray(start, end)));
     const sent = Array.from({ length: 40 }, (_, index) => frame(index, 20_000));
@@ -25,8 +25,8 @@ describe('the frame reader of the limit', () => {
   });
 });
 
-describe('the writer of the limit', () => {
-  it('gives short writes directly to the descriptor, and keeps the order when the system is full', async function () {
+describe('the writer of the bare-socket baseline', () => {
+  it('sends short writes directly to the descriptor, and preserves order when the OS buffer is full', async function () {
     if (process.platform === 'win32') this.skip();
     const got: string[] = [];
     const server = await listen(0, (read) => {

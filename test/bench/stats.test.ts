@@ -21,13 +21,13 @@ describe('bench statistics', () => {
     );
   });
 
-  it('calls the spread zero when all rounds agree', () => {
+  it('returns a spread of zero when all rounds agree', () => {
     assert.equal(spread([5, 5, 5]), 0);
     assert.equal(spread([8, 10, 12]), 0.4);
     assert.equal(spread([0, 0]), 0);
   });
 
-  it('keeps three digits of small figures and whole large ones', () => {
+  it('rounds small figures to three digits and large ones to integers', () => {
     assert.equal(tidyNumber(0.123456), 0.123);
     assert.equal(tidyNumber(123.456), 123);
     assert.equal(tidyNumber(1_234_567.8), 1_234_568);
@@ -40,7 +40,7 @@ describe('ratios within rounds', () => {
   const shareFound = (factor: number, given = noise): number =>
     seeds.filter((seed) => isBeyondNoise(compareRounds(...drawRates(seed, factor, given)))).length / seeds.length;
 
-  it('have the median and the interval of a calculation by hand', () => {
+  it('match a manually calculated median and interval', () => {
     // The logarithms are 0, ln 2 and 2 ln 2, so the margin is 4.303 * ln 2 / sqrt(3).
     assert.deepEqual(compareRounds([[3], [10], [28]], [[3], [5], [7]]), { median: 2, low: 0.357, high: 11.2 });
   });
@@ -51,16 +51,16 @@ describe('ratios within rounds', () => {
     assert.equal(isBeyondNoise(estimate), false);
   });
 
-  it('show 10 % although the rates spread by more than half', () => {
+  it('detect a 10 % difference although the rates spread by more than half', () => {
     assert.ok(spread(drawRates(1, 1.1, noise)[0].flat()) > 0.58);
     assert.ok(shareFound(1.1) > 0.9);
   });
 
-  it('seldom find a difference between equal systems, also if their starts differ much', () => {
+  it('rarely find a difference between equal systems, even with high variance between starts', () => {
     for (const starts of [0, 0.02, 0.2]) assert.ok(shareFound(1, { ...noise, starts }) < 0.1, String(starts));
   });
 
-  it('tell drift, starts and turns apart', () => {
+  it('split the noise into drift, starts and turns', () => {
     const given = { drift: 0.2, starts: 0.1, turns: 0.05 };
     const found = splitNoise(...drawRates(1, 1, given, 1000));
     for (const name of ['drift', 'starts', 'turns'] as const) {

@@ -19,7 +19,7 @@ const admit: Answer = ({ cmd, messageId = 0 }, socket) => {
 const dropAtReport: Answer = (packet, socket) => (packet.cmd === 'publish' ? socket.end() : admit(packet, socket));
 
 describe('the reconnect storms of the bench', () => {
-  it('leave the flags of the other parts to them', () => {
+  it('ignore the flags of the other parts', () => {
     assert.equal(hasStormFlag(['500', '--reports', '--updates', '--partitions=2', '--json', '--smoke']), false);
     assert.equal(hasStormFlag(['--limit=5']), true);
   });
@@ -37,7 +37,7 @@ describe('the reconnect storms of the bench', () => {
     assert.throws(() => parseStormOptions(['5', '--phases', 'kill', 'drain']), /with commas/);
   });
 
-  it('leave stragglers out of the rate of logins', () => {
+  it('exclude stragglers from the login rate', () => {
     assert.equal(toLoginRate([200, 300, 400, 500, 600, 700, 800, 900, 1000, 60_000], 100), 10);
     assert.equal(toLoginRate([], 100), 0);
   });
@@ -81,7 +81,7 @@ describe('a device of a reconnect storm', () => {
     return [[...new Set(endings)].join(), device.lostSessions];
   }
 
-  it('tries again after a timeout or a refusal, and tells them apart', async () => {
+  it('retries after a timeout or a refusal, and counts them separately', async () => {
     assert.deepEqual(await failTwice(() => undefined, { connectMs: 5 }), ['connectTimeouts', 0]);
     assert.equal((await failTwice(admit, { ackMs: 5 }))[0], 'ackTimeouts');
     assert.deepEqual(await failTwice((_packet, socket) => socket.end()), ['refused', 0]);
@@ -91,7 +91,7 @@ describe('a device of a reconnect storm', () => {
     assert.deepEqual(await failTwice(dropAtReport), ['dropped', 1]);
   });
 
-  it('counts as dropped only by a healthy server', async function () {
+  it('counts as dropped only if the server was healthy', async function () {
     // Only Linux has more than one loopback address by default.
     if (process.platform !== 'linux') this.skip();
     const port = await listen(dropAtReport);

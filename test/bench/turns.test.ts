@@ -4,7 +4,7 @@ import { orderRound, type Start, takeTurns } from '../../bench/harness/turns.js'
 const plan = { batches: 2, roundsPerBatch: 2, hasRestarts: false };
 
 describe('systems that take turns', () => {
-  it('have each place equally often, and each is before each other one in half of the rounds', () => {
+  it('take each position equally often, and precede each other system in half of the rounds', () => {
     const orders = Array.from({ length: 6 }, (_, round) => orderRound(['a', 'b', 'c'], round).join(''));
     assert.deepEqual(orders.toSorted(), ['abc', 'acb', 'bac', 'bca', 'cab', 'cba']);
   });

@@ -45,7 +45,7 @@ describe('the goals of the bench page', () => {
     assert.match(cells(...lines, { ...broken, at: '2026-02-01T00:00:00.000Z' }), /^failed \| at most 4 \| missed/);
   });
 
-  it('say when they are met by less than the rounds differ', () => {
+  it('are flagged when they are met by less than the spread of the rounds', () => {
     const peer = { ...cost('mosquitto', 30), spread: 0.3 };
     assert.match(cells(cost('scalebus', 100), peer), /\| met, within the spread \|/);
     assert.match(cells(cost('scalebus', 90), peer), /\| met \|/);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { isWarm } from '../../bench/harness/warm.js';
 
 describe('a warm-up', () => {
-  it('ends at once when a fast contender has done enough', () => {
+  it('ends as soon as a fast contender has done enough operations', () => {
     assert.equal(
       slicesOf(() => 500_000),
       1,
@@ -13,7 +13,7 @@ describe('a warm-up', () => {
     );
   });
 
-  it('goes on while a slow contender still gets faster, and ends two slices after it no longer does', () => {
+  it('continues while a slow contender speeds up, and ends two slices after it levels off', () => {
     assert.equal(
       slicesOf((slice) => Math.min(slice, 6) * 3000),
       8,
@@ -24,7 +24,7 @@ describe('a warm-up', () => {
     );
   });
 
-  it('takes one slow slice for chance', () => {
+  it('treats a single slow slice as noise', () => {
     const slices = [5000, 8000, 7000, 12_000, 12_100, 12_000];
     assert.equal(
       slicesOf((slice) => slices[slice - 1] ?? 0),

@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream';
 import { askYesOrNo } from '../../src/cli/ask-yes-or-no.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
-describe('a question with a deadline', () => {
+describe('a yes/no prompt with a deadline', () => {
   for (const [keys, expected] of [
     ['', undefined],
     ['n', false],
@@ -14,7 +14,7 @@ describe('a question with a deadline', () => {
     ['\r', false],
     ['y\r', true],
   ] as const) {
-    it(`takes the keys ${JSON.stringify(keys)} as ${expected}`, async () => {
+    it(`interprets the keys ${JSON.stringify(keys)} as ${expected}`, async () => {
       const cluster = new SimCluster(1, ['a']);
       const { clock } = (await cluster.settle(cluster.start('a'))).parts;
       const input = new PassThrough();

@@ -68,7 +68,7 @@ describe('command line', () => {
     [['node', '--rule', '/no/such/rule.yaml'], /rule file \/no\/such\/rule\.yaml cannot be read/],
   ];
   for (const [args, message] of wrong) {
-    it(`refuses ${JSON.stringify(args.join(' '))} with exit code 2, tries nothing and says why`, async () => {
+    it(`rejects ${JSON.stringify(args.join(' '))} with exit code 2 and a reason, without connecting`, async () => {
       const { run, terminal, connects } = makeCommandLine();
       assert.equal(await run(...args), 2);
       assert.match(terminal.notes.join('\n'), message);
@@ -88,7 +88,7 @@ describe('command line', () => {
     ['internal', 1],
   ] as const;
   for (const [code, exitCode] of codes) {
-    it(`ends with ${exitCode} for ${code}, and says it for people and for programs`, async () => {
+    it(`exits with ${exitCode} for ${code}, and prints the error as text and as JSON`, async () => {
       const { run, terminal, guest } = makeCommandLine();
       guest.error = new ClusterError(code, 'because', { details: { path: 'x' } });
       assert.equal(await run('call', 'store', 'read'), exitCode);
@@ -99,14 +99,14 @@ describe('command line', () => {
     });
   }
 
-  it('ends with 5 when no node can be reached', async () => {
+  it('exits with 5 when no node can be reached', async () => {
     const terminal = new KeptTerminal();
     const refuse = () => Promise.reject(new ClusterError('unavailable', 'no node answers'));
     assert.equal(await createProgram(terminal, refuse).run(['members']), 5);
     assert.deepEqual(terminal.notes, ['scalebus: [unavailable] no node answers']);
   });
 
-  it('waits for a named node as long as --timeout says, and at least two seconds', async () => {
+  it('waits for a named node until --timeout, and at least two seconds', async () => {
     const { run, connects } = makeCommandLine();
     for (const time of ['30s', '50ms']) await run('members', '--node', 'db', '--timeout', time);
     assert.deepEqual(
@@ -115,7 +115,7 @@ describe('command line', () => {
     );
   });
 
-  it('ends status with the exit code of the worst state of a node', async () => {
+  it('exits from status with the code of the worst node state', async () => {
     const exits: number[] = [];
     for (const states of [['ready'], ['starting'], ['unreachable'], ['unreachable', 'failed']]) {
       const { run, guest } = makeCommandLine();
@@ -184,7 +184,7 @@ describe('command line', () => {
     assert.deepEqual(connects, []);
   });
 
-  it('ends a waiting call at Ctrl-C with 130 and without an error message', async () => {
+  it('aborts a pending call on Ctrl-C with exit code 130 and no error message', async () => {
     const { run, terminal, guest } = makeCommandLine();
     guest.isHanging = true;
     const running = run('call', 'store', 'read');

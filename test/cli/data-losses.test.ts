@@ -44,7 +44,7 @@ describe('commands that delete stored data @slow', () => {
     return ['apply', '-f', file];
   }
 
-  it('change nothing in a dry run, or after a no', async () => {
+  it('change nothing in a dry run, or when the prompt is declined', async () => {
     await run(applyKeep('500d'));
     const commits = await node.resources.history();
     for (const command of [applyKeep('1d'), ['rollback'], ['delete', 'rule/r']]) {
@@ -58,14 +58,14 @@ describe('commands that delete stored data @slow', () => {
     assert.deepEqual(await node.resources.history(), commits);
   });
 
-  it('ask only a person, and only about a loss', async () => {
+  it('prompt only on an interactive terminal, and only for data loss', async () => {
     assert.doesNotMatch(await run(applyKeep('500d'), false), /asked|deletes|failed/);
     assert.match(await run(applyKeep('9d'), true), /asked.*done$/s);
     assert.doesNotMatch(await run([...applyKeep('8d'), '--yes'], false), /asked|failed/);
     assert.match(await run([...applyKeep('7d'), '--purge']), /older than 7d; this cannot be undone.*done$/s);
   });
 
-  it('go on without an answer, but purge nothing', async () => {
+  it('proceed if the prompt gets no reply, but purge nothing', async () => {
     assert.match(await run(applyKeep('2d'), 'none'), /nobody has answered.*done$/s);
     assert.match(
       await run([...applyKeep('2d'), '--purge'], 'none'),
@@ -73,12 +73,12 @@ describe('commands that delete stored data @slow', () => {
     );
   });
 
-  it('do not ask before a deleted rule is applied again', async () => {
+  it('do not prompt before a deleted rule is applied again', async () => {
     await run(['delete', 'rule/r']);
     assert.doesNotMatch(await run(applyKeep('400d'), false), /asked|deletes|failed/);
   });
 
-  it('purge beside a harmless edit, but not while a limit is raised', async () => {
+  it('purge along with a harmless edit, but not while a limit is raised', async () => {
     await run(applyKeep('2d'));
     assert.doesNotMatch(await run([...applyKeep('3d'), '--purge']), /history\/h changed\n!|failed/);
     assert.match(
@@ -94,7 +94,7 @@ describe('commands that delete stored data @slow', () => {
     assert.match(await run(['delete', 'rule/r', '--purge']), /there is no resource.*failed$/s);
   });
 
-  it('say that a resource has made its removed stream again', async () => {
+  it('report that a resource has recreated its removed stream', async () => {
     await node.resources.apply([{ file: 'f', text: '{ kind: stream, name: s }' }]);
     await run([...applyKeep('400d'), '--wait']);
     assert.match(await run(['stream', 'remove', 's']), /the resource stream\/s has made it again.*done$/s);

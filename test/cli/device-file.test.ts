@@ -14,8 +14,8 @@ async function read(text: string | Buffer, given?: Parameters<typeof readDeviceF
   return rows;
 }
 
-describe('a file of devices', () => {
-  it('gets one note for a product that differs from another one only in its spelling', async () => {
+describe('the device file reader', () => {
+  it('warns once about a product that differs from another only in spelling', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'devices-'));
     const path = join(folder, 'devices.csv');
     const notes: string[] = [];
@@ -31,7 +31,7 @@ describe('a file of devices', () => {
     ]);
   });
 
-  it('keeps rows and line numbers where quotes go over the end of a chunk, and names a quote that stays open', async () => {
+  it('preserves rows and line numbers when quotes span chunks, and reports an unclosed quote', async () => {
     const note = 'a\n'.repeat(40).trim();
     const good = Array.from({ length: 600 }, (_, id) => `p,${id},"${note}"\n`);
     const rows = await read(`product,id,note\n${good.join('')}p,open,"x\n${'p,lost,y\n'.repeat(4000)}`);
@@ -45,14 +45,14 @@ describe('a file of devices', () => {
     ]);
   });
 
-  it('gives the access token of ThingsBoard to the logins by token and by password', async () => {
+  it('uses a ThingsBoard access token for both token and password logins', async () => {
     const secrets = { password: 'T1', accessToken: 'T1' };
     assert.deepEqual(await read('Type,Name,Access Token\nboiler,b1,T1\n'), [
       { line: 2, device: 'boiler/b1', entry: { labels: {}, settings: {}, secrets } },
     ]);
   });
 
-  it('keeps every cell as text, with any delimiter, line end and encoding @slow', async () => {
+  it('reads every cell as a string, with any delimiter, line ending and encoding @slow', async () => {
     const cell = fc.string({ unit: fc.constantFrom('0', '7', ',', ';', '"', 'ä', '|'), minLength: 1 });
     const forms = [
       fc.constantFrom(',', ';', '\t', '|', '~'),
@@ -76,7 +76,7 @@ describe('a file of devices', () => {
     );
   });
 
-  it('reads what spreadsheets write, and keeps secrets out of ids and labels', async () => {
+  it('reads spreadsheet exports, and keeps secrets out of ids and labels', async () => {
     const text = 'Device\nID (required)\tModel\tPW\tAppKey (hex)\n="007"\tX200\t="0123"\t0a';
     const entry = { labels: { Model: 'X200' }, settings: {}, secrets: { password: '0123', 'AppKey (hex)': '0a' } };
     for (const delimiter of [undefined, String.raw`\t`]) {
@@ -85,7 +85,7 @@ describe('a file of devices', () => {
     assert.equal((await read('id\ndevice/1\ndevice/2')).length, 2);
   });
 
-  it('skips and names rows of units and totals, but keeps a device that is called so', async () => {
+  it('skips and reports rows of units and totals, but keeps a device with such a name', async () => {
     for (const [text, expected, skipped] of [
       ['id,limit\n,°C\na,1\ntotal,2\nTotal,3\n```', ['p/a', 'p/total'], ['line 2', 'line 5']],
       ['id,product\na,p\nTotal,p', ['p/a', 'p/Total'], null],
@@ -98,18 +98,18 @@ describe('a file of devices', () => {
     }
   });
 
-  it('refuses rows that were damaged on the way', async () => {
+  it('rejects rows that were corrupted, such as by rounding', async () => {
     const rows = await read('id,password,parent\na,1.2E+15\nb,x,8.6E+14\nc,"x\nd,y"\np/e', { product: 'p' });
     assert.match(JSON.stringify(rows), /rounded the secret password:.*rounded the parent.*over 2 lines.*product twice/);
   });
 
-  it('counts lines and finds repeated devices through a long file @slow', async () => {
+  it('counts lines and finds duplicate devices throughout a long file @slow', async () => {
     const lines = Array.from({ length: 4000 }, (_, index) => `p/${index},"ä\n温"`);
     const rows = await read(['id,note', ...lines, ...lines, 'p/3000,x'].join('\r\n'));
     assert.deepEqual(rows.slice(4000), [{ line: 16_002, fault: 'p/3000 is also in line 6002, with other values' }]);
   });
 
-  it('names each bad row with its line', async () => {
+  it('reports each invalid row with its line number', async () => {
     const text = 'id,note,enabled\na,"two\nlines"\n,x\na,other\n8.6E+14\nb,x,perhaps\nc,x,no,y\nd\ne,"open\nf';
     const rows = await read(Buffer.from(text), { product: 'p' });
     assert.deepEqual(
@@ -120,7 +120,7 @@ describe('a file of devices', () => {
     assert.throws(() => readDeviceFile(Buffer.from('id,password,token\n')), /mean the same/);
   });
 
-  it("is read in Windows-1252, as Excel's plain CSV, but not in another script or in two encodings", async () => {
+  it("reads Windows-1252, as in Excel's plain CSV, but rejects other code pages and mixed encodings", async () => {
     const file = 'id;Limit (°C);note\r\np/süd;60;5 €';
     assert.deepEqual(await read(Buffer.from(file.replace('€', '\x80'), 'latin1')), await read(file));
     for (const ids of ['a\n\xea\xee\xf2', '\xc3\xa4\n\xe4', '\xe4\n\xc3\xa4']) {

@@ -27,7 +27,7 @@ describe('scalebus check', () => {
     return { code, text: text.replaceAll(`${folder}/`, '') };
   }
 
-  it('knows each type of file by its fields, and needs no variable', async () => {
+  it('detects each file type by its fields, and needs no environment variable', async () => {
     const config = readNamedBlock('docs/reference/dialect.md', 'secrets.yaml');
     const { code, text } = await check({
       'node.yaml': `${config}\nhub: [127.0.0.1:1]\ndata: data\n`,
@@ -48,7 +48,7 @@ describe('scalebus check', () => {
     assert.equal(code, 0);
   });
 
-  it('names file, line and column of the mistakes of all files', async () => {
+  it('reports file, line and column of the errors in all files', async () => {
     const { code, text } = await check({
       'node.yaml': 'label: a\ndrain: 5\nseeds: [x]',
       'plant.yaml': 'kind: stream\nname: s\ntopics: [/a]\nretention: { age: soon }\n---\nkind: strem\nname: t',
@@ -66,7 +66,7 @@ describe('scalebus check', () => {
     }
   });
 
-  it('finds what only the options together show', async () => {
+  it('finds errors that only arise from a combination of options', async () => {
     assert.match((await check({ 'a.yaml': 'registry: { session: 3s, heartbeat: 2s }' })).text, /^a\.yaml: .*heartbeat/);
     assert.match(
       (await check({ 'a.yaml': 'listen: 0.0.0.0:7700' })).text,
@@ -74,7 +74,7 @@ describe('scalebus check', () => {
     );
   });
 
-  it('refuses, with its place, what the console or the history would refuse at the start', async () => {
+  it('rejects, with its location, what the console or the history would reject at startup', async () => {
     const cases = {
       'httpTrustedProxies: [nonsense]': /a\.yaml:1:22: .*IP address/,
       'httpOrigins: [nonsense]': /a\.yaml:1:15: .*a site without a path/,
@@ -88,7 +88,7 @@ describe('scalebus check', () => {
     }
   });
 
-  it('warns of settings that need something else', async () => {
+  it('warns of settings whose prerequisites are missing', async () => {
     const oidc = 'issuer: https://id.test, clientId: c, url: https://c.test, roles: {}, tls: { ca: nope.pem }';
     const cases = {
       'hub: [127.0.0.1:1]': /^warning: .*the edge needs --data/,
@@ -104,7 +104,7 @@ describe('scalebus check', () => {
     assert.match((await check({ 'a.yaml': rule })).text, /^a\.yaml:5:.*a tenant reads no variable/);
   });
 
-  it('says how to write the names kind and name', async () => {
+  it('points out that kind and name must be lowercase', async () => {
     assert.match(
       (await check({ 'a.yaml': 'Kind: stream\nName: s' })).text,
       /^a\.yaml:1:1: write kind in small letters/,
@@ -115,7 +115,7 @@ describe('scalebus check', () => {
     assert.match((await check({ 'a.yaml': 'mqttBroker: { slots: 100 }' })).text, /a\.yaml:1:22: .*power of two/);
   });
 
-  it('says that only a program can give a logger', async () => {
+  it('reports that a logger can only be set in code', async () => {
     assert.match((await check({ 'a.yaml': 'logger: false' })).text, /logger: this can only be set in code/);
   });
 
@@ -160,22 +160,22 @@ describe('scalebus check', () => {
     }
   });
 
-  it('knows a config file that has only a key', async () => {
+  it('recognizes a config file that has only a key', async () => {
     assert.deepEqual(await check({ 'a.yaml': 'key: ${KEY}' }), { code: 0, text: 'a.yaml: ok (config)' });
   });
 
-  it('takes a bridge whose password is in a file with a name of digits @slow', async () => {
+  it('accepts a bridge whose password file has a numeric name @slow', async () => {
     const bridge = 'kind: bridge\nname: b\nserver: http://127.0.0.1:1/\nforwards: [/a]\npassword: { file: 90 }';
     assert.deepEqual(await check({ 'a.yaml': bridge }), { code: 0, text: 'a.yaml: ok (resources)' });
   });
 
-  it('asks if the fields do not show the type', async () => {
+  it('requires --as if the fields do not identify the type', async () => {
     assert.match((await check({ 'a.yaml': 'name: a' })).text, /^a\.yaml: .*--as/);
     assert.deepEqual(await check({ 'a.yaml': 'name: a' }, '--as', 'config'), { code: 0, text: 'a.yaml: ok (config)' });
     assert.deepEqual(await check({ 'a.yaml': '' }), { code: 2, text: 'a.yaml: it is empty' });
   });
 
-  it('takes the steps of a module', async () => {
+  it('accepts the steps of a loaded module', async () => {
     const module = join(folder, 'steps.mjs');
     writeFileSync(module, 'export const functions = { twice: (value) => value * 2 };');
     const rule = 'name: r\nfrom: /a\nwhere: twice(value) > 1\nto: /b';
@@ -205,7 +205,7 @@ describe('scalebus schema @slow', () => {
     assert.ok(/"description": "Number of slots into which/.test(text));
   });
 
-  it('takes the files that users of the last release have written', () => {
+  it('accepts files written for the last release', () => {
     const refused = readYamlFiles().flatMap(({ reader, name, text: yaml }) => {
       const holds = checks.get(reader === 'resource' ? 'resources' : reader);
       const documents = [...parseYaml(yaml, { merge: true })].filter(({ isEmpty }) => !isEmpty);

@@ -46,7 +46,7 @@ describe('guest commands', () => {
     assert.deepEqual(terminal.json, [makeEvent('/a', 1)]);
   });
 
-  it('sub: ends with 0 at Ctrl-C', async () => {
+  it('sub: exits with 0 on Ctrl-C', async () => {
     const { run, terminal, guest } = makeCommandLine();
     const running = run('sub', '/a');
     await new Promise(setImmediate);
@@ -56,7 +56,7 @@ describe('guest commands', () => {
     assert.ok(guest.stops > 0);
   });
 
-  it('tap: prints a share of the events', async () => {
+  it('tap: prints a sample of the events', async () => {
     const { run, terminal, guest } = makeCommandLine();
     assert.equal(await run('tap', '/**', '--sample', '0.5', '--count', '1'), 0);
     assert.deepEqual(guest.asked, [['tap', '/**', { sample: 0.5 }]]);
@@ -64,7 +64,7 @@ describe('guest commands', () => {
     assert.match(terminal.notes.join(), /^showing .+ events of \/\*\* at n1; Ctrl-C ends it/);
   });
 
-  it('request: prints the first answer, or all', async () => {
+  it('request: prints the first response, or all of them', async () => {
     const { run, terminal, guest } = makeCommandLine();
     assert.equal(await run('request', '/q', '1', '--timeout', '50'), 0);
     assert.equal(await run('request', '/q', '--all', '--json'), 0);
@@ -116,7 +116,7 @@ describe('guest commands', () => {
 });
 
 describe('values on the command line', () => {
-  it('are read as JSON, or as text if they are not valid JSON', () => {
+  it('are parsed as JSON, or as strings if they are not valid JSON', () => {
     const cases: readonly (readonly [string | undefined, unknown])[] = [
       [undefined, undefined],
       ['', ''],

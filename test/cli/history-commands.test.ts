@@ -8,8 +8,8 @@ import { concernsOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/node/create-node.js';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
 
-describe('the commands for a history', () => {
-  it('wait long for a compaction, unless --timeout says less', async () => {
+describe('the history commands', () => {
+  it('use a long timeout for a compaction, unless --timeout is shorter', async () => {
     const { guest, run } = makeCommandLine();
     const timeoutsMs: unknown[] = [];
     guest.invoke = async (_service, _method, _input, options) => {
@@ -20,7 +20,7 @@ describe('the commands for a history', () => {
     assert.deepEqual(timeoutsMs, [600_000, 5000]);
   });
 
-  it('print the notes of an answer, and how far it is complete if that is more than ten seconds ago', async () => {
+  it('print the notes of a result, and warn if it is incomplete for more than the last ten seconds', async () => {
     const { terminal, guest, run } = makeCommandLine();
     for (const agoMs of [10_000, 11_000]) {
       const completeUntilMs = terminal.clock.wallMs() - agoMs;
@@ -34,7 +34,7 @@ describe('the commands for a history', () => {
     ]);
   });
 
-  it('name a concern in status, also without a registry @slow', async () => {
+  it('show a warning in status, even without a registry @slow', async () => {
     const node = createNode({ name: 'hall', port: 0, seeds: [], logger: false });
     await node.start();
     try {
@@ -56,7 +56,7 @@ describe('an export for a spreadsheet', () => {
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-readings-'))));
   after(() => rmSync(folder, { recursive: true }));
 
-  it('has a column for each property, and local times that tell the repeated hour apart', async () => {
+  it('has a column for each property, and local times that disambiguate the repeated DST hour', async () => {
     const { terminal, guest, run } = makeCommandLine();
     guest.invokeStream = async function* read() {
       const items = [
@@ -78,12 +78,12 @@ describe('an export for a spreadsheet', () => {
   });
 });
 
-describe('the progress of readings', () => {
+describe('the progress output of readings', () => {
   let folder: string;
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-readings-'))));
   after(() => rmSync(folder, { recursive: true }));
 
-  it('in an export is shown every two seconds, and not among the results', async () => {
+  it('is shown every two seconds in an export, separately from the results', async () => {
     const { terminal, guest, run } = makeCommandLine();
     guest.invokeStream = async function* read() {
       for (const id of ['1', '2', '3', '4\u001B', '5']) {
@@ -98,7 +98,7 @@ describe('the progress of readings', () => {
     assert.deepEqual(terminal.json, [{ file, readings: 10, devices: 5 }]);
   });
 
-  it('in an import begins with what the flags have made of the file', async () => {
+  it('begins an import by showing how the flags interpret the file', async () => {
     const { terminal, guest, run } = makeCommandLine();
     let said = '';
     guest.invoke = async (_service, method) => {
@@ -113,7 +113,7 @@ describe('the progress of readings', () => {
     assert.match(said, /is 2026-01-02T09:00:00.000Z, month first.*\n.*:3: p\/A is another device than p\/a/);
   });
 
-  it('in an import names the flags for declared properties, and goes on without the products', async () => {
+  it('suggests flags that map an import to declared properties, and continues if products are unavailable', async () => {
     const { terminal, guest, run } = makeCommandLine();
     const properties = { co2: { unit: 'ppm' }, t: { title: 'Inside', unit: 'Cel' }, on: {} };
     let products = (): unknown => [
@@ -145,7 +145,7 @@ describe('the progress of readings', () => {
     assert.deepEqual(await advise('--unit', 'x=W'), ["--rename 'CO2 (ppm)=co2'"]);
   });
 
-  it('in an import has the stored readings and the share of the file @slow', async () => {
+  it('shows the stored readings and the percentage of the file in an import @slow', async () => {
     const { terminal, guest, run } = makeCommandLine();
     const stored: number[] = [];
     guest.invoke = async (_service, method, input) => {

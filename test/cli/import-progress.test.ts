@@ -8,7 +8,7 @@ describe('the progress of device import', () => {
   const disk = makeFolder();
   after(() => disk.remove());
 
-  it('names the line at most every two seconds, and is not among the results', async () => {
+  it('shows the line number at most every two seconds, separately from the results', async () => {
     const { terminal, guest, run } = makeCommandLine();
     guest.invoke = async (_service, method) => {
       if (method === 'products') return [];

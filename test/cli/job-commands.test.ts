@@ -45,14 +45,14 @@ describe('commands for jobs', () => {
     assert.equal(await run('start', 'a/b', 'z', '--delay', '1h'), 'exit 0\nthe run is stored');
   });
 
-  it('go on with a list where it has ended, and show priorities', async () => {
+  it('resume a list from its cursor, and show priorities', async () => {
     await run('start', 'fax', 'x');
     await run('start', 'fax', 'y', '--priority', '3');
     const [, cursor = ''] = /--after (\S+)/.exec(await run('ls', 'fax', '--limit', '1')) ?? [];
     assert.equal(await run('ls', 'fax', '--after', cursor), 'exit 0\ny waiting, priority 3');
   });
 
-  it('say what is wrong', async () => {
+  it('explain their errors', async () => {
     await run('start', 'mail', 'x');
     assert.match(await run('retry', 'mail', 'x'), /^exit 1\n.*x of mail is waiting: only a failed/);
     assert.match(await run('cancel', 'mail', 'y'), /^exit [13]\n.*mail has no run y/);

@@ -13,7 +13,7 @@ describe('modules that extend a node of the command line', () => {
   });
   after(() => rmSync(folder, { recursive: true }));
 
-  it('export fields by name, as default, or as CommonJS, and work as one', async () => {
+  it('export fields by name, as default, or as CommonJS, and are merged', async () => {
     const files = [
       write(
         'named.mjs',
@@ -29,7 +29,7 @@ describe('modules that extend a node of the command line', () => {
     assert.deepEqual(started, [1, 2]);
   });
 
-  it('take the object of the guide', async () => {
+  it('can be the example from the guide', async () => {
     const { code } = await transform(readNamedBlock('docs/guide/extending.md', 'extension'), { loader: 'ts' });
     const { functions, start } = await loadExtensions([write('guide.mjs', code)]);
     const patterns: string[] = [];
@@ -55,12 +55,12 @@ describe('modules that extend a node of the command line', () => {
     ['a start that is no function', 'e.mjs', 'export const start = 5', /start of .*: give a function, not 5/],
   ];
   for (const [what, name, code, message] of wrong) {
-    it(`are refused with their file for ${what}`, async () => {
+    it(`are rejected with their file name for ${what}`, async () => {
       await assert.rejects(loadExtensions([write(name, code)]), { code: 'invalid-options', message });
     });
   }
 
-  it('are refused when two add the same', async () => {
+  it('are rejected when two define the same name', async () => {
     const files = ['f.mjs', 'g.mjs'].map((name) => write(name, 'export const functions = { half: (x) => x / 2 };'));
     await assert.rejects(loadExtensions(files), /g\.mjs cannot be loaded: function half is also in .*f\.mjs/);
     await assert.rejects(

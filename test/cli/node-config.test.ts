@@ -46,7 +46,7 @@ describe('node configuration', () => {
     assert.deepEqual(limits, [2 ** 32, 2 ** 27]);
   });
 
-  it('gives a node each spelling of the history in a form that it accepts', () => {
+  it('normalizes every form of the history option to one that a node accepts', () => {
     const config = join(folder, 'history.yaml');
     writeFileSync(config, 'history: { keep: 90d, keepSummaries: 100d }');
     const days = [{ history: true }, { history: '90d' }, { config }].map((flags) => {
@@ -90,7 +90,7 @@ describe('node configuration', () => {
     });
   });
 
-  it('reads every key of a YAML file, with paths from its folder', () => {
+  it('reads every key of a YAML file, with paths relative to its directory', () => {
     const config = write(`
       name: gateway
       listen: 127.0.0.1:7000
@@ -176,7 +176,7 @@ describe('node configuration', () => {
     assert.deepEqual([fromFlags.node.seeds, fromFlags.rules, fromFlags.node.port], [['flag:1'], [], 9]);
   });
 
-  it('takes the linger time of the guide to sizing', () => {
+  it('accepts the linger time from the sizing guide', () => {
     const config = write(readNamedBlock('docs/guide/sizing.md', 'linger.yaml'));
     assert.equal(Reflect.get(resolveNodeConfig({ config }, {}).node, 'lingerMaxMs'), 50);
   });
@@ -190,7 +190,7 @@ describe('node configuration', () => {
     }
   });
 
-  it('warns of what a flag or variable replaces in the listeners of the file, and takes no login from them', () => {
+  it('warns when a flag or variable replaces listeners of the file, and inherits no login from them', () => {
     const config = write(`mqttBroker:
       listen:
         - { url: 'mqtt://127.0.0.1', allowAnonymous: true }
@@ -219,7 +219,7 @@ describe('node configuration', () => {
     assert.throws(() => resolveNodeConfig({ key: 'secret' }, {}), /--key: .+ not 6 characters$/);
   });
 
-  it('reads a text as it was typed, also where YAML reads a number, a date or a switch', () => {
+  it('reads a string verbatim, even where YAML would parse a number, a date or a boolean', () => {
     const keys = [
       '0123456789012345',
       '1234567890123456789',
@@ -233,7 +233,7 @@ describe('node configuration', () => {
     assert.deepEqual([name, label, tags], ['1.0', '1.0', { a: 'true', b: '' }]);
   });
 
-  it('never shows what a wrong file holds, because it may be the key', () => {
+  it('never shows the content of an invalid file, because it may be the key', () => {
     for (const text of [
       'key: [topsecret]',
       'key: |topsecret',
@@ -254,7 +254,7 @@ describe('node configuration', () => {
     }
   });
 
-  it('reads the passwords of users and accounts as they were typed', () => {
+  it('reads the passwords of users and accounts verbatim', () => {
     for (const a of ['0123', '1e5', '1234567890123456789']) {
       const config = write(`http: 127.0.0.1:0\nhttpUsers: { a: ${a} }\naccounts: { a: ${a.padEnd(16, '0')} }`);
       const { http, node } = resolveNodeConfig({ config }, {});
@@ -262,7 +262,7 @@ describe('node configuration', () => {
     }
   });
 
-  it('reads white space of old editors and web pages, and names other habits', () => {
+  it('accepts CR line endings and non-breaking spaces, and reports tabs and Markdown fences', () => {
     for (const text of ['name: a\rlabel: b\r', '\u00a0\u00a0name: a\n  label:\u00a0b']) {
       const { name, label } = resolveNodeConfig({ config: write(text) }, {}).node;
       assert.deepEqual([name, label], ['a', 'b']);
@@ -282,7 +282,7 @@ describe('node configuration', () => {
     assert.throws(() => resolveNodeConfig({ config: write(Buffer.from(text, 'latin1')) }, {}), expected);
   });
 
-  it('warns of an empty file, and of a placeholder that stays a text', () => {
+  it('warns of an empty file, and of a placeholder that is not expanded', () => {
     const warningsOf = (text: string): string => resolveNodeConfig({ config: write(text) }, { A: 'a' }).warnings.join();
     for (const text of ['', '# nothing yet\n', '---\n', '{}']) assert.match(warningsOf(text), /node\.yaml is empty/);
     assert.match(warningsOf('label: ${A}'), /node\.yaml: label: \$\{A\} is not expanded/);
@@ -322,7 +322,7 @@ describe('node configuration', () => {
     );
   });
 
-  it('takes the address or the fields of files, and a flag replaces only the address', () => {
+  it('accepts an address or fields for the files option, and lets a flag replace only the address', () => {
     const config = join(folder, 'files.yaml');
     const readFiles = (text: string, flags: Flags = {}) => {
       writeFileSync(config, text);
@@ -338,7 +338,7 @@ describe('node configuration', () => {
     assert.throws(() => readFiles('files: nowhere'), /host:port/);
   });
 
-  it('takes the options of the console, over which its flags win', () => {
+  it('reads the options of the console, which its flags override', () => {
     const config = join(folder, 'console.yaml');
     writeFileSync(config, "httpConsole: { listen: '127.0.0.1:1', socketsMax: 5, users: { ann: { password: hers } } }");
     const written = { listen: '127.0.0.1:1', socketsMax: 5, users: { ann: { password: 'hers' } } };
@@ -376,7 +376,7 @@ describe('node configuration', () => {
     assert.equal(resolveNodeConfig({ config: write('key: ${UNSET}'), key }, {}).node.key, key);
   });
 
-  it('reads the registry as a switch, addresses or fields, and lets the flag replace only the voters', () => {
+  it('reads the registry as a boolean, addresses or fields, and lets the flag replace only the voters', () => {
     const registryOf = (text: string, flags: Flags = {}): unknown =>
       resolveNodeConfig({ config: write(`registry: ${text}`), ...flags }, {}).node.registry;
     assert.equal(registryOf('true', { registry: 'false' }), undefined);
@@ -443,7 +443,7 @@ describe('node configuration', () => {
     assert.deepEqual(mqtt?.listen, ['10.0.0.1:1883', 'ws://10.0.0.1']);
   });
 
-  it('takes !file before a path as that path', () => {
+  it('reads a path tagged with !file as that path', () => {
     const file = join(folder, 'named.txt');
     writeFileSync(file, 'anna:hash\n');
     const config = write('mqtt: 127.0.0.1:1883\nmqttPasswords: !file named.txt\ndevices: [!file named.txt]');
@@ -451,7 +451,7 @@ describe('node configuration', () => {
     assert.deepEqual([mqtt?.logins, devices], [[{ kind: 'password-file', file }], [file]]);
   });
 
-  it('takes an empty user and password of a registry', () => {
+  it('accepts an empty user and password for a registry', () => {
     const config = write('registry:\n  etcd:\n    servers: a:1\n    username:\n    password:\n');
     assert.deepEqual(resolveNodeConfig({ config }, {}).node.registry, {
       etcd: { servers: 'a:1', username: '', password: '' },

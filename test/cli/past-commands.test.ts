@@ -10,8 +10,8 @@ const head = 'kind: rule\nname: r\nfrom: /device/p/{device}/message/property/rep
 const hot = (limit: number): string => `${head}each: device\nalarm: { raise: value.properties.t > ${limit} }`;
 const product = (property: string): string => `{ kind: product, name: p, properties: { ${property}: number } }`;
 
-describe('the commands that show what a change would do', () => {
-  it('compare alarms over the history, fill the past, and name a rule before its product breaks it @slow', async () => {
+describe('the commands that preview a change', () => {
+  it('compare alarms against the history, backfill it, and warn before a product change breaks a rule @slow', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-past-'));
     const data = join(folder, 'data');
     const node = createNode({ name: 'n', port: 0, seeds: [], logger: false, data, registry: true, history: true });

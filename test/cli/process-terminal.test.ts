@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { escapeForTerminal } from '../../src/base/log-text.js';
 
 describe('a line for the terminal', () => {
-  it('has no character that commands a terminal or turns text around', () => {
+  it('escapes control characters and bidirectional overrides', () => {
     const shown = escapeForTerminal('b\u202E2 \u009B2J \u001B[2J \u009B[31m \r \u0007');
     assert.equal(shown, String.raw`b\u202e2 \u009b2J \u001b[2J \u009b[31m \u000d \u0007`);
   });

@@ -31,7 +31,7 @@ describe('scalebus protocol and product', () => {
   });
 
   // The bytes are the example "Device with 2 temperature sensors" of myDevices' Cayenne LPP documentation.
-  it('cuts captured bytes into frames for a module, and names what is left', async () => {
+  it('splits captured bytes into frames for a module, and reports leftover bytes', async () => {
     const file = save(
       'lpp.mjs',
       `export const protocol = { product: 'lpp', frame: { size: 4 },
@@ -62,7 +62,7 @@ describe('scalebus protocol and product', () => {
     match((await run('protocol', 'try', 'json', ...args)).join(), /^1,.*\ninvalid temperature is 900/);
   });
 
-  it('--devices jetlinks brings the login that an open address needs', () => {
+  it('--devices jetlinks adds the login that a public address requires', () => {
     const { mqtt, devices } = resolveNodeConfig({ mqtt: '0.0.0.0:1883', devices: ['json, jetlinks'] }, {});
     deepEqual([mqtt?.logins, devices], [[{ kind: 'jetlinks' }], ['json', 'jetlinks']]);
   });

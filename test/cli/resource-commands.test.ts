@@ -137,7 +137,7 @@ describe('the guide "Change a running cluster"', function () {
     });
   }
 
-  it('takes a folder with accounts, settings and their files @slow', async () => {
+  it('applies a directory with accounts, settings and their files @slow', async () => {
     const values: unknown[] = [];
     for (const name of ['limits', 'table']) core.config.watch(name, z.unknown(), (value) => values.push(value));
     write('a.yaml', accounts);
@@ -218,14 +218,14 @@ describe('the guide "Change a running cluster"', function () {
     await ann.endAsync();
   });
 
-  it('names a concern in the status, which changes the exit code only with --check', async () => {
+  it('shows a warning in the status, which changes the exit code only with --check', async () => {
     await run(0, 'status', '--check');
     concernsOf(gate).raise({ kind: 'lost', subject: 'stream a', message: 'a gap', remedy: 'send it again' });
     assert.match(await run(0, 'status'), /gate: ready.*\n.*stream a lost: a gap/);
     assert.match(await run(1, 'status', '--check'), /needs attention: stream a/);
   });
 
-  it('exports no secret, and takes no export whose secret is missing', async () => {
+  it('exports no secret, and rejects an export whose secret is missing', async () => {
     await run(0, 'apply', '-f', write('a.yaml', accounts.replace('!file hall1.key', 'a very long secret text')));
     const exported = await run(0, 'get', '--yaml');
     assert.doesNotMatch(exported, /secret text/);

@@ -41,7 +41,7 @@ describe('scalebus rule', () => {
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-rule-'))));
   after(() => rmSync(folder, { recursive: true }));
 
-  it('takes the result of a step from --answer, and lets time pass for --wait', async () => {
+  it('takes the result of a step from --answer, and advances time with --wait', async () => {
     const file = save(readNamedBlock('docs/guide/rule-steps.md', 'refill'));
     const event = ['--event', '/device/tank/t1/message/property/report {"properties":{"level":5}}'];
     assert.match(await run(0, 'try', file, ...event, '--answer', 'stock={"liters":500}'), /command \/device\/pump\/t1/);
@@ -51,7 +51,7 @@ describe('scalebus rule', () => {
     assert.match(await run(2, 'try', save(late.replace('1h', '61m'))), /delay/);
   });
 
-  it('gives a trial the settings of a device', async () => {
+  it('passes the settings of a device to a dry run', async () => {
     const file = save(readNamedBlock('docs/guide/alarms.md', 'over-its-limit'));
     const event = ['--event', '/device/boiler/b1/message/property/report {"properties":{"temperature":85}}'];
     assert.match(await run(0, 'try', file, ...event), /"change":"raised"/);
@@ -96,7 +96,7 @@ describe('scalebus rule', () => {
     );
   });
 
-  it('gives a trial bytes below /mqtt and from Base64, and never lets its time go back', async () => {
+  it('passes bytes to a dry run under /mqtt and from Base64, and never moves its time backwards', async () => {
     const file = save('name: r\nfrom: /mqtt/a\nselect: [value.hex(), nowMs]\nto: /out');
     assert.match(await run(0, 'try', file, '--event', '/mqtt/a {}'), /publish \/out \["7b7d",/);
     const lines = [2000, 1000].map((atMs) => JSON.stringify({ atMs, topic: '/mqtt/a', value: { base64: '/w==' } }));
@@ -104,7 +104,7 @@ describe('scalebus rule', () => {
     assert.deepEqual(output.match(/\["ff",\d+\]/g), ['["ff",2000]', '["ff",2000]']);
   });
 
-  it('answers calls and commands of a trial with null and HTTP with 200, and only checks without events', async () => {
+  it('stubs calls and commands with null and HTTP with 200 in a dry run, and only validates without events', async () => {
     const file = save(`name: r\nfrom: /in\nsteps:
   - { name: a, call: { service: s, method: m } }
   - { name: b, command: { product: p, device: d, name: x } }
@@ -136,7 +136,7 @@ export const steps = {
     assert.match(await run(2, 'try', file, '--product', product), /did you mean temperature/);
   });
 
-  it('names only the mistake in the YAML until that is repaired', async () => {
+  it('reports only the YAML syntax error until it is fixed', async () => {
     const text = 'name: r\nfrom: /in\nwehre: 1\nto: /out\nselect: [1';
     assert.doesNotMatch(await run(2, 'try', save(text)), /did you mean where/);
     assert.match(await run(2, 'try', save(`${text}]`)), /did you mean where/);
@@ -169,7 +169,7 @@ export const steps = {
     assert.doesNotMatch(await tryClear('temp'), /hint/);
   });
 
-  it('says what is wrong with events', async () => {
+  it('explains errors in events', async () => {
     assert.match(await run(1, 'try', save(cool), '--event', '/room/a {}'), /No such key: temperature/);
     assert.match(await run(0, 'try', save(cool), '--event', '/Room/a "\u202e"'), /\\u202e[^]*differs in letter case/);
     assert.match(

@@ -76,7 +76,7 @@ describe('commands for streams', () => {
     assert.deepEqual(await countFrom('2100-01-31T22:00:00Z'), [0, 0]);
   });
 
-  it('refuse what they do not understand, and say what they expect', async () => {
+  it('reject invalid input, and state what they expect', async () => {
     const start = await run('stream', 'read', 'jobs', '--from', 'yesterday');
     assert.equal(start.code, 2);
     assert.match(start.notes, /--from is "yesterday"; expected start, new, a sequence or a date/);

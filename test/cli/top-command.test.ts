@@ -49,7 +49,7 @@ describe('top', () => {
     assert.ok(lines(second, first).includes('      15.0/s /a'));
   });
 
-  it('asks every second until Ctrl-C', async () => {
+  it('polls every second until Ctrl-C', async () => {
     const { run, terminal, guest } = makeCommandLine();
     const running = run('top');
     assert.equal(await terminal.clock.runUntil(() => terminal.shown.length === 3, 10_000), true);

@@ -33,7 +33,7 @@ describe('times and sizes in flags', () => {
     });
   }
 
-  it('drain takes --wait 0 only with --force, because it would skip the check of the copies', async () => {
+  it('drain accepts --wait 0 only with --force, because it would skip the replica check', async () => {
     const ask = async (...flags: string[]): Promise<readonly [boolean, string]> => {
       const { run, guest, terminal } = makeCommandLine();
       guest.error = new ClusterError('unavailable', 'the first question ends the command');
@@ -57,7 +57,7 @@ describe('times and sizes in flags', () => {
     });
   }
 
-  it('have the unit of a bare number in the help', async () => {
+  it('have their default unit documented in the help', async () => {
     const { run, terminal } = makeCommandLine();
     await run('stream', 'define', '--help');
     const help = terminal.lines.join(' ').replaceAll(/\s+/g, ' ');

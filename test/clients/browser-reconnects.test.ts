@@ -57,7 +57,7 @@ async function start(): Promise<{
 describe('a browser client', () => {
   afterEach(() => mock.restoreAll());
 
-  it('retries with pauses that grow to 10 seconds, and begins with a short one after a success', async () => {
+  it('retries with a backoff of up to 10 seconds, and resets it after a success', async () => {
     const { client, node, endPause } = await start();
     node.answer = 'down';
     node.cut();
@@ -82,7 +82,7 @@ describe('a browser client', () => {
     assert.deepEqual(node.sent, ['hello', 'hello']);
   });
 
-  it('gives up when its login is refused', async () => {
+  it('stops reconnecting when its login is refused', async () => {
     const { client, node, endPause } = await start();
     node.answer = 'refuse';
     node.cut();

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { BoundedMap } from '../../../src/base/collections/bounded-map.js';
 
 describe('a bounded map', () => {
-  it('forgets the entry that was set longest ago, whatever was read', () => {
+  it('evicts the least recently set entry, regardless of reads', () => {
     const map = new BoundedMap<string, number>(2);
     map.set('a', 1);
     map.set('b', 2);
@@ -13,7 +13,7 @@ describe('a bounded map', () => {
     assert.deepEqual(Object.fromEntries(map), { a: 3, c: 4 });
   });
 
-  it('holds what a list of the youngest entries holds', () => {
+  it('matches a list of the most recently set entries', () => {
     const kinds = fc.oneof({ weight: 8, arbitrary: fc.constant('set') }, fc.constantFrom('delete', 'delete', 'clear'));
     const steps = fc.array(fc.tuple(kinds, fc.nat(7)), { maxLength: 200, size: 'max' });
     fc.assert(

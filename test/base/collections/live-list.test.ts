@@ -9,7 +9,7 @@ class Item implements Live<Item> {
 }
 
 describe('live list', () => {
-  it('holds what a Set would, in the same order, and leaves no links behind', () => {
+  it('matches the contents and order of a Set, and unlinks removed items', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat(7)), { maxLength: 100 }), (steps) => {
         const items = Array.from({ length: 8 }, () => new Item());

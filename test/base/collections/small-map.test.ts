@@ -5,7 +5,7 @@ import { SmallMap } from '../../../src/base/collections/small-map.js';
 const keys = ['', 'a', 'b'];
 
 describe('SmallMap', () => {
-  it('has the entries of a Map in the same order, whatever is done with it', () => {
+  it('matches the entries and order of a Map for any sequence of operations', () => {
     const steps = fc.array(fc.tuple(fc.constantFrom('set', 'delete', 'clear'), fc.constantFrom(...keys)));
     const read = (map: SmallMap<string, number> | Map<string, number>): unknown => [
       map.size,

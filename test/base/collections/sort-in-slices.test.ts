@@ -6,13 +6,13 @@ describe('sorting in slices', () => {
   const itemsOf = (length: number) => Array.from({ length }, (_, at) => ({ at, rank: (at * 7919) % 101 }));
   const compare = (left: { rank: number }, right: { rank: number }): number => left.rank - right.rank;
 
-  it('gives what toSorted gives, also for equal items', () => {
+  it('returns the same order as toSorted, including for equal items', () => {
     for (const length of [0, 1, 512, 513, 2049]) {
       deepEqual(finishNow(sortInSlices(itemsOf(length), compare, countSteps(10))), itemsOf(length).toSorted(compare));
     }
   });
 
-  it('compares few items in each slice', () => {
+  it('limits the number of comparisons per slice', () => {
     let count = 0;
     const counted: typeof compare = (left, right) => {
       count += 1;

@@ -2,7 +2,7 @@ import { deepEqual, equal } from 'node:assert/strict';
 import { compareKeys, SortedRecords } from '../../../src/base/collections/sorted-records.js';
 
 describe('sorted records', () => {
-  it('agree with a map while their chunks split and vanish', () => {
+  it('match a Map while their chunks are split and removed', () => {
     const first = Array.from({ length: 1500 }, (_, at) => ({ key: `${at * 3}`, at })).toSorted(compareKeys);
     const [records, model] = [new SortedRecords(first), new Map(first.map((item) => [item.key, item]))];
     const compare = (): void => {

@@ -3,7 +3,7 @@ import { AdaptiveTimeout } from '../../../src/base/time/adaptive-timeout.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('an adaptive timeout', () => {
-  it('follows the slowest answer of the last ten seconds, up to three times the usual time', async () => {
+  it('tracks the slowest response of the last ten seconds, up to three times the default', async () => {
     const cluster = new SimCluster(1, []);
     const { simulator } = cluster;
     const timeout = new AdaptiveTimeout(simulator, 1000);

@@ -3,7 +3,7 @@ import { Alarm } from '../../../src/base/time/alarm.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('an alarm', () => {
-  it('fires once, at the earliest time that was asked for, and can be set again until it stops', () => {
+  it('fires once at the earliest requested time, and can be set again until it is stopped', () => {
     const clock = new Simulator({ seed: 1 });
     const start = clock.now();
     const fired: number[] = [];

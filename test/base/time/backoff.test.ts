@@ -6,16 +6,16 @@ import { retryDelayMs } from '../../../src/base/time/backoff.js';
 describe('backoff', () => {
   const backoff = { backoffMs: 100, backoffMaxMs: 1000 };
 
-  it('doubles exactly up to its maximum when it has no randomness', () => {
+  it('doubles exactly up to its maximum without jitter', () => {
     const pauses = [0, 1, 2, 3, 4, 5, Infinity].map((earlier) => retryDelayMs(backoff, earlier));
     assert.deepEqual(pauses, [100, 200, 400, 800, 1000, 1000, 1000]);
   });
 
-  it('keeps a pause of 0, however often it has doubled', () => {
+  it('keeps a delay of 0 after any number of attempts', () => {
     assert.equal(retryDelayMs({ backoffMs: 0, backoffMaxMs: 1000 }, 2000), 0);
   });
 
-  it('is at most half shorter with randomness, and never longer than its maximum', () => {
+  it('is shortened by at most half with jitter, and never exceeds its maximum', () => {
     const settings = fc.record({ backoffMs: fc.nat(1e6), backoffMaxMs: fc.nat(1e9) });
     fc.assert(
       fc.property(settings, fc.nat(5000), fc.nat(), (given, earlier, seed) => {
@@ -27,7 +27,7 @@ describe('backoff', () => {
     );
   });
 
-  it('spreads those who failed together, also at its maximum', () => {
+  it('spreads out simultaneous retries, even at its maximum', () => {
     const random = new SeededRandom(1);
     const steps = Array.from({ length: 200 }, () => Math.floor(retryDelayMs(backoff, 10, random) / 100));
     assert.deepEqual(new Set(steps), new Set([5, 6, 7, 8, 9]));

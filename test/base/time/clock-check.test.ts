@@ -55,8 +55,8 @@ class Machine {
   }
 }
 
-describe('the check of a clock', () => {
-  it('doubts a jump ahead for an hour, and no longer when the clock returns', () => {
+describe('the clock check', () => {
+  it('distrusts a forward jump for an hour, or until the clock jumps back', () => {
     const [stays, returns] = [new Machine(), new Machine()];
     stays.offsetMs = returns.offsetMs = yearMs;
     assert.deepEqual([stays.run(probationMs - 1), stays.check.fault?.kind, stays.run(1)], [yearMs, 'jumped', 0]);
@@ -65,7 +65,7 @@ describe('the check of a clock', () => {
     assert.deepEqual([returns.run(0), returns.check.fault], [0, undefined]);
   });
 
-  it('goes on with that hour after a restart, and one long downtime does not end it', () => {
+  it('resumes that hour after a restart, and does not end it after one long downtime', () => {
     const machine = new Machine();
     machine.offsetMs = yearMs;
     machine.run(10 * minuteMs);
@@ -73,7 +73,7 @@ describe('the check of a clock', () => {
     assert.deepEqual([machine.run(19 * minuteMs), machine.run(minuteMs)], [yearMs, 0]);
   });
 
-  it('doubts a clock that has jumped while the node was off, but not a night', () => {
+  it('distrusts a clock that jumped while the node was down, but accepts an overnight downtime', () => {
     const machine = new Machine();
     machine.restart(12 * hourMs);
     assert.equal(machine.run(0), 0);
@@ -81,20 +81,20 @@ describe('the check of a clock', () => {
     assert.deepEqual([machine.run(59 * minuteMs), machine.check.fault?.kind], [yearMs, 'downtime']);
   });
 
-  it('doubts a clock for as long as most machines are earlier, and for an hour after they are gone', () => {
+  it('distrusts a clock while most machines are behind it, and for an hour after they are gone', () => {
     const machine = new Machine(yearMs);
     assert.deepEqual([machine.run(3 * dayMs, 0, 0), machine.run(probationMs - 1)], [yearMs, yearMs]);
     machine.restart(minuteMs);
     assert.deepEqual([machine.run(50 * minuteMs), machine.run(10 * minuteMs)], [yearMs, 0]);
   });
 
-  it('doubts a jump for a day if the only other machine is earlier', () => {
+  it('distrusts a jump for a day if the only other machine is behind', () => {
     const machine = new Machine();
     machine.offsetMs = yearMs;
     assert.deepEqual([machine.run(23 * hourMs, 0), machine.run(hourMs, 0)], [yearMs, 0]);
   });
 
-  it('believes two right clocks after a weekend, and names the third one that has stood still', () => {
+  it('trusts two correct clocks after a weekend of downtime, and flags a third that stood still', () => {
     const [right, wrong] = [new Machine(), new Machine()];
     right.restart(3 * dayMs);
     wrong.restart(3 * dayMs, -3 * dayMs);
@@ -102,7 +102,7 @@ describe('the check of a clock', () => {
     assert.deepEqual([wrong.run(0, 0, 0), wrong.check.fault], [0, { kind: 'outvoted', aheadMs: -3 * dayMs }]);
   });
 
-  it('lets no other machines make anything look older', () => {
+  it('never lets other machines increase the apparent age of data', () => {
     const machine = new Machine();
     assert.deepEqual([machine.run(dayMs, 30 * dayMs, yearMs), machine.check.doubtMs(0)], [0, 0]);
   });
@@ -113,14 +113,14 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('ends its doubt an hour after a suspend, whatever machines have said before', () => {
+  it('trusts the clock again an hour after a suspend, regardless of earlier votes', () => {
     const machine = new Machine();
     machine.run(0, 0, 0);
     machine.trueMs += 8 * hourMs;
     assert.deepEqual([machine.run(0), machine.run(probationMs), machine.check.fault], [8 * hourMs, 0, undefined]);
   });
 
-  it('keeps up on a machine that sleeps each twenty minutes', () => {
+  it('keeps its lag bounded on a machine that sleeps every twenty minutes', () => {
     const machine = new Machine();
     for (let round = 0; round < 100; round += 1) {
       machine.trueMs += hourMs;
@@ -128,7 +128,7 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('keeps up in a program that runs for seconds', () => {
+  it('keeps its lag bounded in a program that only runs for seconds', () => {
     for (const downMs of [dayMs - hourMs, 2 * dayMs]) {
       const machine = new Machine();
       machine.restart(3 * dayMs);
@@ -137,26 +137,26 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('takes the earlier time at once when a clock is corrected backwards', () => {
+  it('immediately adopts the earlier time when a clock is corrected backwards', () => {
     const machine = new Machine(2 * hourMs);
     machine.offsetMs = 0;
     assert.deepEqual([machine.run(0), machine.run(probationMs), machine.check.fault], [0, 0, undefined]);
   });
 
-  it('believes at once a clock that is set for the first time', () => {
+  it('immediately trusts a clock that is set for the first time', () => {
     const machine = new Machine(-50 * yearMs);
     machine.offsetMs = 0;
     assert.equal(machine.run(0), 0);
   });
 
-  it('counts the true age of what got its time during a jump ahead', () => {
+  it('computes the true age of data that was timestamped during a forward jump', () => {
     const machine = new Machine();
     const before = machine.wallMs;
     machine.offsetMs = yearMs;
     assert.deepEqual([machine.check.doubtMs(before), machine.check.doubtMs(machine.wallMs)], [yearMs, 0]);
   });
 
-  it('stamps by the former time for an hour after a jump back of more than a day, also after a restart', () => {
+  it('stamps with the previous time for an hour after a backward jump of over a day, even across a restart', () => {
     const [far, near] = [new Machine(), new Machine()];
     assert.deepEqual([far.stampErrorMs, near.stampErrorMs], [0, 0]);
     [far.offsetMs, near.offsetMs] = [-yearMs, -dayMs];
@@ -167,7 +167,7 @@ describe('the check of a clock', () => {
     assert.equal(far.stampErrorMs, -yearMs);
   });
 
-  it('stamps by other machines only if most clocks agree on a time that differs by more than a day', () => {
+  it('stamps with the time of other machines only if most clocks agree on it and it differs by over a day', () => {
     const cases: readonly (readonly [errorMs: number, ownMs: number, ...othersMs: number[]])[] = [
       [0, -yearMs, 0, 0],
       [0, 0, yearMs],
@@ -189,7 +189,7 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('stamps by the former time for a day after a jump far ahead that the only other machine has not made', () => {
+  it('stamps with the previous time for a day after a large forward jump that the only peer did not make', () => {
     const machine = new Machine();
     machine.run(0, 0);
     machine.offsetMs = yearMs;
@@ -200,7 +200,7 @@ describe('the check of a clock', () => {
     assert.equal(machine.stampErrorMs, yearMs);
   });
 
-  it('keeps its stamps if most machines come back from a power cut with the date of their image', () => {
+  it('keeps its timestamps if most machines return from a power cut with the date of their OS image', () => {
     const [running, restarted] = [new Machine(), new Machine()];
     running.run(hourMs, 0, 0);
     restarted.restart(minuteMs);
@@ -210,7 +210,7 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('stamps by most machines if it has jumped ahead of them, also while it was off', () => {
+  it('stamps with the majority time after jumping ahead of it, even while the node was down', () => {
     const [running, restarted] = [new Machine(), new Machine()];
     for (const machine of [running, restarted]) machine.run(hourMs, 0, 0);
     running.offsetMs = 30 * dayMs;
@@ -221,7 +221,7 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('does not set stamps back after a suspend, a downtime, a restart, or a clock that NTP sets late', () => {
+  it('does not move timestamps back after a suspend, a downtime, a restart, or a late NTP correction', () => {
     const changes: Record<string, (machine: Machine) => unknown> = {
       suspend: (machine) => (machine.run(hourMs, 0, 0), (machine.trueMs += 30 * dayMs)),
       downtime: (machine) => (machine.run(hourMs), machine.restart(yearMs)),
@@ -242,7 +242,7 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('judges by an earlier time only if most clocks agree on it', () => {
+  it('uses an earlier time as its reference only if most clocks agree on it', () => {
     const cases: readonly (readonly [leadMs: number, ownMs: number, ...othersMs: number[]])[] = [
       [0, yearMs, 0, 0],
       [hourMs, hourMs, 0, 0],
@@ -259,7 +259,7 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('does not judge by what machines have said before a jump, which may be a suspend', () => {
+  it('ignores votes from before a jump, which may have been a suspend', () => {
     const machine = new Machine();
     machine.run(0, 0, 0);
     machine.offsetMs = dayMs;
@@ -270,7 +270,7 @@ describe('the check of a clock', () => {
     assert.deepEqual([...leadsMs, machine.check.leadMs(machine.wallMs)], [0, 0, dayMs, 0]);
   });
 
-  it('stamps by a clock that was corrected backwards at once if another machine confirms it', () => {
+  it('immediately stamps with a clock that was corrected backwards if another machine confirms it', () => {
     const machine = new Machine(yearMs);
     machine.run(minuteMs, 0);
     machine.offsetMs = 0;

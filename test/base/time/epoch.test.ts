@@ -2,8 +2,8 @@ import { deepEqual, equal } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { findEpochMs, findIsoTimeMs } from '../../../src/base/time/epoch.js';
 
-describe('times from outside', () => {
-  it('are the same in each unit, and with a fraction of any length', () => {
+describe('external timestamps', () => {
+  it('parse to the same time in every unit, and with a fraction of any length', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1e12, max: 4e12 }), (timeMs) => {
         const counts = [timeMs / 1000, timeMs, timeMs * 1000, Number(`${timeMs}000000`)];
@@ -14,7 +14,7 @@ describe('times from outside', () => {
     );
   });
 
-  it('are none if the clock was not set, or the day does not exist', () => {
+  it('are undefined if the clock was not set or the date does not exist', () => {
     for (const count of [0, -1, 86_400, 946_684_800, 946_684_800_000, 1e21, Number.NaN]) {
       equal(findEpochMs(count), undefined);
     }

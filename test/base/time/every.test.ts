@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { every } from '../../../src/base/time/every.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-describe('work in each period', () => {
+describe('a periodic task', () => {
   it('runs until it is cancelled, from outside or by itself', () => {
     const clock = new Simulator({ seed: 1 });
     const start = clock.now();

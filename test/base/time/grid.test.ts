@@ -4,8 +4,8 @@ import { atGrid, atGridBefore, onGrid } from '../../../src/base/time/grid.js';
 import { SimHost } from '../../../src/testing/simulator-host.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-describe('work on the grid', () => {
-  it('shares one timer for each moment, whenever it began', () => {
+describe('a task on the time grid', () => {
+  it('shares one timer per tick with other tasks, regardless of when it started', () => {
     const clock = new Simulator({ seed: 1 });
     const runs: string[] = [];
     clock.run(30.5);
@@ -28,7 +28,7 @@ describe('work on the grid', () => {
     assert.deepEqual(times, [100, 100]);
   });
 
-  it('follows a step of the wall clock without a long pause, and does not make up for a blocked process', () => {
+  it('follows a wall clock step without a long pause, and skips the ticks that a blocked process missed', () => {
     const simulator = new Simulator({ seed: 1 });
     const host = new SimHost('host', simulator);
     const times: number[] = [];
@@ -40,7 +40,7 @@ describe('work on the grid', () => {
     assert.deepEqual(times, [100, 170, 270, 560, 670, 770]);
   });
 
-  it('goes on after a work that throws, and leaves out one that an earlier work has cancelled', () => {
+  it('runs after another task throws, but not after an earlier task cancels it', () => {
     const clock = new Simulator({ seed: 1 });
     const runs: string[] = [];
     atGrid(clock, 100, () => {
@@ -54,7 +54,7 @@ describe('work on the grid', () => {
     assert.deepEqual(runs, ['last']);
   });
 
-  it('finds the last moment before a time, unless that is over', () => {
+  it('runs at the last tick before a given time, unless that tick has passed', () => {
     const clock = new Simulator({ seed: 1 });
     const times: number[] = [];
     const plan = (inMs: number): unknown =>

@@ -20,7 +20,7 @@ function open(): {
 }
 
 describe('the held frames of a lane', () => {
-  it('run at once if they need no pause, and otherwise later in their order', () => {
+  it('run synchronously if they need no pause, and otherwise later and in order', () => {
     const { sim, held, done, work } = open();
     for (const [name, pauses] of Object.entries({ a: 0, b: 3, c: 0, d: 2 })) held.add(work(name, pauses), 1);
     assert.deepEqual(done, ['a']);
@@ -28,7 +28,7 @@ describe('the held frames of a lane', () => {
     assert.deepEqual([done, held.isEmpty], [['a', 'b', 'c', 'd'], true]);
   });
 
-  it('are done at once, from the oldest on, while too many bytes wait', () => {
+  it('are finished synchronously, oldest first, while too many bytes are queued', () => {
     const { sim, held, done, work } = open();
     held.add(work('a', 5), payloadBytesMax);
     assert.equal(done.length, 0);
@@ -40,7 +40,7 @@ describe('the held frames of a lane', () => {
     assert.deepEqual(done, ['a', 'b', 'c']);
   });
 
-  it('go on when a frame ends its own lane', () => {
+  it('continue when a frame closes its own lane', () => {
     const { sim, held, done, work } = open();
     function* close(): Sliced<void> {
       yield* work('a', 1);

@@ -3,14 +3,14 @@ import * as fc from 'fast-check';
 import { KeyLimit, RateLimit, WindowLimit } from '../../../src/base/time/rate-limit.js';
 
 describe('a rate limit', () => {
-  it('allows its burst at once, then its rate, and saves no more than its burst', () => {
+  it('allows its burst immediately, then its rate, and accumulates no more than its burst', () => {
     const limit = new RateLimit(10, 3);
     const passed = (nowMs: number): number => Array.from({ length: 9 }).filter(() => limit.take(nowMs)).length;
     assert.deepEqual([0, 99, 101, 60_000].map(passed), [3, 0, 1, 3]);
     assert.equal(limit.waitMs(60_000, 1), 100);
   });
 
-  it('lets a large amount pass whole, and says how long the next one waits', () => {
+  it('admits a large amount in full, and reports how long the next one must wait', () => {
     const limit = new RateLimit(1000, 0);
     assert.equal(limit.waitMs(0), 0);
     limit.spend(2500, 0);
@@ -25,7 +25,7 @@ describe('a rate limit', () => {
     }
   });
 
-  it('never allows more than burst and rate in any stretch of time', () => {
+  it('never exceeds burst plus rate in any interval', () => {
     const gaps = fc.array(fc.nat(50), { maxLength: 150, size: 'max' });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 100 }), fc.integer({ min: 1, max: 10 }), gaps, (rate, burst, gapsMs) => {
@@ -43,8 +43,8 @@ describe('a rate limit', () => {
   });
 });
 
-describe('a limit for each period', () => {
-  it('allows its number, and again when the period is over', () => {
+describe('a fixed-window limit', () => {
+  it('allows its count, and resets when the window ends', () => {
     const limit = new WindowLimit(2, 1000);
     const taken = [500, 600, 700, 1499, 1500, 1500, 1500].map((nowMs) => limit.take(nowMs));
     assert.deepEqual(taken, [true, true, false, false, true, true, false]);
@@ -52,8 +52,8 @@ describe('a limit for each period', () => {
   });
 });
 
-describe('a limit for each key', () => {
-  it('allows a key once in its period, unless it was forgotten', () => {
+describe('a per-key limit', () => {
+  it('allows a key once per period, unless it was evicted', () => {
     const limit = new KeyLimit(100, 2);
     assert.deepEqual([limit.take('a', 0), limit.take('b', 0), limit.take('a', 99)], [true, true, false]);
     assert.deepEqual([limit.take('a', 100), limit.take('c', 100), limit.take('a', 101)], [true, true, false]);

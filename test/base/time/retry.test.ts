@@ -26,7 +26,7 @@ describe('retry', () => {
     for (let count = 0; count < 5000; count += 1) retryPauseMs(clock, pace, full);
   }
 
-  it('repeats work that was not executed, with jitter, and for the last time at the deadline', async () => {
+  it('retries work that was not executed, with jitter, and makes a last attempt at the deadline', async () => {
     for (const error of [away, full, new ClusterError('deadline-exceeded', '', { ran: false })]) {
       const times = await timeAttempts(error);
       const pauses = times.slice(1, -1).map((ms, index) => ms - (times[index] ?? 0));
@@ -35,7 +35,7 @@ describe('retry', () => {
     }
   });
 
-  it('repeats only idempotent work after an unknown outcome', async () => {
+  it('retries only idempotent work after an unknown outcome', async () => {
     for (const error of [
       new ClusterError('link-lost', ''),
       new ClusterError('deadline-exceeded', ''),
@@ -47,7 +47,7 @@ describe('retry', () => {
     }
   });
 
-  it('repeats nothing after a final error', async () => {
+  it('does not retry after a permanent error', async () => {
     for (const error of [
       new Error('a bug'),
       new ClusterError('too-large', ''),
@@ -57,7 +57,7 @@ describe('retry', () => {
     }
   });
 
-  it('slows down without budget, and still tries until the deadline', async () => {
+  it('slows down when its budget is exhausted, but keeps trying until the deadline', async () => {
     exhaustBudget();
     const [, secondMs = 0, ...rest] = await timeAttempts(full);
     assert.ok(secondMs >= 550 && secondMs <= 1100, String(secondMs));
@@ -70,12 +70,12 @@ describe('retry', () => {
     assert.ok(retryPauseMs(clock, { ...pace, budget: 'other' }, full) <= 100);
   });
 
-  it('repeats background work after any error, until it succeeds', async () => {
+  it('retries background work after any error, until it succeeds', async () => {
     const work = (attempt: number) => (attempt < 3 ? Promise.reject(new Error('no')) : Promise.resolve(attempt));
     assert.equal(await clock.settle(retryWhile(clock, { ...pace, isWanted: () => true }, work), 1000), 3);
   });
 
-  it('ends background work in the middle of a pause', async () => {
+  it('cancels background work during a backoff', async () => {
     const end = new CancelSource();
     const plan = { ...pace, isWanted: () => !end.cancelled, wake: (done: () => void) => end.listen(done) };
     const ended = retryWhile<string>(clock, plan, () => Promise.reject(away));

@@ -4,7 +4,7 @@ import { type Sliced, SliceQueue } from '../../../src/base/time/slices.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('a queue of sliced work', () => {
-  it('runs one slice at a time, in order, and goes on after a work that fails or is dropped', async () => {
+  it('runs one slice at a time, in order, and continues after a task fails or is dropped', async () => {
     const turns: (() => void)[] = [];
     const clock = new Simulator({ seed: 1 });
     const queue = new SliceQueue(Object.create(clock, { afterTurn: { value: (run: () => void) => turns.push(run) } }));
@@ -34,7 +34,7 @@ describe('a queue of sliced work', () => {
 });
 
 describe('a backlog', () => {
-  it('takes one work of any size, and refuses more only from the owner that has too much', () => {
+  it('accepts one task of any size, and rejects more only from the owner that is over its limit', () => {
     const backlog = new Backlog('wait');
     const release = backlog.add('a', 20, 10);
     assert.throws(() => backlog.add('a', 1, 10), { code: 'overloaded' });

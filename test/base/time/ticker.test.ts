@@ -26,7 +26,7 @@ describe('a ticker', () => {
     ticksIn(3000);
   });
 
-  it('rests until it is woken, and again two seconds later', () => {
+  it('idles until it is woken, and idles again two seconds later', () => {
     assert.deepEqual(ticksIn(1020), [3500, 4000]);
     ticker.wake();
     assert.deepEqual(ticksIn(200), [4100, 4200]);
@@ -36,12 +36,12 @@ describe('a ticker', () => {
     assert.deepEqual(ticksIn(1000), []);
   });
 
-  it('does not rest while there is work', () => {
+  it('does not idle while there is work', () => {
     hasWork = true;
     assert.equal(ticksIn(5500).length, 51);
   });
 
-  it('does not rest in a process whose timers are late', () => {
+  it('does not idle in a process whose timers are late', () => {
     host.pause(560);
     assert.deepEqual(ticksIn(700), [3560, 3600, 3700]);
   });

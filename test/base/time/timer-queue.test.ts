@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { TimerQueue } from '../../../src/base/time/timer-queue.js';
 
 describe('a timer queue', () => {
-  it('gives what a sorted list gives, and keeps the order of equal times', () => {
+  it('matches a sorted list, and preserves insertion order for equal times', () => {
     const kinds = fc.constantFrom('add', 'add', 'add', 'add', 'add', 'take', 'take', 'keep');
     const steps = fc.array(fc.tuple(kinds, fc.nat(20)), { maxLength: 300, size: 'max' });
     fc.assert(

@@ -6,7 +6,7 @@ import { SimHost } from '../../../src/testing/simulator-host.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('timer wheel', () => {
-  it('calls deadlines at their tick, never early', () => {
+  it('fires deadlines at their tick, never early', () => {
     const { simulator, wheel, ring } = make();
     wheel.set(ring('a'), toMonotonicMs(25));
     wheel.set(ring('b'), toMonotonicMs(30));
@@ -16,7 +16,7 @@ describe('timer wheel', () => {
     assert.equal(wheel.size, 0);
   });
 
-  it('calls a deadline in the past at the next tick, and not inside set', () => {
+  it('fires a past deadline at the next tick, not synchronously in set', () => {
     const { simulator, wheel, ring } = make();
     simulator.run(1234);
     wheel.set(ring('late'), toMonotonicMs(5));
@@ -35,7 +35,7 @@ describe('timer wheel', () => {
     assert.deepEqual(ring.rung, ['a@70']);
   });
 
-  it('lets an entry set itself and cancel others while it is called', () => {
+  it('lets an entry reschedule itself and cancel others from its callback', () => {
     const { simulator, wheel, ring } = make();
     const victim = ring('victim');
     const again = ring('again', (now) => {
@@ -70,8 +70,8 @@ describe('timer wheel', () => {
     assert.deepEqual(ring.rung, []);
   });
 
-  describe('with a clock that lets it leave its timer', () => {
-    it('needs few timers for many lone deadlines, and none once the last one has fired', () => {
+  describe('with a clock that lets it leave its timer pending', () => {
+    it('uses few timers for many successive deadlines, and none once the last one has fired', () => {
       const { simulator, wheel, ring, liveTimers, allTimers } = make(() => true);
       const entry = ring('lone');
       for (let count = 0; count < 1000; count += 1) {
@@ -105,7 +105,7 @@ describe('timer wheel', () => {
     assert.ok(simulator.eventCount - before <= 5, `${simulator.eventCount - before} wake-ups`);
   });
 
-  it('calls deadlines beyond its last level', () => {
+  it('fires deadlines beyond its last level', () => {
     const { simulator, wheel, ring } = make();
     const year = 365 * 86_400_000;
     wheel.set(ring('year'), toMonotonicMs(3 * year));
@@ -116,7 +116,7 @@ describe('timer wheel', () => {
     assert.deepEqual(ring.rung, ['soon@20', `year@${3 * year}`]);
   });
 
-  it('goes on after an entry that throws', () => {
+  it('continues after an entry throws', () => {
     const { simulator, wheel, ring } = make();
     const bad = ring('bad', () => {
       throw new Error('loud');
@@ -128,7 +128,7 @@ describe('timer wheel', () => {
     assert.deepEqual(ring.rung, ['bad@10', 'next@10']);
   });
 
-  it('calls everything in order when its timer is late', () => {
+  it('fires all entries in order when its timer is late', () => {
     const simulator = new Simulator({ seed: 1 });
     const host = new SimHost('a', simulator);
     const wheel = new TimerWheel(host.clock);
@@ -150,7 +150,7 @@ describe('timer wheel', () => {
     }
   });
 
-  it('agrees with a sorted list for any sets, cancels and waits', () => {
+  it('matches a sorted list for any sequence of sets, cancels and waits', () => {
     const command = fc.oneof(
       fc.record({
         kind: fc.constant('set' as const),

@@ -3,7 +3,7 @@ import { TurnBudget } from '../../../src/base/time/turn-budget.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the budget of a turn', () => {
-  it('lets later work wait in its order, also if it is small, and goes on after work that fails', async () => {
+  it('queues later tasks in order, even small ones, and continues after a task fails', async () => {
     const planned: (() => void)[] = [];
     const clock = Object.create(new Simulator({ seed: 1 }), {
       afterTurn: { value: (run: () => void) => planned.push(run) },
@@ -35,7 +35,7 @@ describe('the budget of a turn', () => {
     assert.deepEqual([budget.waitingCost, budget.take(1)], [0, true]);
   });
 
-  it('counts finished work and refunds, and is renewed once without the debt', () => {
+  it('counts finished work and refunds, and renews once without carrying over the deficit', () => {
     const clock = new Simulator({ seed: 1 });
     const renewals: number[] = [];
     const budget: TurnBudget = new TurnBudget(clock, 10, { onRenew: () => void renewals.push(budget.left) });

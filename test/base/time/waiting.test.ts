@@ -45,7 +45,7 @@ describe('waiting', () => {
     assert.deepEqual(await outcome(sleep(clock, 250)), [undefined, 250, 0]);
   });
 
-  it('passes on what comes within the time, and leaves no timer', async () => {
+  it('passes on a result that arrives before the timeout, and leaves no timer', async () => {
     assert.deepEqual(
       await outcome(
         within(
@@ -61,7 +61,7 @@ describe('waiting', () => {
     assert.equal(clock.timers.size, 0);
   });
 
-  it('says what is late', async () => {
+  it('names the operation that timed out', async () => {
     await assert.rejects(outcome(within(clock, 100, never, 'no connection')), {
       code: 'deadline-exceeded',
       message: /no connection within 100 ms/,
@@ -69,7 +69,7 @@ describe('waiting', () => {
     await assert.rejects(outcome(within(clock, 100, never, () => new RangeError('late'))), RangeError);
   });
 
-  it('says whether work has ended in time, and handles its later failure', async () => {
+  it('reports whether work finished in time, and handles its later rejection', async () => {
     assert.deepEqual(await outcome(endsInTime(clock, 100, sleep(clock, 40))), [true, 40, 0]);
     const failing = sleep(clock, 200).then(() => Promise.reject(new Error('later')));
     assert.deepEqual(await outcome(endsInTime(clock, 100, failing)), [false, 140, 1]);
@@ -98,7 +98,7 @@ describe('waiting', () => {
     );
   });
 
-  it('stops listening to a source that answers at once', async () => {
+  it('stops listening to a source that fires synchronously', async () => {
     let ends = 0;
     const atOnce = (done: () => void): (() => void) => {
       done();
@@ -107,7 +107,7 @@ describe('waiting', () => {
     assert.deepEqual([await outcome(waitFor(clock, 100, atOnce)), ends], [[true, 0, 0], 1]);
   });
 
-  it('tests a condition at once and at each change', async () => {
+  it('checks a condition immediately and on each change', async () => {
     const changes = new Listeners<void>();
     let count = 0;
     const until = (wanted: number): Promise<unknown[]> =>

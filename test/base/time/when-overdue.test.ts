@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { type Clock, toMonotonicMs, toWallMs } from '../../../src/base/clock.js';
 import { whenOverdue } from '../../../src/base/time/when-overdue.js';
 
-describe('what a peer owes', () => {
-  it('is judged at its time, after the turn', () => {
+describe('the overdue check for a peer', () => {
+  it('runs at its deadline, at the end of the turn', () => {
     const clock = new LateClock();
     let judged = 0;
     whenOverdue(clock, toMonotonicMs(1000), () => (judged += 1));
@@ -13,7 +13,7 @@ describe('what a peer owes', () => {
     assert.equal(judged, 1);
   });
 
-  it('is judged as much later as this process stood still', () => {
+  it('is postponed by as long as this process was stalled', () => {
     const clock = new LateClock();
     let judged = 0;
     whenOverdue(clock, toMonotonicMs(1000), () => (judged += 1));
@@ -25,7 +25,7 @@ describe('what a peer owes', () => {
     assert.equal(judged, 1);
   });
 
-  it('is not judged any more once it was cancelled, at any moment', () => {
+  it('never runs once it is cancelled, at any moment', () => {
     for (const wakes of [[], [1000], [4000], [4000, 7000]]) {
       const clock = new LateClock();
       const cancel = whenOverdue(clock, toMonotonicMs(1000), () => assert.fail('judged'));

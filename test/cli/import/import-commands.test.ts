@@ -9,10 +9,10 @@ async function scalebus(...words: string[]): Promise<string> {
   return [await run(...words), ...terminal.lines, ...terminal.notes].join('\n');
 }
 
-describe('the commands for a move from another broker', () => {
+describe('the commands for migrating from another broker', () => {
   const real = new RealBrokers();
 
-  it('import writes files that pass the check, and replaces none unasked @slow', async () => {
+  it('import writes files that pass the check, and overwrites none without --force @slow', async () => {
     const ca = `${process.cwd()}/test/fixtures/tls/cluster-ca.pem`;
     const bridge = `connection up\naddress h\ntopic a/# both 1 "" b/\nremote_password p\nbridge_cafile ${ca}\nrestart_timeout 5`;
     const source = real.file('old.conf', `listener 1883\nallow_anonymous true\nuser m\n${bridge}`);
@@ -35,7 +35,7 @@ describe('the commands for a move from another broker', () => {
     assert.ok(!existsSync(real.file('scalebus.yaml')));
   });
 
-  it('retained copy keeps what the target has, and names what it refuses @slow', async () => {
+  it('retained copy keeps existing messages of the target, and lists those that it rejects @slow', async () => {
     const [from, to] = [await real.start(), await real.start({ payloadBytesMax: 5, devices: true })];
     const [writer, other] = [await real.connect(from.url), await real.connect(to.url)];
     const flags = { qos: 1, retain: true, properties: { contentType: 'text' } } as const;
@@ -60,7 +60,7 @@ describe('the commands for a move from another broker', () => {
     assert.match(await scalebus(...words, '--replace', '--filter', 'a'), /^0\nretained messages copied: 1$/);
   });
 
-  it('retained copy takes no password on the command line, and does not show it', async () => {
+  it('retained copy rejects a password on the command line, and does not show it', async () => {
     const answer = await scalebus('retained', 'copy', 'mqtt://ann:hidden@127.0.0.1:1', '127.0.0.1:2');
     assert.match(answer, /^2\n.*SCALEBUS_FROM_PASSWORD/);
     assert.doesNotMatch(answer, /hidden/);

@@ -34,7 +34,7 @@ const tlsLines = 'certfile c\nkeyfile k\ncafile a\n';
 const passwords = [{ kind: 'password-file', file: '/m/pass word' }];
 
 describe('the import of a mosquitto.conf', () => {
-  it('keeps a broker without listeners on this machine, and one with a listener closed', async () => {
+  it('binds to loopback if there is no listener, and requires a login if there is one', async () => {
     const names = ['listen', 'allowAnonymous', 'logins'];
     assert.deepEqual(pick(await convert(''), ...names), [['mqtt://127.0.0.1:1883'], true, undefined]);
     assert.deepEqual(pick(await convert('listener 1884'), ...names), [
@@ -44,7 +44,7 @@ describe('the import of a mosquitto.conf', () => {
     ]);
   });
 
-  it('reads included files in the order of mosquitto, and names the place of what it leaves out', async () => {
+  it('reads included files in the order of mosquitto, and reports the location of skipped settings', async () => {
     const imported = await convert('pid_file /run/m.pid\npersistence true\ninclude_dir conf.d', {
       '/m/conf.d/B.conf': 'max_queued_messages 0\r\nfancy 1',
       '/m/conf.d/a.conf': '# a comment\n  listener 1883 ::1 # near\nmax_queued_messages 5\npassword_file pass word',
@@ -89,7 +89,7 @@ describe('the import of a mosquitto.conf', () => {
     assert.deepEqual(leftOutOf(imported), ['8 cafile']);
   });
 
-  it('opens nothing that mosquitto has protected in a way that is missing here', async () => {
+  it('exposes nothing that mosquitto protected with an unsupported feature', async () => {
     const open = 'allow_anonymous true\nlistener 8883\n';
     for (const lines of [
       'psk_hint a',
@@ -105,7 +105,7 @@ describe('the import of a mosquitto.conf', () => {
     assert.deepEqual(pick(await convert(`${open}bind_interface eth1`), 'listen'), [['mqtt://127.0.0.1:8883']]);
   });
 
-  it('warns of each missing plugin, also of a global one and beside certificates', async () => {
+  it('warns of each missing plugin, including global ones and those used with certificates', async () => {
     const global = await convert('per_listener_settings true\nglobal_plugin a.so\nlistener 1\nallow_anonymous true');
     assert.deepEqual(pick(global, 'allowAnonymous'), [undefined]);
     const certified = await convert(
@@ -114,18 +114,18 @@ describe('the import of a mosquitto.conf', () => {
     for (const { notes } of [global, certified]) assert.match(notes.join(), /WHAT A PLUGIN HAS REFUSED/);
   });
 
-  it('warns that a listener for IPv6 also takes IPv4', async () => {
+  it('warns that an IPv6 listener also accepts IPv4', async () => {
     for (const lines of ['listener 1 ::', 'listener 1\nsocket_domain ipv6']) {
       assert.match((await convert(lines)).notes.join(), /IPV4/);
     }
   });
 
-  it('keeps TLS for a bridge that trusts the authorities of the system', async () => {
+  it('keeps TLS for a bridge that trusts the system CAs', async () => {
     const imported = await convert('connection c\naddress h:8883\ntopic #\nbridge_tls_use_os_certs true');
     assert.match(toYaml(imported, 'bridges.yaml'), /mqtts:\/\/h:8883/);
   });
 
-  it('takes limits, and those of listeners only if all agree', async () => {
+  it('imports limits, and per-listener limits only if all listeners agree', async () => {
     const imported = await convert(`persistent_client_expiration 2m
       message_size_limit 2000000
       retain_available false
@@ -179,12 +179,12 @@ describe('the import of a mosquitto.conf', () => {
     assert.doesNotMatch(JSON.stringify([imported.leftOut, imported.notes]), /secret/);
   });
 
-  it('refuses a wrong value with its place', async () => {
+  it('rejects an invalid value with its location', async () => {
     await assert.rejects(convert('\nallow_anonymous yes'), /mosquitto.conf:2: allow_anonymous: expected true or false/);
     await assert.rejects(convert('listener 70000'), /mosquitto.conf:1: listener: expected an integer/);
   });
 
-  it('gives a config that a node takes, or an error with a line, for any lines @slow', async () => {
+  it('produces a valid node config, or an error with a line number, for any input @slow', async () => {
     const lines = fc.constantFrom(
       ...`listener 1883|listener 8883 localhost|listener 0 a.sock|port 1884|bind_address ::1|protocol websockets|certfile c|keyfile k|cafile a
         require_certificate true|use_identity_as_username true|per_listener_settings true|allow_anonymous true|allow_anonymous false

@@ -47,7 +47,7 @@ function toPlain({ content }: HoconValue): unknown {
 }
 
 describe('the import of the bridges of NanoMQ', () => {
-  it('converts a block, and names the line of what it leaves out', async () => {
+  it('converts a block, and reports the line of each skipped setting', async () => {
     assert.ok(nanomqFormat.recognizes({ path, text: plant }));
     const { bridges, leftOut } = await convert(plant);
     assert.deepEqual(bridges, [
@@ -79,7 +79,7 @@ describe('the import of the bridges of NanoMQ', () => {
     assert.deepEqual((await convert(plant.replaceAll('\n', '\r\n'))).bridges, bridges);
   });
 
-  it('gives a bridge that goes to the backup server @slow', async () => {
+  it('produces a bridge that fails over to the backup server @slow', async () => {
     const [{ kind: _kind, name: _name, ...fields } = {}] = (await convert(plant)).bridges;
     const lab = await new BridgeLab().open();
     lab.targets[0].set('killed');
@@ -92,7 +92,7 @@ describe('the import of the bridges of NanoMQ', () => {
     );
   });
 
-  it('writes no secret, and keeps the check of the certificate', async () => {
+  it('writes no secret, and keeps certificate verification on', async () => {
     const { yaml, notes, leftOut } = await convert(`bridges { mqtt { "my cloud" {
       server = tls+mqtt-tcp://cloud:8883 // without quotes
       password = "planted-1"
@@ -119,7 +119,7 @@ describe('the import of the bridges of NanoMQ', () => {
     }
   });
 
-  it('is what the error names if such a file is applied', async () => {
+  it('is suggested by the error if such a file is applied', async () => {
     const plain = 'bridges {\n  mqtt.a { server = "tcp://a" }\n}';
     for (const text of [plant, plant.replaceAll('  ', '\t'), plain]) {
       const { faults } = await readSources([{ file: path, text }], () => '');
@@ -148,7 +148,7 @@ describe('the import of the bridges of NanoMQ', () => {
     it(`refuses with ${String(message)}`, () => assert.rejects(convert(text), message));
   }
 
-  it('reads each JSON document of texts as JSON does', () => {
+  it('parses any JSON document of strings like JSON.parse', () => {
     const text = fc.string().filter((one) => one !== '__proto__');
     const value = fc.oneof(text, fc.array(text), fc.dictionary(text, text, { noNullPrototype: true }));
     fc.assert(
@@ -160,7 +160,7 @@ describe('the import of the bridges of NanoMQ', () => {
     );
   });
 
-  it('converts or refuses each damaged file @slow', () =>
+  it('converts or rejects any corrupt file @slow', () =>
     fc.assert(
       fc.asyncProperty(
         fc.nat(plant.length),
@@ -179,7 +179,7 @@ describe('the import of the bridges of NanoMQ', () => {
 describe('the list bridges.mqtt.nodes of NanoMQ', () => {
   const link = 'server = "tcp://a:1883", backup_server = ["tcp://b:1883"], clientid = c';
 
-  it('gives the same bridges as blocks with their names', async () => {
+  it('produces the same bridges as named blocks', async () => {
     const blocks = await convert(`bridges.mqtt { up { ${link}, forwards = [a] }, two { ${link}, forwards = [b] } }`);
     const list = await convert(
       `bridges.mqtt.nodes = [{ name = up, ${link}, forwards = [a] }, { name = two, connector { ${link} }, forwards = [b] }]`,

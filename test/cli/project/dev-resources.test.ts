@@ -21,7 +21,7 @@ function find(...reports: NodeReport[]): Promise<string> {
 }
 
 describe('the resources that dev expects in a file', () => {
-  it('are not those that a tenant has applied itself', async () => {
+  it('exclude those that a tenant has applied itself', async () => {
     const plant = await Plant.of({ a: { data: 'data' } });
     await plant.apply('{ kind: tenant, name: acme }', '{ kind: product, name: given, tenant: acme }');
     await plant.done(plant.resources.apply([{ file: 'f', text: '{ kind: product, name: own }', tenant: 'acme' }]));
@@ -33,16 +33,16 @@ describe('the resources that dev expects in a file', () => {
   });
 });
 
-describe('the troubles that scalebus dev shows', () => {
-  it('leave out a wait that ends while the nodes start', async () => {
+describe('the problems that scalebus dev shows', () => {
+  it('omit a wait that ends while the nodes start', async () => {
     assert.equal(await find(waiting, waiting, ready), '');
   });
 
-  it('include a wait that lasts', async () => {
+  it('include a wait that persists', async () => {
     assert.match(await find(waiting, waiting), /history\/plant .*no home/);
   });
 
-  it('include a failure at once', async () => {
+  it('include a failure immediately', async () => {
     assert.match(await find(failed, ready), /rule\/x failed: oops/);
   });
 });

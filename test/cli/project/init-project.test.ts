@@ -38,7 +38,7 @@ describe('scalebus init', () => {
     assert.deepEqual(Object.keys(readFiles(folder)), Object.keys(files));
   });
 
-  it('hides secrets and data from git, also if the folder has its own .gitignore', () => {
+  it('hides secrets and data from git, even if the directory has its own .gitignore', () => {
     write('.gitignore', 'dist\n');
     initProject(folder, 1);
     write('data/stored', '');
@@ -49,7 +49,7 @@ describe('scalebus init', () => {
     assert.doesNotMatch(seen, /^(secrets|data)\//m);
   });
 
-  it('says that a new data key does not open the data that is stored', () => {
+  it('warns that a new data key cannot decrypt the stored data', () => {
     const init = (): string => initProject(folder, 1).join('\n');
     init();
     rmSync(join(folder, 'secrets'), { recursive: true });
@@ -60,7 +60,7 @@ describe('scalebus init', () => {
     assert.match(init(), /new data key cannot open[^]*old secrets\/data-key back[^]*delete data\//);
   });
 
-  it('advises to hide node_modules if the .gitignore of the folder does not', () => {
+  it('advises ignoring node_modules if the existing .gitignore does not', () => {
     const advises = (): boolean => initProject(folder, 1).some((line) => line.includes('node_modules'));
     assert.equal(advises(), false);
     for (const text of ['dist', '# node_modules\n', 'node_modules\r\n', 'dist\n/node_modules/', '**/node_modules/*']) {
@@ -69,7 +69,7 @@ describe('scalebus init', () => {
     }
   });
 
-  it('writes nothing if git would see the secrets, or if package.json is damaged', () => {
+  it('writes nothing if git would see the secrets, or if package.json is malformed', () => {
     write('package.json', '{');
     assert.throws(() => initProject(folder, 1), /package\.json is not valid JSON/);
     write('package.json', '{}');
@@ -79,7 +79,7 @@ describe('scalebus init', () => {
     assert.deepEqual(Object.keys(readFiles(folder)), ['package.json', 'secrets/.gitignore']);
   });
 
-  it('replaces no file, and brings no deleted sample back', () => {
+  it('overwrites no file, and does not restore deleted samples', () => {
     write('simulation.mjs', 'mine');
     assert.ok(initProject(folder, 1).includes('kept     simulation.mjs'));
     assert.equal(read('simulation.mjs'), 'mine');
@@ -124,7 +124,7 @@ describe('scalebus init', () => {
     });
   }
 
-  it('gives, with the files of the tutorial, what examples/device-platform has', () => {
+  it('reproduces examples/device-platform together with the files of the tutorial', () => {
     initProject(folder, 1);
     initProject(folder, 3);
     for (const name of ['too-hot.yaml', 'postgresql.yaml']) {

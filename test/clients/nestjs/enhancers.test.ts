@@ -172,7 +172,7 @@ describe('the enhancers of NestJS', () => {
     refuses: { canActivate: (context) => context.switchToHttp().getRequest().user !== undefined },
   };
   for (const [what, guard] of Object.entries(httpGuards)) {
-    it(`name the handler once if an HTTP guard of its class ${what} for events`, async () => {
+    it(`log the handler once if an HTTP guard of its class ${what} for events`, async () => {
       let [handled, faults] = [0, 0];
       await subscribeBehind(guard, () => (handled += 1));
       cluster.node('app').bus.onFault(() => (faults += 1));
@@ -190,7 +190,7 @@ describe('the enhancers of NestJS', () => {
     filter: UseFilters({ catch: (_error: unknown, host: ArgumentsHost) => setHeader(host) }),
   };
   for (const [kind, enhance] of Object.entries(httpEnhancers)) {
-    it(`name the option that turns an HTTP ${kind} off, which runs without it`, async () => {
+    it(`name the option that disables an HTTP ${kind}, which is enabled by default`, async () => {
       @Controller()
       @enhance
       class Orders {
@@ -243,7 +243,7 @@ describe('the enhancers of NestJS', () => {
     assert.deepEqual([faults, countHints([...notices, ...logged])], [2, 0]);
   });
 
-  it('are all left out with `enhancers: false`, which does not go with global ones', async () => {
+  it('are all skipped with `enhancers: false`, which cannot be combined with global ones', async () => {
     await start({ providers: [{ provide: 'admin', useValue: new Admin() }] }, { enhancers: false });
     assert.equal(await cluster.settle(client().echo('hi')), 'hi of other');
     await assert.rejects(start({}, { enhancers: false, globalEnhancers: true }), { code: 'invalid-options' });
@@ -264,7 +264,7 @@ describe('the enhancers of NestJS', () => {
     assert.equal(handled, 2000);
   });
 
-  it('keep the store that a guard enters for its own handler', async () => {
+  it('limit the AsyncLocalStorage store that a guard enters to its own handler', async () => {
     const user = new AsyncLocalStorage<string>();
     const seen: unknown[] = [];
     const canActivate = (context: ExecutionContext): boolean => {

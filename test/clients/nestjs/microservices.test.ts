@@ -79,7 +79,7 @@ describe('the NestJS transport', () => {
   const all = (source: Observable<unknown>): Promise<unknown[]> =>
     cluster.settle(lastValueFrom(source.pipe(toArray())));
 
-  it('gives all answers, runs pipes, and passes exceptions as they are', async () => {
+  it('returns all responses, runs pipes, and passes exceptions through unchanged', async () => {
     await serve('one');
     const pattern = { cmd: 'count', role: 'math' };
     assert.equal((await all(client.send(pattern, '5000'))).length, 5000);
@@ -101,7 +101,7 @@ describe('the NestJS transport', () => {
     await cluster.settle(waiting);
   });
 
-  it('gives each server events of clients and of the bus, with class instances as JSON', async () => {
+  it('delivers events from clients and from the bus to every server, with class instances as JSON', async () => {
     const apps = [await serve('one'), await serve('two')];
     await all(client.emit('order created', { link: new URL('https://example.com/') }));
     cluster.node('client').bus.publish('/device/b1/online', 'b1');
@@ -109,21 +109,21 @@ describe('the NestJS transport', () => {
     for (const app of apps) assert.deepEqual(app.get(Orders).seen, [{ link: 'https://example.com/' }, 'b1']);
   });
 
-  it('publishes an event whose pattern is no topic below /nest', async () => {
+  it('publishes an event under /nest if its pattern is not a topic', async () => {
     const topics: string[] = [];
     cluster.node('client').bus.subscribe('/nest/*', ({ topic }) => void topics.push(topic));
     await all(client.emit('paid', 1));
     assert.deepEqual(topics, ['/nest/paid']);
   });
 
-  it('ends with overflow when more answers wait than the limit allows @slow', async () => {
+  it('fails with overflow when more responses are queued than the limit allows @slow', async () => {
     await serve('one');
     const pattern = { cmd: 'count', role: 'math' };
     assert.equal((await all(client.send(pattern, 65_536))).length, 65_536);
     await assert.rejects(all(client.send(pattern, 70_000)), { code: 'overflow' });
   });
 
-  it('sends a message only for a subscriber, to one server, with the context of the call', async () => {
+  it('sends a message only once it is subscribed to, to one server, with the context of the call', async () => {
     const apps = [await serve('one'), await serve('two')];
     const seen = (): unknown[] => apps.flatMap((app) => app.get(Orders).seen);
     const answers = client.send('who', 1);
@@ -132,19 +132,19 @@ describe('the NestJS transport', () => {
     assert.deepEqual([await all(answers), seen()], [['client'], ['asked']]);
   });
 
-  it('gives a message 30 seconds', async () => {
+  it('times out a message after 30 seconds', async () => {
     await serve('one');
     const startMs = cluster.simulator.now();
     await assert.rejects(all(client.send('wait', 1)), { code: 'deadline-exceeded' });
     assert.equal(Math.round((cluster.simulator.now() - startMs) / 1000), 30);
   });
 
-  it('hides the message of an error that is no RpcException', async () => {
+  it('hides the message of an error that is not an RpcException', async () => {
     await serve('one');
     await assert.rejects(all(client.send('break', 1)), { status: 'error', message: 'Internal server error' });
   });
 
-  it('emits without a subscriber, keeps no event for a later server, and repeats none that failed', async () => {
+  it('emits without a subscriber, retains no event for a later server, and retries none that failed', async () => {
     await all(client.emit('broken', 1));
     const { seen } = (await serve('one')).get(Orders);
     client.emit('broken', 2);
@@ -152,7 +152,7 @@ describe('the NestJS transport', () => {
     assert.deepEqual(seen, ['/nest/broken 2']);
   });
 
-  it('takes the node of the module for an injected client', async () => {
+  it('uses the node of the module for an injected client', async () => {
     const math = {
       provide: 'MATH',
       inject: [nodeToken],
@@ -172,7 +172,7 @@ describe('the NestJS transport', () => {
     assert.ok(one > 0 && two > 0 && one + two === 40, `${one} and ${two}`);
   });
 
-  it('answers a running message while its node stops', async () => {
+  it('responds to an in-flight message while its node stops', async () => {
     const orders = (await serve('one')).get(Orders);
     let open = (): void => undefined;
     orders.gate = new Promise((resolve) => (open = resolve));
@@ -185,7 +185,7 @@ describe('the NestJS transport', () => {
     await cluster.settle(stopping);
   });
 
-  it('finishes queued events when it is closed, and then takes nothing', async () => {
+  it('finishes queued events when it is closed, and then accepts nothing', async () => {
     const app = await serve('one');
     const orders = app.get(Orders);
     let open = (): void => undefined;

@@ -71,7 +71,7 @@ describe('the NestJS module', () => {
     assert.equal(node.state, 'stopped');
   });
 
-  it('gives methods what the schemas of an event and of a contract return', async () => {
+  it('passes methods the values parsed by the schemas of an event and of a contract', async () => {
     const digits = z.string().transform(Number);
     const paid = defineEvent('/{site}/{id}/paid', digits);
     const prices = defineService('prices', {
@@ -140,7 +140,7 @@ describe('the NestJS module', () => {
     await cluster.until(() => node.state === 'stopped', 2000);
   });
 
-  it('gives no event of another node to a destroyed provider, and loses none of a group', async () => {
+  it('delivers no remote event to a destroyed provider, and loses no event of a group', async () => {
     const [node, other] = [cluster.node('app'), cluster.node('other')];
     const group = { name: 'billing', strategy: 'random' } as const;
     const seen = new Set<unknown>();
@@ -176,7 +176,7 @@ describe('the NestJS module', () => {
     assert.deepEqual([late, seen.size], [[], count]);
   });
 
-  it('keeps the events, requests and objects of its node for an HTTP request that is open at the shutdown', async () => {
+  it('keeps events, requests and objects available to an HTTP request that is open at shutdown', async () => {
     const node = cluster.node('app');
     const cart = defineObject('cart', { state: {}, methods: { pay: () => 'paid' } });
     await cluster.settle(node.objects.define(cart).then(() => node.objects.get(cart, 'one').pay()));
@@ -201,7 +201,7 @@ describe('the NestJS module', () => {
     await cluster.settle(closed);
   });
 
-  it('lets an open HTTP request call its services, and after it onModuleDestroy', async () => {
+  it('lets an open HTTP request call its services, and only then runs onModuleDestroy', async () => {
     const node = cluster.node('app');
     const steps: string[] = [];
     const own = (): Promise<string> => node.rpc.client(names).own(undefined, { timeoutMs: 1000 });
@@ -238,7 +238,7 @@ describe('the NestJS module', () => {
     await cluster.settle(closed);
   });
 
-  it('takes its node from another provider, and a replaced client from a test', async () => {
+  it('takes its node from another provider, and lets a test override a client', async () => {
     @Injectable()
     class Caller {
       readonly client: unknown;
@@ -261,7 +261,7 @@ describe('the NestJS module', () => {
     assert.deepEqual([app.get(Handlers).own(), app.get(Caller).client], ['app', 'a stand-in']);
   });
 
-  it('starts the handlers after all hooks onModuleInit', async () => {
+  it('starts the handlers after all onModuleInit hooks', async () => {
     const { bus } = cluster.node('app');
     const receivers: number[] = [];
     const probe = (): void => void receivers.push(bus.publish('/device/b1/online', {}).local);

@@ -9,8 +9,8 @@ const hash = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(byte
 const accessOf = (accounts: Accounts, roles: Roles = {}): LiveAccess =>
   new LiveAccess(resolveAccess(accounts, roles, { hash }));
 
-describe('the access of accounts', () => {
-  it('allows what the account and its roles say, and nothing else', () => {
+describe('account access', () => {
+  it('allows only what the account and its roles grant', () => {
     const roles = { hall: { publish: ['/device/**'], call: ['prices'] }, reader: { follow: ['*'] } };
     const hall1 = { key, roles: ['hall', 'reader'], publish: ['/hall1/{machine}'] };
     const access = accessOf({ hall1, bare: key }, roles);
@@ -35,7 +35,7 @@ describe('the access of accounts', () => {
     assert.equal(access.keyOf('nobody'), undefined);
   });
 
-  it('answers under the old name `allows` from the lists of the account alone', () => {
+  it('supports the legacy `allows` method, using only the lists of the account', () => {
     const access = accessOf({ ann: { key, devices: ['boiler/b1'], manage: ['rules'], publish: ['/**'] } });
     assert.deepEqual(
       [access.allows('ann', 'devices', 'boiler/b1'), access.allows('ann', 'devices', 'b')],
@@ -45,7 +45,7 @@ describe('the access of accounts', () => {
     assert.equal(access.allows('ann', 'publish', '/device/boiler/b2'), true);
   });
 
-  it('answers for any name without an error', () => {
+  it('checks any name without throwing', () => {
     const access = accessOf({ hall1: { key, publish: ['/a/**', '/b/*'], serve: ['one'] } });
     const rights = fc.constantFrom('publish', 'subscribe', 'request', 'answer', 'call', 'serve', 'follow');
     const check = fc.property(fc.string(), rights, fc.string(), (account, right, name) => {
@@ -55,7 +55,7 @@ describe('the access of accounts', () => {
     fc.assert(check, { seed: 1 });
   });
 
-  it('names what is wrong with accounts and roles', () => {
+  it('reports errors in accounts and roles', () => {
     const wrong = (accounts: unknown, roles: unknown, message: RegExp): void => {
       const resolve = (): unknown => Reflect.apply(resolveAccess, undefined, [accounts, roles, { hash }]);
       assert.throws(resolve, { code: 'invalid-options', message });

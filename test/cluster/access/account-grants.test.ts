@@ -9,8 +9,8 @@ const toPath = (...parts: string[]): fc.Arbitrary<string[]> =>
   fc.array(fc.constantFrom(...parts), { minLength: 1, maxLength: 3 });
 const grantsOf = (subscribe: readonly string[]) => rightsToGrants({ ...noRights, subscribe }, () => ({}));
 
-describe('a right with alternatives', () => {
-  it('grants what the patterns grant that it expands to', () => {
+describe('a permission with alternatives', () => {
+  it('grants the same as its expanded patterns', () => {
     const first = fc.constantFrom('mqtt', 'a,mqtt', 'a,b', '*');
     const cases = [
       first,
@@ -37,7 +37,7 @@ describe('a right with alternatives', () => {
   });
 });
 
-describe('the right to get a message', () => {
+describe('the permission to receive a message', () => {
   it('is matched once for all clients of an account, and again for another topic', () => {
     let matches = 0;
     const patterns = new Proxy(['/mqtt/a'], {

@@ -9,7 +9,7 @@ describe('the last administrator', function suite() {
     const id = `account/${name}`;
     const account = (rights: string, as = name): string => `{ kind: account, name: ${as}, key: ${key}, ${rights} }`;
 
-    it(`${user} loses its right only with a confirmation`, async () => {
+    it(`${user} loses its permission only with a confirmation`, async () => {
       const site = await TenantSite.start();
       const role = '{ kind: role, name: boss, manage: [resources] }';
       assert.equal((await site.apply(user, role, account('roles: [boss]'))).status, 200);
@@ -35,7 +35,7 @@ describe('the last administrator', function suite() {
     });
   }
 
-  it('is kept by a rollback too, and each way takes the confirmation', async () => {
+  it('is also protected from a rollback, and every API accepts the confirmation', async () => {
     const site = await TenantSite.start();
     const back = { revision: 0, filter: 'account/root' };
     assert.equal((await site.ask('root', 'resources/rollback', back)).status, 409);
@@ -53,7 +53,7 @@ describe('the last administrator', function suite() {
     }
   });
 
-  it('can be removed by somebody who stays in charge', async () => {
+  it('can be removed by somebody who remains an administrator', async () => {
     const site = await TenantSite.start({ accounts: { fixed: { key, manage: ['*'] } } });
     await site.read('root', 'resources/delete', { ids: ['account/tenant--acme.admin'] });
     await site.read('root', 'resources/delete', { ids: ['account/root'] });
@@ -64,7 +64,7 @@ describe('the last administrator', function suite() {
 describe('an account with mustChangePassword', function suite() {
   this.timeout(60_000);
 
-  it('can do nothing else until it has chosen a password, and the same file does not ask again', async () => {
+  it('can do nothing else until it has changed its password, and reapplying the file does not reset that', async () => {
     const site = await TenantSite.start();
     const rights = "view: [resources], publish: ['/mqtt/**']";
     const eva = `{ kind: account, name: eva, tenant: acme, password: ${key}, mustChangePassword: true, ${rights} }`;

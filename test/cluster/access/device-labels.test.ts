@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { DeviceLabels } from '../../../src/cluster/access/device-labels.js';
 
-describe('the labels that rights depend on', () => {
+describe('the labels that permissions depend on', () => {
   it('are reported only when they change', () => {
     const labels = new DeviceLabels();
     const seen: unknown[] = [];

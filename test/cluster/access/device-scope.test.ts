@@ -30,7 +30,7 @@ const moreInputs: Readonly<Record<string, readonly [string, unknown]>> = {
   '/api/readings/move': ['device', own],
 };
 
-describe('the right devices', function suite() {
+describe('the "devices" permission', function suite() {
   this.timeout(60_000);
   let site: TenantSite;
   before(async () => {
@@ -53,7 +53,7 @@ describe('the right devices', function suite() {
     ['root', 'north'],
     ['admin@acme', 'north@acme'],
   ] as const) {
-    it(`keeps ${user} from every MQTT topic of another device`, async () => {
+    it(`denies ${user} every MQTT topic of another device`, async () => {
       const [sender, reader] = [await site.connect(admin, 'sender'), await site.connect(user, 'reader')];
       await subscribe(reader, `${foreign}/#`);
       for (const rest of mqttTopics) {
@@ -76,7 +76,7 @@ describe('the right devices', function suite() {
       }
     });
 
-    it(`shows the clients of other devices to ${user} only with the area clients`, async () => {
+    it(`shows the clients of other devices to ${user} only with the "clients" area`, async () => {
       const follow = (name: string) => site.follow(name, 'live?topic=/mqtt-client/**');
       const [withArea, without] = [await follow(user), await follow(user.replace('north', 'reader'))];
       for (const device of [own, foreign]) await subscribe(await site.connect(admin, device), 'news');
@@ -86,7 +86,7 @@ describe('the right devices', function suite() {
     });
   }
 
-  it('shows clients below $SYS only with the area clients', () => {
+  it('shows clients under $SYS only with the "clients" area', () => {
     const scope = { devices: { selectors: [], has: () => false } };
     const reads = (area: string): boolean =>
       new Principal({ name: 'some', scope, grants: { 'mqtt-read': always, view: (one) => one === area } }).allows(
@@ -96,7 +96,7 @@ describe('the right devices', function suite() {
     assert.deepEqual([reads('clients'), reads('devices')], [true, false]);
   });
 
-  it('has every topic of a device on the bus', () => {
+  it('covers every bus topic of a device', () => {
     const device = { product: 'boiler', id: 'b1' };
     const declared = [...Object.values(busTopics), stateTopic].map((one) =>
       typeof one === 'string' ? one.replace('{product}/{device}', 'boiler/b1') : one(device, 'x'),
@@ -112,7 +112,7 @@ describe('the right devices', function suite() {
     }
   });
 
-  it('holds at every address that can name a device', async () => {
+  it('is enforced on every route that can name a device', async () => {
     await site.plant.apply('{ kind: history, name: all }');
     const routes = toRoutes(await loadOperations()).filter(
       ({ path, operation: { input, right } }) =>

@@ -9,7 +9,7 @@ function toAccess(accounts: Readonly<Record<string, Account>>) {
   return resolveAccess(accounts, {}, { hash: (bytes) => bytes });
 }
 
-describe('the right "devices" at a hub whose edges have prefixes', () => {
+describe('the "devices" permission at a hub whose edges have prefixes', () => {
   const createHub = (): LiveAccess =>
     new LiveAccess(
       toAccess({
@@ -26,7 +26,7 @@ describe('the right "devices" at a hub whose edges have prefixes', () => {
 
   const all = ['publish', 'request', 'subscribe', 'receive'];
 
-  it('opens the topics of a device by its name at the hub, and by its labels', () => {
+  it('allows the topics of a device by its name at the hub, and by its labels', () => {
     const hub = createHub();
     hub.labels.set('pump/hall1/p1', { site: 'north' });
     assert.deepEqual(listAllowed(hub, '/hall1/device/boiler/b1/command/fan'), all);
@@ -34,13 +34,13 @@ describe('the right "devices" at a hub whose edges have prefixes', () => {
     assert.deepEqual(listAllowed(hub, '/hall1/door/front'), all);
   });
 
-  it('closes those of other devices, also if a device of the hub has the same id', () => {
+  it('denies the topics of other devices, even if a device of the hub has the same id', () => {
     for (const topic of ['device/boiler/b2/command/fan', 'mqtt/boiler/b2/command/fan', 'alarm/hot/b2']) {
       assert.deepEqual(listAllowed(createHub(), `/hall1/${topic}`), [], topic);
     }
   });
 
-  it('knows the prefix of an account that comes later, also after that account has gone', () => {
+  it('applies the prefix of an account that is added later, even after that account is deleted', () => {
     const hub = createHub();
     const topic = '/north/hall2/device/boiler/b1/command/fan';
     assert.deepEqual(listAllowed(hub, topic), all);
@@ -50,7 +50,7 @@ describe('the right "devices" at a hub whose edges have prefixes', () => {
     assert.deepEqual(listAllowed(hub, topic), []);
   });
 
-  it('keeps an edge from the devices of another edge', () => {
+  it('denies an edge access to the devices of another edge', () => {
     const hub = createHub();
     hub.set('hall2', toAccess({ hall2: { key, prefix: '/hall2' } }));
     const mayCommand = (prefix: string): boolean =>
@@ -59,20 +59,20 @@ describe('the right "devices" at a hub whose edges have prefixes', () => {
     assert.equal(hub.principalOf('hall1').allows('edge-publish', '/hall2/device/boiler/b1/online'), true);
   });
 
-  it('leaves the reports below a prefix to the edge, and says why', () => {
+  it('lets only the edge publish reports under its prefix, and explains why', () => {
     const anna = createHub().principalOf('anna');
     for (const topic of ['/hall1/device/boiler/b1/offline', '/device/boiler/b2/offline']) {
       assert.throws(() => anna.require('publish', topic), { code: 'unauthorized', message: /only nodes say what has/ });
     }
   });
 
-  it('takes no report about a tenant from an edge', () => {
+  it('accepts no report about a tenant from an edge', () => {
     const edge = new LiveAccess(toAccess({ hall: everything })).principalOf('hall');
     assert.equal(edge.allows('edge-publish', '/device/boiler/b1/unregistered'), true);
     assert.equal(edge.allows('edge-publish', '/$tenant/acme/device/boiler/b1/unregistered'), false);
   });
 
-  it('tells an edge whether a wider right would let it send a report', () => {
+  it('explains to an edge whether a wider permission would let it send a report', () => {
     const edge = new LiveAccess(toAccess({ hall: { key, publish: ['/door/*'] } })).principalOf('hall');
     const send = (topic: string) => () => edge.require('edge-publish', topic);
     send('/door/front')();
@@ -83,7 +83,7 @@ describe('the right "devices" at a hub whose edges have prefixes', () => {
     assert.throws(send('/$tenant/acme/device/boiler/b1/online'), /only nodes say what has/);
   });
 
-  it('leaves the edge its own names', () => {
+  it('applies to an edge by its unprefixed device names', () => {
     const edge = createHub().principalOf('hall1');
     assert.equal(edge.allows('edge-publish', '/device/boiler/b1/online'), true);
     assert.equal(edge.allows('edge-publish', '/device/boiler/b2/online'), false);

@@ -29,8 +29,8 @@ function create() {
   return { clock, limit, audit, logIn, guess };
 }
 
-describe('the limit for wrong secrets', () => {
-  it('checks 20 guesses in a minute, whatever client id, port, spelling and way they use, and audits them', async () => {
+describe('the limit on failed logins', () => {
+  it('checks 20 guesses per minute, regardless of client id, port, spelling and protocol, and audits them', async () => {
     const { clock, audit, logIn, guess } = create();
     const vary = (index: number): Partial<LoginTry> => ({
       client: `c${index}`,
@@ -45,7 +45,7 @@ describe('the limit for wrong secrets', () => {
     assert.equal(logIn('right', vary(0)), 'in');
   });
 
-  it('withholds the answers of guesses that were sent together', async () => {
+  it('withholds the results of concurrent guesses', async () => {
     const { limit } = create();
     const verdicts = { isRight: (answer: string) => answer === 'in', held: () => 'held' };
     const login = { way: 'console', remote: '10.0.0.1', account: 'anna' } as const;
@@ -55,7 +55,7 @@ describe('the limit for wrong secrets', () => {
     assert.equal((await Promise.all(all)).at(-1), 'held');
   });
 
-  it('lets a fleet in while some of its devices have an old password, or one signs wrongly', async () => {
+  it('admits a fleet while some of its devices have an old password, or one has a wrong signature', async () => {
     const { clock, logIn } = create();
     for (let second = 0; second < 180; second += 1) {
       assert.equal(logIn('old', { client: `old${second}` }), 'wrong');
@@ -65,7 +65,7 @@ describe('the limit for wrong secrets', () => {
     }
   });
 
-  it('lets a fleet in at one address, where many devices keep trying old tokens of their own', async () => {
+  it('admits a fleet at one address where many devices keep retrying their own old tokens', async () => {
     const { clock, logIn, guess } = create();
     const tokens = { way: 'devices', account: '' } as const;
     for (let minute = 0; minute < 3; minute += 1) {
@@ -75,7 +75,7 @@ describe('the limit for wrong secrets', () => {
     assert.deepEqual([guess(50, () => tokens), logIn('right', tokens)], [50, 'in']);
   });
 
-  it('lets known clients in while a visitor at their address guesses their password', () => {
+  it('admits known clients while someone at their address guesses their password', () => {
     const { logIn, guess } = create();
     logIn('right', { client: 'boiler' });
     guess(100);
@@ -87,13 +87,13 @@ describe('the limit for wrong secrets', () => {
     );
   });
 
-  it('gives fewer tries to an address that guesses at many names, but lets its other users in', () => {
+  it('allows fewer attempts from an address that guesses many names, but admits its other users', () => {
     const { logIn, guess, audit } = create();
     guess(1000, (index) => ({ account: `name${index}` }));
     assert.deepEqual([guess(20), logIn('right', { account: 'ben' }), audit.length], [3, 'in', 600]);
   });
 
-  it('closes an account that many addresses guess at, except for addresses that have logged in', () => {
+  it('locks an account that is attacked from many addresses, except for addresses that have logged in', () => {
     const { logIn, guess } = create();
     logIn('right');
     assert.equal(
@@ -103,7 +103,7 @@ describe('the limit for wrong secrets', () => {
     assert.deepEqual([logIn('right'), logIn('right', { remote: '10.0.0.2:1' })], ['in', 'held']);
   });
 
-  describe('where the client id may say whose secret it is', () => {
+  describe('when the client id may identify the owner of the secret', () => {
     const anyUser = (index: number): Partial<LoginTry> => ({
       account: `id|${index}`,
       client: 'l1',
@@ -122,7 +122,7 @@ describe('the limit for wrong secrets', () => {
       assert.equal(guess(100, anyUser), 20);
     });
 
-    it('closes a client id that many addresses guess at, except for addresses that have logged in', () => {
+    it('locks a client id that is attacked from many addresses, except for addresses that have logged in', () => {
       const { logIn, guess } = create();
       logIn('right', anyUser(-1));
       const checked = guess(1500, (index) => ({ ...anyUser(index), remote: `10.1.${index >> 8}.${index % 256}:1` }));
@@ -130,7 +130,7 @@ describe('the limit for wrong secrets', () => {
       assert.deepEqual([checked, logIn('right', anyUser(-2)), logIn('right', elsewhere)], [1000, 'in', 'held']);
     });
 
-    it('lets other clients at the address in, and a known user with the same client id', () => {
+    it('admits other clients at the address, and a known user with the same client id', () => {
       const { logIn, guess } = create();
       const known = { ...anyUser(0), account: 'anna@acme' };
       logIn('right', known);
@@ -145,7 +145,7 @@ describe('the limit for wrong secrets', () => {
     });
   });
 
-  it('counts a token like a password, and one that has expired apart from the others', async () => {
+  it('counts a token like a password, and counts expired tokens separately', async () => {
     const { clock, limit, logIn, guess, audit } = create();
     const tokens = (endMs: number) => (index: number) => {
       const claims = Buffer.from(JSON.stringify({ sub: `???${index}`, exp: endMs / 1000 })).toString('base64url');

@@ -10,7 +10,7 @@ import { key, TenantSite } from './tenant-site.js';
 
 const numbers = [1, 2, 3, 4, 5];
 
-describe('the QoS 0 reports of new devices from a client that closes its connection at once', () => {
+describe('the QoS 0 reports of new devices from a client that disconnects immediately', () => {
   for (const [user, prefix, end] of [
     ['root', '', 'hangs up'],
     ['root', '', 'disconnects and comes again'],

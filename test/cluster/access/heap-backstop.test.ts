@@ -56,7 +56,7 @@ class Node {
 }
 
 describe('the backstop of the heap guard', () => {
-  it('refuses the login with the most connections first, and then closes them in steps', async () => {
+  it('refuses the login with the most connections first, and then closes its connections in stages', async () => {
     const node = new Node();
     node.connect('many', 40);
     node.connect('few', 5);
@@ -69,7 +69,7 @@ describe('the backstop of the heap guard', () => {
     assert.equal(node.refuses('many'), false);
   });
 
-  it('begins with the heaviest connections of the login with the largest charges', async () => {
+  it('begins with the largest connections of the login that uses the most memory', async () => {
     const node = new Node();
     node.connect('fleet', 50);
     node.connect('large', 6);
@@ -77,13 +77,13 @@ describe('the backstop of the heap guard', () => {
     assert.deepEqual(await node.collect(50, 91), { heavy: 2 });
   });
 
-  it('closes a part of many logins with one connection each', async () => {
+  it('closes a fraction of many logins that have one connection each', async () => {
     const node = new Node();
     for (let id = 0; id < 40; id += 1) node.connect(`device ${id}`, 1, 2048, 'device');
     assert.deepEqual(await node.collect(50, 91), { device: 10 });
   });
 
-  it('goes on to the smaller logins if that has not helped', async () => {
+  it('moves on to the smaller logins if that has not helped', async () => {
     const node = new Node();
     node.connect('fleet', 100);
     node.connect('hidden', 10);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { HeldItems } from '../../../src/cluster/access/held-items.js';
 
 describe('the held items of a stream', () => {
-  it('give back all that they have opened, whichever item is refused', () => {
+  it('release everything that they have reserved, whichever item is refused', () => {
     for (const fittingCount of [0, 1, 2]) {
       const opened = new Set<object>();
       const keep = (bytes: number): (() => void) => {

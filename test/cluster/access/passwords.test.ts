@@ -24,8 +24,8 @@ async function setUp() {
   return { hash, count, passwords: new Passwords(secrets, scrypt) };
 }
 
-describe('passwords of accounts', () => {
-  it('takes one scrypt for 15,000 devices that share a login, and none for later guesses', async () => {
+describe('the password check for accounts', () => {
+  it('runs scrypt once for 15,000 devices that share a login, and not at all for later guesses', async () => {
     const { hash, count, passwords } = await setUp();
     const answers = await Promise.all(Array.from({ length: 15_000 }, () => passwords.check(hash, right)));
     assert.deepEqual(new Set(answers), new Set([true]));
@@ -33,7 +33,7 @@ describe('passwords of accounts', () => {
     assert.equal(count.calls, 1);
   });
 
-  it('checks one at a time, refuses more than ten for an account, and remembers the wrong ones', async () => {
+  it('checks one password at a time, queues at most ten per account, and caches wrong ones', async () => {
     const { hash, count, passwords } = await setUp();
     const guesses = Array.from({ length: 10 }, (_, at) => passwords.check(hash, textToBytes(`guess ${at}`)));
     await assert.rejects(passwords.check(hash, right), { code: 'overloaded' });
@@ -43,7 +43,7 @@ describe('passwords of accounts', () => {
     assert.equal(await passwords.check(hash, right), true);
   });
 
-  it('lets others log in after one check of a tenant whose line is full', async () => {
+  it('lets others log in after one check for a tenant whose queue is full', async () => {
     const { hash, count, passwords } = await setUp();
     const hashOf = (at: number): string => hash.replace(/.{3}$/, String(at).padStart(3, '0'));
     const flood = Array.from({ length: 100 }, (_, at) => passwords.check(hashOf(at), right, 'acme'));
@@ -56,7 +56,7 @@ describe('passwords of accounts', () => {
     assert.deepEqual([count.calls, count.most], [122, 1]);
   });
 
-  it('takes neither the hash nor a padded password as the password', async () => {
+  it('accepts neither the hash nor a padded password as the password', async () => {
     const { hash, passwords } = await setUp();
     assert.equal(await passwords.check(hash, textToBytes(hash)), false);
     assert.equal(await passwords.check(hash, textToBytes('correct horse\0')), false);

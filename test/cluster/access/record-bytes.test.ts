@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { RecordBytes } from '../../../src/cluster/access/record-bytes.js';
 
-describe('the bytes of the records of devices', () => {
-  it('stop large records of the largest tenant first, those of other tenants last, and never a small fleet', () => {
+describe('the memory limit for device records', () => {
+  it('blocks large records of the largest tenant first, those of other tenants last, and never a small fleet', () => {
     const records = new RecordBytes();
     const growths = {
       asked: { tenant: 'large', bytes: 5000, isAcknowledged: false },
@@ -32,7 +32,7 @@ describe('the bytes of the records of devices', () => {
     assert.equal(refusedAt(990), '');
   });
 
-  it('need no reading of the resident size while they are few', () => {
+  it('does not read the resident set size while the records are small', () => {
     const records = new RecordBytes();
     let readings = 0;
     const memory = {

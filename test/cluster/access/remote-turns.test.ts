@@ -21,7 +21,7 @@ const laneMessagesMax = remoteDeliveriesMax / laneDeliveryWeight / ruleCount + 1
 
 const user = 'admin@acme';
 
-describe('the work that a client of a tenant causes for the rules of another node', () => {
+describe('the load that a client of a tenant puts on the rules of another node', () => {
   let site: TenantSite;
 
   /** The rules run on `a`, the oldest node. */
@@ -50,7 +50,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
   const connect = (name: string, id: string): Promise<RawClient> => site.connect(name, id, {}, 'c:1883');
 
   for (const qos of [0, 1] as const) {
-    it(`holds back only this client while that node is behind, and loses nothing at QoS ${qos} @slow`, async () => {
+    it(`throttles only this client while that node is behind, and loses nothing at QoS ${qos} @slow`, async () => {
       await start(qos === 0 ? {} : { copies: 3 });
       const [taken, out] = [watch('c', '/mqtt/in'), watch('a', '/out')];
       const [client, other] = [await connect(user, 'one'), await connect('admin@zeta', 'other')];
@@ -91,7 +91,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     [1, 'a'],
     [1, 'c'],
   ] as const) {
-    it(`is small in each turn of that node, also if it waits or is refused, at QoS ${qos} from ${at} @slow`, async () => {
+    it(`is bounded in each turn of that node, even if it waits or is refused, at QoS ${qos} from ${at} @slow`, async () => {
       await start(qos === 0 ? {} : { copies: 3 });
       const [client, out] = [await site.connect(user, 'one', {}, `${at}:1883`), watch('a', '/out')];
       const work = countWork();
@@ -105,7 +105,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
   }
 
   for (const at of ['a', 'c']) {
-    it(`does not pile up while the rules lack steps, if many clients of ${at} send`, async () => {
+    it(`does not pile up while the rules are out of steps, if many clients of ${at} send`, async () => {
       const warnings: string[] = [];
       await start({ copies: 3, logger: { ...silentLogger, warn: (text) => void warnings.push(text) } });
       const [taken, out] = [watch(at, '/mqtt/in'), watch('a', '/out')];
@@ -123,7 +123,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     });
   }
 
-  it('is limited in the turn in which a beat hands over the messages that it has collected @slow', async () => {
+  it('is bounded in the turn in which a batch of messages is handed over @slow', async () => {
     await start({ copies: 3 });
     const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
     const { clusterParts, environment } = hostOf(site.plant.node('c'));
@@ -142,7 +142,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     assert.ok(turnMax > ruleCount && turnMax <= messagesMax * ruleCount, `${turnMax} deliveries`);
   });
 
-  it('costs its node no error for each attempt that is refused for lack of steps @slow', async () => {
+  it('does not allocate an error for each attempt that is refused while the rules are out of steps @slow', async () => {
     await start({ copies: 3 });
     const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
     const errors = new Set<unknown>();
@@ -167,7 +167,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     assert.ok(refusedCount >= 20 * ruleCount && errors.size <= 2, `${errors.size} errors for ${refusedCount} refusals`);
   });
 
-  it('fails the call of an earlier release that is refused, because it takes any answer for a success @slow', async () => {
+  it('fails a refused call from an earlier release, which treats any response as a success @slow', async () => {
     await start({ copies: 3 });
     const { clusterParts } = hostOf(site.plant.node('c'));
     const event = { topic: '/$tenant/acme/mqtt/in', value: 1, headers: {}, source: 'c', id: 'one' };
@@ -176,7 +176,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     await site.plant.settle(assert.rejects(taken, { code: 'overloaded' }));
   });
 
-  it('takes one turn for an attempt that has timed out while it waited, and for its repetitions @slow', async () => {
+  it('is charged once for an attempt that timed out in the queue and for its retries @slow', async () => {
     await start({ copies: 3 });
     const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
     const turns = tenantTurnsOf(hostOf(site.node).environment.clock);
@@ -197,7 +197,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     assert.ok(weight < 2 * ruleCount * keptDeliveryWeight, `${weight} deliveries`);
   });
 
-  it('holds back the events that its tenant publishes by HTTP, but not its administration', async () => {
+  it('throttles the events that its tenant publishes over HTTP, but not its admin requests', async () => {
     await start();
     const turns = tenantTurnsOf(hostOf(site.node).environment.clock);
     const out = watch('a', '/out');
@@ -210,7 +210,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     assert.deepEqual(out, ['x']);
   });
 
-  it('lets a client go on that closes while it waits', async () => {
+  it('is completed for a client that disconnects while it waits', async () => {
     await start();
     const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
     site.plant.network.machine('a').loop.stall(300, 'timer');
@@ -220,7 +220,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     assert.deepEqual(out, numbers(sentCount).map(String));
   });
 
-  it('goes on slowly while that node does not answer', async () => {
+  it('proceeds slowly while that node does not respond', async () => {
     await start();
     const [client, taken] = [await connect(user, 'one'), watch('c', '/mqtt/in')];
     site.plant.network.faults.cutStreams('a');

@@ -49,7 +49,7 @@ describe('the reports of nodes', function suite() {
     assert.deepEqual([has('boiler/b1'), has('pump/p9')], [true, false]);
   });
 
-  it('count only for the device of their topic, because the console of an older node lets them through', async () => {
+  it('apply only to the device in their topic, because the console of an older node does not block them', async () => {
     const has = await labelDevices();
     const watched = site.node.devices.watch()[Symbol.asyncIterator]();
     await site.plant.settle(watched.next());
@@ -60,7 +60,7 @@ describe('the reports of nodes', function suite() {
     assert.deepEqual([has('boiler/b1'), has('pump/p9'), readField(next.value, 'device')], [true, false, 'lamp/l1']);
   });
 
-  it('are closed to every user of the console, also in the topics of a tenant', async () => {
+  it('cannot be published by any user of the console, even on the topics of a tenant', async () => {
     await site.apply('root', '{ kind: stream, name: notes }');
     const ofTenant = reportTopics.map((topic) => `/$tenant/acme${topic}`);
     const tries = [
@@ -80,14 +80,14 @@ describe('the reports of nodes', function suite() {
     }
   });
 
-  it('are closed to the rules of a tenant', async () => {
+  it('cannot be published by the rules of a tenant', async () => {
     for (const topic of reportTopics) {
       const { text } = await site.apply('admin@acme', `{ kind: rule, name: r, from: /in, to: ${topic} }`);
       assert.match(text, /only nodes/, topic);
     }
   });
 
-  it('of an edge reach the subscribers of its hub, with its name', async () => {
+  it('reach the subscribers of a hub from an edge, with the name of the edge', async () => {
     const edge = await startEdge();
     const got: string[] = [];
     site.node.bus.subscribe(reportTopics, ({ topic, headers }) => void got.push(`${topic} ${headers['via']}`));
@@ -96,20 +96,20 @@ describe('the reports of nodes', function suite() {
     assert.deepEqual(got.toSorted(), reportTopics.map((topic) => `${topic} hall`).toSorted());
   });
 
-  it('of an edge do not pass for those of a node of the first release', async () => {
+  it('are not mistaken for those of a first-release node if they come from an edge', async () => {
     const edge = await startEdge();
     edge.bus.publish('/device/boiler/b1/online', { node: 'a', clientId: 'c' });
     assert.equal(await stateOf('boiler/b1'), 'unknown');
   });
 
-  it('of a node of the first release name no device of a tenant', async () => {
+  it('do not affect a device of a tenant if they come from a first-release node', async () => {
     for (const product of ['boiler', 'tenant--acme.boiler']) {
       site.node.bus.publish(`/device/${product}/b1/offline`, { node: 'a', reason: 'closed' });
     }
     assert.deepEqual([await stateOf('boiler/b1'), await stateOf('tenant--acme.boiler/b1')], ['offline', 'unknown']);
   });
 
-  it('of an edge give a device of a tenant neither a state nor values', async () => {
+  it('set neither state nor values of a device of a tenant if they come from an edge', async () => {
     const edge = await startEdge();
     const { host } = await site.loading(loadDevices(edge));
     const products = ['boiler', 'tenant--acme.boiler'];
@@ -131,7 +131,7 @@ describe('the reports of nodes', function suite() {
     ]);
   });
 
-  it('of an edge do not become messages on $SYS', async () => {
+  it('do not become messages on $SYS if they come from an edge', async () => {
     const node = await site.plant.add('b', {
       label: 'other',
       data: 'data',

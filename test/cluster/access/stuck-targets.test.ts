@@ -30,7 +30,7 @@ describe('thousands of steps that wait for a full stream', () => {
     return { cancel, kept: Promise.allSettled(firsts).then(() => outputs.kept()) };
   }
 
-  it('are repeated a few at a time, and all go on soon when it has capacity', async () => {
+  it('are retried a few at a time, and all resume promptly when it has capacity', async () => {
     const clock = new Simulator({ seed: 1 });
     let [isFull, refusedCount, storedCount] = [true, 0, 0];
     const { kept } = send(clock, 'acme', 3000, async () => {
@@ -45,7 +45,7 @@ describe('thousands of steps that wait for a full stream', () => {
     assert.deepEqual([storedCount, await kept], [3000, true]);
   });
 
-  it('tell a stream at its limit from a full disk', async () => {
+  it('distinguish a stream at its limit from a full disk', async () => {
     const clock = new Simulator({ seed: 1 });
     const atLimit = new ClusterError('disk-full', 'at its limit', { details: { reason: 'limit' } });
     send(clock, 'acme', 1, () => Promise.reject(atLimit));
@@ -78,7 +78,7 @@ describe('thousands of steps that wait for a full stream', () => {
     assert.deepEqual(ended, numbers(1000));
   });
 
-  it('hold back no stream of the same name in another tenant, and end with their rule', async () => {
+  it('do not block a stream of the same name in another tenant, and end with their rule', async () => {
     const clock = new Simulator({ seed: 1 });
     const stuck = send(clock, 'acme', 3000, () => Promise.reject(full));
     await clock.runAsync(100);
@@ -102,7 +102,7 @@ describe('thousands of steps that wait for a full stream', () => {
     assert.equal(storedCount, 1000);
   });
 
-  it('end at once with their rule, over many turns, and take no time slice of their tenant', async () => {
+  it('end promptly with their rule, spread over many turns, and use no time slice of their tenant', async () => {
     const clock = new Simulator({ seed: 1 });
     const sinks = { keepOutput: mock.fn<never>(), mayBeListed: () => true };
     const deps = { sinks, clock, cancel: new CancelSource(), tenant: 'acme', refused: assert.ifError };
@@ -125,7 +125,7 @@ describe('thousands of steps that wait for a full stream', () => {
   });
 });
 
-describe('thousands of steps that wait for a time', () => {
+describe('thousands of steps that wait for a delay', () => {
   it('end with their rule over many turns', async () => {
     const context = { clock: new Simulator({ seed: 1 }), cancel: new CancelSource() };
     let [endedCount, inTurn, turnMax] = [0, 0, 0];
@@ -144,7 +144,7 @@ describe('thousands of steps that wait for a time', () => {
 });
 
 describe('the requests of the rules of a tenant to a server that hangs', () => {
-  it('wait in their order, hold back no other server, and go on over many turns', async () => {
+  it('are queued in order, block no other server, and resume over many turns', async () => {
     const clock = new Simulator({ seed: 1 });
     const [requests, answer, cancel, stop] = [
       new TenantRequests(clock),
@@ -174,7 +174,7 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     assert.ok(turnMax <= 50, `${turnMax} answers in one turn`);
   });
 
-  it('wait only while the server answers within their timeout', async () => {
+  it('stay queued only while the server responds within their timeout', async () => {
     const clock = new Simulator({ seed: 1 });
     const [requests, cancel] = [new TenantRequests(clock), new CancelSource()];
     const ends = new Map<string, number>();
@@ -208,7 +208,7 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     return { clock, run, countWarnings: () => requests.findConcerns('acme').length };
   }
 
-  it('fail no request of another rule, whose answers do not hide the warning', async () => {
+  it('fail no request of another rule, whose responses do not suppress the warning', async () => {
     const { clock, run, countWarnings } = start();
     void run(serverRequestsMax + 50, 60_000, () => new Pending().promise);
     const ends = run(100, 10_000, () => sleep(clock, 300));
@@ -218,7 +218,7 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     assert.deepEqual(new Set((await ends).map(({ status }) => status)), new Set(['fulfilled']));
   });
 
-  it('of a new version with a short timeout wait for the places of the version before', async () => {
+  it('wait for the previous rule version to free capacity, even if the new one has a short timeout', async () => {
     const clock = new Simulator({ seed: 1 });
     const [requests, cancel] = [new TenantRequests(clock), new CancelSource()];
     const run = (count: number, timeoutMs: number, send: () => Promise<unknown>) =>
@@ -233,7 +233,7 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     assert.deepEqual(new Set((await ends).map(({ status }) => status)), new Set(['fulfilled']));
   });
 
-  it('are few with many rules', async () => {
+  it('stay bounded in number with many rules', async () => {
     const { clock, run } = start();
     const send = mock.fn(() => new Pending().promise);
     for (let left = 150; left > 0; left -= 1) void run(10, 60_000, send);
@@ -246,7 +246,7 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     ['deadline-exceeded', 1],
     ['rejected', 0],
   ] as const) {
-    it(`raise ${warningCount} warnings if they follow each other and end with ${code}`, async () => {
+    it(`raise ${warningCount} warnings if they fail one after another with ${code}`, async () => {
       const { clock, run, countWarnings } = start();
       const fail = () => sleep(clock, 6000).then(() => Promise.reject(new ClusterError(code, 'not taken')));
       void run(2 * serverRequestsMax, 60_000, fail);
@@ -255,7 +255,7 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     });
   }
 
-  it('are refused before their wait if the origin is forbidden', async () => {
+  it('are refused before they are queued if the origin is forbidden', async () => {
     const limit = mock.fn(() => Promise.reject(new Error('it has waited')));
     const services = toTenantServices({} as RuleServices, 'acme', { findTenant: () => undefined }, limit);
     const request = { method: 'GET', url: 'http://one.test/', headers: {}, body: undefined, timeoutMs: 1000 };

@@ -99,7 +99,7 @@ describe('the administrators of tenants', () => {
     'alarms?rule=hot',
     'tokens',
   ]) {
-    it(`get only their own from ${address}`, async () => {
+    it(`get only their own data from ${address}`, async () => {
       for (const tenant of tenants) {
         const text = await site.read(`admin@${tenant}`, address);
         assert.deepEqual([...new Set(text.match(/of-\w+/g))], [`of-${tenant}`], text);
@@ -109,7 +109,7 @@ describe('the administrators of tenants', () => {
     });
   }
 
-  it('count and page only their own', async () => {
+  it('count and page through only their own data', async () => {
     const read = async (address: string): Promise<Record<string, unknown>> =>
       JSON.parse(await site.read(acme, address));
     assert.deepEqual(await read('devices/count'), { online: 1, offline: 0, silent: 0, unknown: 0 });
@@ -138,7 +138,7 @@ describe('the administrators of tenants', () => {
     await site.read('admin@zeta', 'resources/delete', { ids: ['product/lamp'] });
   });
 
-  it('get the same error for the thing of another tenant as for none', async () => {
+  it('get the same error for an object of another tenant as for one that does not exist', async () => {
     for (const [address, field] of [
       ['rules/pause', 'name'],
       ['streams/NAME/remove', 'none'],
@@ -232,7 +232,7 @@ describe('the administrators of tenants', () => {
     return { session, say, sent };
   }
 
-  it('pay for what they retain in the browser client', async () => {
+  it('are charged for the messages that they retain from the browser client', async () => {
     await site.plant.apply(`{ kind: account, name: page, tenant: acme, ${allRights}, quotas: { retainedMax: 200 } }`);
     const { session, say } = await openBrowser('page@acme');
     const event = { type: 'publish', value: 'x'.repeat(100), headers: { 'mqtt-retain': '1' } };
@@ -289,7 +289,7 @@ describe('the administrators of tenants', () => {
     assert.deepEqual(needs, ['tenant/acme']);
   });
 
-  it('keep no more in a stream than the operator allows, and have a share of the resources @slow', async () => {
+  it('store no more in a stream than the operator allows, and have a quota of resources @slow', async () => {
     assert.match(await site.read(acme, 'streams/reports'), /"bytes":268435456/);
     const roles = Array.from({ length: 200 }, (_, number) => `{ kind: role, name: r${number} }`);
     assert.equal((await site.apply(acme, ...roles)).status, 413);
@@ -308,7 +308,7 @@ describe('the administrators of tenants', () => {
     assert.deepEqual(commands(), [[], ['boiler/b1/command/stop'], []]);
   });
 
-  it('have devices that nobody outside can speak for', async () => {
+  it('have devices that no outsider can impersonate', async () => {
     await publish(must(boilers.get('root'), 'a client'), 'tenant--acme.boiler/b1/report', '{"by":"of-root"}');
     assert.doesNotMatch(await site.read(acme, 'devices/history?device=boiler/b1'), /of-root/);
   });
@@ -352,7 +352,7 @@ describe('the administrators of tenants', () => {
     });
   }
 
-  it('can apply only the kinds that keep tenants apart', async () => {
+  it('can apply only the kinds that isolate tenants', async () => {
     const open = [];
     for (const kind of [...(await loadDocumentKinds()).keys(), 'unknown']) {
       const { text } = await site.ask(acme, 'resources/diff', { text: `{ kind: ${kind}, name: x }` });
@@ -370,7 +370,7 @@ describe('the administrators of tenants', () => {
     ]);
   });
 
-  it('are refused by every operation that does not say how it keeps tenants apart', async () => {
+  it('are refused by every operation that does not declare how it isolates tenants', async () => {
     const caller = new Caller({ name: acme, account: acme }, site.node.parts.access);
     const open = [];
     for (const one of [...ownOperations, ...(await loadOperations())]) {
@@ -408,7 +408,7 @@ describe('the administrators of tenants', () => {
     assert.doesNotMatch(timeline, /tenant--|zeta|of-root/);
   });
 
-  it('have no right at a way in that does not translate', () => {
+  it('have no permission at an entry point that does not translate tenant names', () => {
     const { access } = site.node.parts;
     for (const action of ['publish', 'subscribe', 'request', 'follow', 'view', 'edge', 'mqtt-session'] as const) {
       assert.deepEqual(

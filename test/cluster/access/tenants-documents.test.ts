@@ -15,7 +15,7 @@ describe('the documents of a login', function suite() {
     assert.ok(reply.status >= 400 && reply.status < 500, `${route}: ${reply.status}`);
   }
 
-  it('are small for a tenant, at each operation and in each pass over the text @slow', async () => {
+  it('are limited in size for a tenant, in every operation and every parsing pass @slow', async () => {
     for (const route of ['resources/diff', 'resources/apply', 'rules/diff', 'rules/apply']) {
       await assertRefused('admin@acme', route, `x: ${listOf(2600)}`, /more than 4000 tokens/);
     }
@@ -25,7 +25,7 @@ describe('the documents of a login', function suite() {
     await assertRefused('admin@acme', 'resources/diff', '# a\n'.repeat(70_000), /250000 characters/);
   });
 
-  it('are not deep for an operator', async () => {
+  it('are limited in depth for an operator', async () => {
     for (const route of ['resources/diff', 'resources/apply', 'rules/check', 'rules/try']) {
       await assertRefused('root', route, '['.repeat(200), /more than 100 levels/);
     }

@@ -34,7 +34,7 @@ describe('the histories of tenants', () => {
     await site.plant.pass(3000);
   });
 
-  it('give each its own entries, and an account only those of its devices', async () => {
+  it('return only their own entries, and to an account only those of its devices', async () => {
     for (const address of ['timeline', 'timeline?name=hot', 'timeline?device=boiler/b1&kind=alarm']) {
       assert.deepEqual(await owners(users.acme, address), ['of-acme'], address);
     }
@@ -43,7 +43,7 @@ describe('the histories of tenants', () => {
     }
   });
 
-  it('give nothing for the page, the history or the device of another tenant', async () => {
+  it('return nothing for the cursor, the history or the device of another tenant', async () => {
     const { next } = JSON.parse(await site.read(users.zeta, 'readings?limit=1'));
     assert.deepEqual(await owners(users.zeta, `readings?after=${next}`), ['of-zeta']);
     for (const query of [`after=${next}`, 'device=tenant--zeta.boiler/b1', 'product=tenant--zeta.boiler']) {
@@ -52,7 +52,7 @@ describe('the histories of tenants', () => {
     assert.equal((await site.ask(users.acme, 'readings?history=tenant--zeta.all')).status, 404);
   });
 
-  it('correct only their own', async () => {
+  it('let a tenant correct only its own readings', async () => {
     const all = { from: '0', to: 'now' };
     const foreign = 'tenant--zeta.boiler/b1';
     await site.read(users.acme, 'readings/remove-range', { device: foreign, ...all });
@@ -73,7 +73,7 @@ describe('the histories of tenants', () => {
     assert.deepEqual(left, [[], ['of-zeta'], ['of-root']]);
   });
 
-  it('delete only their own', async () => {
+  it('let a tenant delete only its own readings', async () => {
     await site.read(users.acme, 'readings/remove', { device: 'tenant--zeta.boiler/b3' });
     await site.read(users.acme, 'devices/remove', { device: 'boiler/b3', history: true });
     const left: (readonly string[])[] = [];
@@ -81,7 +81,7 @@ describe('the histories of tenants', () => {
     assert.deepEqual(left, [[], ['of-zeta'], ['of-root']]);
   });
 
-  it('count a meter whose long integers are written as JSON has them', async () => {
+  it('count a meter whose long integers are written as JSON strings', async () => {
     const nowMs = site.node.parts.clock.wallMs();
     const points = ['18446744073709551610', '18446744073709551615'].map((total, at) => ({
       device: 'meter/m1',
@@ -99,7 +99,7 @@ describe('the histories of tenants', () => {
     }
   });
 
-  it('collect nothing from edges, which need no right for that', async () => {
+  it('collect nothing from edges, which would need no permission to send to them', async () => {
     const findEdges = async (name: string): Promise<unknown> => {
       const stream = await site.plant.settle(site.node.streams.open(`history.${name}.inbox`));
       return ((await site.plant.settle(stream.info())).definition.sources ?? []).map(({ edge }) => edge);
@@ -107,7 +107,7 @@ describe('the histories of tenants', () => {
     assert.deepEqual([await findEdges('all'), await findEdges('tenant--acme.all')], [['*'], []]);
   });
 
-  it('are few, and share the heap of one', async () => {
+  it('are limited in number, and share the heap budget of one history', async () => {
     const documents = ['a', 'b', 'c', 'd'].map((name) => `{ kind: history, name: ${name}, products: [${name}] }`);
     assert.match((await site.apply(users.acme, ...documents)).text, /can have 4 histories/);
     const host = hostOf(site.node);
@@ -117,7 +117,7 @@ describe('the histories of tenants', () => {
     assert.equal(toEmbeddedSettings(small, definition).sizes?.freshBytes, 4 * 2 ** 20);
   });
 
-  it('leave the streams of only 20 deleted ones behind', async () => {
+  it('retain the streams of at most 20 deleted histories', async () => {
     const names = Array.from({ length: 19 }, (_, at) => `history.tenant--acme.h${at}.inbox`);
     await site.plant.settle(Promise.all(names.map((name) => site.node.streams.define(name))));
     const tryName = async (user: string, name: string): Promise<boolean> => {

@@ -11,7 +11,7 @@ import { message } from '../../features/broker/broker-fixture.js';
 import { Plant } from '../../state/resources/plant.js';
 import { allRights, key, subscribe, TenantSite } from './tenant-site.js';
 
-describe('the share of a tenant', () => {
+describe('a tenant', () => {
   let site: TenantSite;
   before(async () => void (site = await TenantSite.start()));
 
@@ -21,7 +21,7 @@ describe('the share of a tenant', () => {
       `{ kind: account, name: admin, tenant: ${name}, ${allRights} }`,
     );
 
-  it('counts what was stored before the tenant has started on the node', async () => {
+  it('is charged for what was stored before it started on the node', async () => {
     const users = new UserQuotas(new Usage({ clock: site.node.parts.clock }), {
       access: site.node.parts.access,
       verifiesUsers: true,
@@ -33,7 +33,7 @@ describe('the share of a tenant', () => {
     assert.deepEqual(users.payerOf('admin@late', undefined).quotas, noQuotas);
   });
 
-  it('is half of the live answers of a console, however many accounts it makes', async () => {
+  it('gets half of the live responses of a console, however many accounts it creates', async () => {
     await addTenant('viewers', 'sessionsMax: 1');
     await site.plant.apply(
       ...['b', 'c'].map((name) => `{ kind: account, name: ${name}, tenant: viewers, ${allRights} }`),
@@ -47,7 +47,7 @@ describe('the share of a tenant', () => {
     await site.follow('admin@acme', 'live?topic=/door');
   });
 
-  it('counts the messages that it retains without MQTT', async () => {
+  it('is charged for the messages that it retains without MQTT', async () => {
     await addTenant('keeper', 'retainedBytesMax: 200');
     for (const topic of ['/mqtt/a', '/mqtt/b']) {
       await site.read('admin@keeper', 'publish', { topic, value: 'x'.repeat(100), headers: { 'mqtt-retain': '1' } });
@@ -60,7 +60,7 @@ describe('the share of a tenant', () => {
     );
   });
 
-  it('counts the properties of its retained messages', async () => {
+  it('is charged for the properties of its retained messages', async () => {
     await addTenant('writer', 'retainedBytesMax: 200');
     const client = await site.connect('admin@writer', 'c');
     const long = 'x'.repeat(200);
@@ -106,7 +106,7 @@ describe('the share of a tenant', () => {
     );
   });
 
-  it('has its topics inside the right /** of the operator, and outside the pattern /device/**', async () => {
+  it('has its topics covered by the /** permission of the operator, but not by the pattern /device/**', async () => {
     const [all, devices] = [
       await site.follow('root', 'live?topic=/**'),
       await site.follow('root', 'live?topic=/device/**'),
@@ -139,7 +139,7 @@ describe('the share of a tenant', () => {
 
   for (const tenant of [undefined, 'acme']) {
     for (const way of ['http', 'command'] as const) {
-      it(`counts what an account of ${tenant ?? 'no tenant'} retains by ${way} for that account`, async () => {
+      it(`charges what an account of ${tenant ?? 'no tenant'} retains by ${way} to that account`, async () => {
         const owner = tenant === undefined ? '' : `tenant: ${tenant}, `;
         await site.plant.apply(`{ kind: account, name: ${way}, ${owner}${allRights}, quotas: { retainedMax: 200 } }`);
         const user = toLoginName(tenant, way);
@@ -161,7 +161,7 @@ describe('the share of a tenant', () => {
     }
   }
 
-  it('has its retained messages, devices and streams left for a tenant of its name after tenant restore', async () => {
+  it('gets its retained messages, devices and streams back under the same name after tenant restore', async () => {
     const own = await TenantSite.start();
     const { plant } = own;
     await own.apply('admin@acme', '{ kind: stream, name: old, topics: [/a] }');
@@ -177,7 +177,7 @@ describe('the share of a tenant', () => {
     }
   });
 
-  it('has quotas that each node counts alone @slow', async () => {
+  it('has quotas that each node counts independently @slow', async () => {
     const own = await TenantSite.start({}, ['b']);
     await own.plant.apply('{ kind: tenant, name: acme, quotas: { connectionsMax: 1 } }');
     await own.plant.pass(6000);
@@ -185,7 +185,7 @@ describe('the share of a tenant', () => {
     assert.deepEqual((await own.greet('admin@acme', 'third')).take(), ['connack 0x97']);
   });
 
-  it('counts the streams whose documents were deleted @slow', async () => {
+  it('is charged for the streams whose documents were deleted @slow', async () => {
     await addTenant('collector', '');
     const names = Array.from({ length: 200 }, (_, at) => `tenant--collector.s${at}`);
     await site.plant.settle(Promise.all(names.map((name) => site.node.streams.define(name))));
@@ -199,7 +199,7 @@ describe('the share of a tenant', () => {
     assert.equal(await isRefused('admin@collector', 'new'), false);
   });
 
-  it('has 4,096 segments in the patterns of a rule or a stream, with their alternatives', async () => {
+  it('is limited to 4,096 segments in the patterns of a rule or a stream, including alternatives', async () => {
     const toPatterns = (levels: number): string => `["/${'a,b,c,d/'.repeat(4)}${'x/'.repeat(levels - 5)}y"]`;
     for (const start of ['kind: stream, topics', 'kind: rule, to: /out, from']) {
       const diff = async (levels: number): Promise<string> =>
@@ -209,7 +209,7 @@ describe('the share of a tenant', () => {
     }
   });
 
-  it('counts its delayed messages until they are published', async () => {
+  it('is charged for its delayed messages until they are published', async () => {
     await addTenant('waiter', 'retainedBytesMax: 2KiB');
     const [own, other] = [await site.connect('admin@waiter', 'c'), await site.connect('admin@acme', 'c')];
     const delay = async (client: typeof own): Promise<string[]> => {
@@ -247,7 +247,7 @@ describe('the share of a tenant', () => {
     );
   });
 
-  it('limits its registered devices, also those that come together or register themselves', async () => {
+  it('has a limit on registered devices, which covers concurrent registration and provisioning', async () => {
     const { plant, node } = site;
     await plant.apply(
       '{ kind: tenant, name: small, registeredDevicesMax: 2 }',
@@ -279,7 +279,7 @@ describe('the share of a tenant', () => {
     assert.equal(await logIn(), 'admitted');
   });
 
-  it('counts subscriptions and pings for its rate', async () => {
+  it('has subscriptions and pings counted toward its rate limit', async () => {
     await addTenant('busy', 'messagesPerSecondMax: 10');
     const client = await site.connect('admin@busy', 'c');
     for (let round = 1; round <= 50; round += 1) {
@@ -291,7 +291,7 @@ describe('the share of a tenant', () => {
     assert.ok(length >= 15 && length <= 22, `${length} answers in a second`);
   });
 
-  it('holds a flood back by a few pauses, and not by one for each message', async () => {
+  it('is throttled in a flood by a few pauses, not by one per message', async () => {
     await addTenant('loud', 'messagesPerSecondMax: 1000');
     const client = await site.connect('admin@loud', 'c');
     let count = 0;
@@ -363,7 +363,7 @@ describe('tenants in a cluster', () => {
     assert.match(await site.read('admin@zeta', 'alarms'), /"key":"b1"/);
   });
 
-  it('are not added beside a node of an earlier release, and such a node is a concern', async () => {
+  it('cannot be added while a node runs an earlier release, and such a node raises a warning', async () => {
     const { plant, node } = await TenantSite.start({}, ['b']);
     const isConcern = (): boolean =>
       concernsOf(node)

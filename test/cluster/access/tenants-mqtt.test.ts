@@ -29,7 +29,7 @@ describe('MQTT clients of tenants', () => {
     ['user-pattern', '*@acme', 'admin@acme'],
     ['user', 'admin@zeta', 'admin@zeta'],
   ] as const) {
-    it(`meet the ${by} ${value} of the deny list only as ${refused}`, async () => {
+    it(`match the ${by} ${value} on the deny list only as ${refused}`, async () => {
       const before = await connectAll('meter-7');
       await site.read('root', 'clients/deny', { by, value });
       await site.plant.pass(500);
@@ -45,7 +45,7 @@ describe('MQTT clients of tenants', () => {
     });
   }
 
-  it('are kept only from the client ids and groups of their own tenant', () => {
+  it('are subject only to the reserved client ids and groups of their own tenant', () => {
     const names = new OwnedNames({ boilers: ['b-*'], 'fleet@acme': ['f-*'] }, (name) =>
       ['acme', 'zeta'].includes(name),
     );
@@ -59,7 +59,7 @@ describe('MQTT clients of tenants', () => {
     );
   });
 
-  it('keep no device from its client id with an account that has no right', async () => {
+  it('cannot block the client id of a device with an account that has no permissions', async () => {
     await site.plant.apply(`{ kind: account, name: idle, key: ${key} }`);
     await site.connect('idle', 'taken', stored);
     assert.deepEqual((await site.greet('root', 'taken', stored)).take(), ['connack 0x0']);
@@ -91,7 +91,7 @@ describe('MQTT clients of tenants', () => {
     for (const { client } of all) await leave(client);
   });
 
-  it('keep a stored session when their account loses a right that it does not need', async () => {
+  it('keep a stored session when their account loses a permission that it does not need', async () => {
     const account = (rights: string): string =>
       `{ kind: account, name: bo, tenant: acme, key: ${key}, subscribe: [${rights}] }`;
     await site.plant.apply(account('/mqtt/a, /mqtt/b'));
@@ -107,7 +107,7 @@ describe('MQTT clients of tenants', () => {
     assert.deepEqual([await isPresent('a'), await isPresent('b')], [true, false]);
   });
 
-  it('meet on another node, where the same device of another tenant takes nothing over @slow', async () => {
+  it('communicate across nodes, and are not taken over by a same-named device of another tenant @slow', async () => {
     const two = await TenantSite.start();
     await two.addBroker('b');
     await two.plant.apply(
@@ -174,7 +174,7 @@ describe('MQTT clients of tenants', () => {
   });
 
   for (const user of ['admin@zeta', 'root']) {
-    it(`cannot be reached by ${user} under their names in the cluster`, async () => {
+    it(`cannot be reached by ${user} under their cluster-wide names`, async () => {
       const own = await site.connect('admin@acme', 'target');
       await subscribe(own, '#');
       const other = await site.connect(user, 'other');
@@ -187,7 +187,7 @@ describe('MQTT clients of tenants', () => {
       for (const client of [own, other]) await leave(client);
     });
 
-    it(`give a message of ${user} for such a name to no subscriber`, async () => {
+    it(`receive no message that ${user} addresses to a cluster-wide name`, async () => {
       const reader = await site.connect(user, 'reader');
       await subscribe(reader, '#', '$p2p/#');
       const sender = await site.connect(user, 'sender');
@@ -199,7 +199,7 @@ describe('MQTT clients of tenants', () => {
     });
   }
 
-  it('can use the user name of a device as their id, which is then the same as the short one', async () => {
+  it('can use the user name of a device as their id, which is equivalent to the short id', async () => {
     const user = 'tenant--acme.boiler/b7';
     await site.read('admin@acme', 'devices/put', { device: 'boiler/b7', entry: { secrets: { password: key } } });
     const long = await site.connect(user, user);
@@ -232,7 +232,7 @@ describe('MQTT clients of tenants', () => {
     assert.deepEqual(topics, own);
   });
 
-  it('count together for the quotas of their tenant, and each for its own', async () => {
+  it('count jointly toward the quotas of their tenant, and individually toward their own', async () => {
     await site.plant.apply(
       '{ kind: tenant, name: small, quotas: { connectionsMax: 2, messagesPerSecondMax: 10 } }',
       `{ kind: account, name: one, tenant: small, quotas: { connectionsMax: 1 }, ${allRights} }`,

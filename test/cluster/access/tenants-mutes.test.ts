@@ -75,7 +75,7 @@ describe('devices and mutes in the rules of tenants', () => {
     });
   }
 
-  it('keep an account to its devices, also through a command with a login', async () => {
+  it('restrict an account to its devices, including through a command with a login', async () => {
     const cases = [
       [{ rule: 'r' }, 403],
       [{ product: 'boiler' }, 403],

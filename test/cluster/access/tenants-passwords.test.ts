@@ -11,7 +11,7 @@ describe('the passwords of a tenant', function suite() {
   this.timeout(30_000);
   afterEach(() => mock.restoreAll());
 
-  it('get no hash that costs more than ours, however it is written, but keep one that is stored', async () => {
+  it('cannot be given a costlier hash than the default in any notation, but keep one that is stored', async () => {
     const site = await TenantSite.start();
     const costly = accountOf('ln=17,r=8,p=5');
     const hidden = costly.replace('account', String.raw`"\x61ccount"`).replace(/'\$(.*)'/, String.raw`"\x24$1"`);
@@ -24,7 +24,7 @@ describe('the passwords of a tenant', function suite() {
     assert.equal(site.node.parts.access.passwordOf?.('eva@acme'), hashOf('ln=17,r=8,p=5'));
   });
 
-  it('wait in the line of that tenant, at the console, at the broker and in apply', async () => {
+  it('wait in the queue of that tenant, at the console, at the broker and in apply', async () => {
     const site = await TenantSite.start();
     const passwords = passwordsOf(site.node);
     const [checks, hashes] = [mock.method(passwords, 'check'), mock.method(passwords, 'hash')];

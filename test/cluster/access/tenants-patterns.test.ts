@@ -34,7 +34,7 @@ function countSplits(work: () => void): number {
 }
 
 describe('patterns with many alternatives', () => {
-  it('are not expanded for rights, readers of streams and hints', () => {
+  it('are not expanded for permissions, stream readers and hints', () => {
     const splits = countSplits(() => {
       const grants = rightsToGrants({ ...noRights, subscribe: [...wide(2), '/mqtt/a,b/c,d/**'] }, () => ({}));
       assert.deepEqual([grants.subscribe?.(topic), grants.subscribe?.(topic.replace('a', 'e'))], [true, false]);
@@ -75,7 +75,7 @@ describe('the patterns of a tenant @slow', () => {
   const rule = (name: string, rest: object): string => JSON.stringify({ kind: 'rule', name, to: '/out', ...rest });
   const stream = (name: string, topics: readonly string[]): string => JSON.stringify({ kind: 'stream', name, topics });
 
-  it('are at most 1,000 in a document, with their alternatives', async () => {
+  it('are limited to 1,000 per document, including alternatives', async () => {
     const joins = Object.fromEntries(flat(4).map((one, at) => [`j${at}`, { latest: one }]));
     for (const text of [rule('r', { from: flat(4) }), stream('s', flat(4))]) {
       assert.match((await site.apply('admin@acme', text)).text, /at most 1000 patterns.*1024/);
@@ -86,14 +86,14 @@ describe('the patterns of a tenant @slow', () => {
     });
   });
 
-  it('are at most 1,000 in a request', async () => {
+  it('are limited to 1,000 per request', async () => {
     const query = flat(4).map((one) => `topic=${one}`);
     assert.equal((await site.ask('admin@acme', `live?${query.join('&')}`)).status, 413);
     const defined = await site.ask('root', 'streams/s/define', { definition: { topics: flat(4) } });
     assert.equal(defined.status, 413);
   });
 
-  it('count for the heap of its rules and of its streams', async () => {
+  it('count toward the heap quota of its rules and of its streams', async () => {
     const documents = {
       'of the heap': (at: number) => rule(`r${at}`, { from: flat(3, `/r${at}x`) }),
       'patterns of the streams': (at: number) => stream(`s${at}`, flat(3, `/s${at}x`)),
@@ -107,7 +107,7 @@ describe('the patterns of a tenant @slow', () => {
     }
   });
 
-  it('count for the heap while it follows them', async () => {
+  it('count toward the heap quota while it subscribes to them', async () => {
     const address = `live?${flat(3)
       .map((one) => `topic=${one}`)
       .join('&')}`;

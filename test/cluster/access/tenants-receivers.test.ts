@@ -99,7 +99,7 @@ describe('the receivers of tenants', () => {
     assert.deepEqual(posted.splice(0), ['/late k: value is 1, above 0 - leak raised (warning)']);
   });
 
-  it('are limited in their number', async () => {
+  it('are limited in number', async () => {
     const many = Array.from({ length: 16 }, (_, at) => receiverOf(`r${at}`));
     assert.match((await site.apply(acme, ...many)).text, /can have 16 receivers/);
   });

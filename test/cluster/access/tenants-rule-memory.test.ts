@@ -7,7 +7,7 @@ import { subscribe, TenantSite } from './tenant-site.js';
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
 describe('the memory of the rule of a tenant', () => {
-  it('keeps no large value of its last failure', async () => {
+  it('does not retain a large value from its last failure', async () => {
     const site = await TenantSite.start();
     await site.apply('admin@acme', `{ kind: rule, name: r, from: /in, where: 'value.nope > 1', to: /out }`);
     await site.read('admin@acme', 'publish', { topic: '/in', value: { n: 1 } });
@@ -41,7 +41,7 @@ describe('the memory of the rule of a tenant', () => {
       return [device.take().length, reader.take().length];
     }
 
-    it('limits the ids that a rule without state remembers @slow', async () => {
+    it('limits the ids that a stateless rule remembers @slow', async () => {
       assert.deepEqual(
         await report(
           `select: '1'`,
@@ -55,14 +55,14 @@ describe('the memory of the rule of a tenant', () => {
       assert.match(metrics.toPrometheusText(), /^scalebus_tenant_rule_overflows_total\{.*"ids"\} 42$/m);
     });
 
-    it('counts no overflow for ids that are too old to come again @slow', async () => {
+    it('counts no overflow for ids that are too old to be redelivered @slow', async () => {
       await site.plant.pass(20_000);
       const payloads = numbers(8).map((n) => `{"n":${n}}`);
       assert.deepEqual(await report(`select: '2'`, payloads), [8, 8]);
       assert.match(metrics.toPrometheusText(), /^scalebus_tenant_rule_overflows_total\{.*"ids"\} 42$/m);
     });
 
-    it('takes a report that is larger than the capacity for events that wait @slow', async () => {
+    it('accepts a report that is larger than the capacity for queued events @slow', async () => {
       const payloads = numbers(3).map((n) => JSON.stringify({ n, text: 'x'.repeat(10_000) }));
       const fields = `each: value.properties.n, window: 1s, aggregate: { n: { last: value.properties.n } }`;
       assert.deepEqual(await report(fields, payloads), [3, 3]);

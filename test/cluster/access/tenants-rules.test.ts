@@ -72,7 +72,7 @@ describe('the rule of a tenant', () => {
     });
   }
 
-  it('gives no waiting event to a version with other topics', async () => {
+  it('passes no queued event to a version with different topics', async () => {
     const { plant, node } = await TenantSite.start();
     const version = (name: string): string =>
       `{ kind: rule, name: r, tenant: acme, from: /${name}, where: ${costly}, select: '"${name}"', to: /out }`;
@@ -144,7 +144,7 @@ describe('the rule of a tenant', () => {
     ['a window', 'window: 1s, alarm: { raise: count > 0, clear: false }'],
     ['a window with held events', 'time: nowMs, late: 1s, window: 1s, alarm: { raise: count > 0, clear: false }'],
   ]) {
-    it(`has its alarm on ${what} in a rule of the operator outside the scope of a namesake${what === 'an event' ? '' : ' @slow'}`, async () => {
+    it(`hides its alarm on ${what} in an operator rule from the scope of a same-named device${what === 'an event' ? '' : ' @slow'}`, async () => {
       const site = await TenantSite.start();
       const rights = `key: ${key}, manage: [alarms], subscribe: ['/**'], request: ['/**']`;
       await site.plant.apply(

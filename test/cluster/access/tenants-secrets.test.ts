@@ -7,7 +7,7 @@ describe('the secrets of the device of a tenant', () => {
   const device = 'tenant--acme.boiler/b1';
   const secret = 'of b1';
 
-  it('are stored under no name that an earlier release takes for a password', async () => {
+  it('are not stored under a name that an earlier release treats as a password', async () => {
     const site = await TenantSite.start();
     const { plant, node } = site;
     await plant.settle(node.devices.put(device, { secrets: { password: secret, other: 'x' } }));

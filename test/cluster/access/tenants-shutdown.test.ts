@@ -74,7 +74,7 @@ describe('the QoS 0 messages of an overloaded tenant at a graceful shutdown', ()
   }
 
   for (const end of ['stays', 'disconnects'] as const) {
-    it(`are reported if they take too long, and refused ones are no usage, for a client that ${end} @slow`, async () => {
+    it(`are reported if they take too long, and not counted as usage if refused, for a client that ${end} @slow`, async () => {
       const { readings, rawCount, messagesIn, refused, unconfirmed } = await run(20, 170, end);
       assert.ok(refused > 0);
       assert.deepEqual([messagesIn + refused, rawCount + unconfirmed], [20, messagesIn]);

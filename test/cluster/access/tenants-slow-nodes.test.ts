@@ -22,7 +22,7 @@ describe('a tenant that waits for its change', () => {
     );
   });
 
-  it('hears of a node that has not applied it @slow', async () => {
+  it('is notified of a node that has not applied it @slow', async () => {
     const site = await TenantSite.start({}, ['b']);
     mock.method(ResourceRunner.prototype, 'refresh', () => Promise.resolve());
     await site.read('admin@acme', 'resources/apply', { text: '{ kind: rule, name: r, from: /in, to: /out }' });
@@ -61,7 +61,7 @@ describe('rules that one node stops much later than the others @slow', () => {
     assert.deepEqual(await listRoles(), []);
   });
 
-  it('leave the replicas of a new rule of that name alone, when it is not listed any more', async () => {
+  it('do not remove the replicas of a new rule with the same name once the old one is no longer listed', async () => {
     await site.plant.settle(site.node.resources.delete(['rule/tenant--acme.alarm', ...slowIds]));
     await site.plant.pass(30_000);
     await site.plant.apply(alarm.replace('from:', 'nodes: [c], from:'));
@@ -71,7 +71,7 @@ describe('rules that one node stops much later than the others @slow', () => {
     assert.equal((await listRoles()).length, names.length);
   });
 
-  it('do not keep the removal of their tenant from ending, also with a replica that has missed their deletion', async () => {
+  it('do not block the removal of their tenant, even if a replica missed their deletion', async () => {
     const placement = await site.loading(partsOf(site.plant.node('b')).placement());
     assert.ok(placement instanceof NodePlacement);
     assert.ok(placement.keepCopies({ name: 'rule/tenant--acme.earlier', slots: 64, strict: true }));

@@ -50,7 +50,7 @@ describe('a tenant whose rules have stuck outputs', () => {
     return () => client.take().filter((text) => text.startsWith('puback')).length;
   }
 
-  it('goes on with a corrected rule, although the version before has reached its limit', async () => {
+  it('resumes with a corrected rule, although the previous version has reached its limit', async () => {
     await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
     const sinks = must(durablePublisherOf(site.node), 'a durable publisher');
     for (let left = 50; left > 0; left -= 1) {
@@ -66,7 +66,7 @@ describe('a tenant whose rules have stuck outputs', () => {
     assert.equal(countAcks(), 10);
   });
 
-  it('gives its waiting events to a corrected rule, while the requests of the version before still hang', async () => {
+  it('passes its queued events to a corrected rule while the requests of the previous version still hang', async () => {
     const toHttp = (host: string): string => toRule('r', `from: /mqtt/in, http: { url: 'http://${host}.test/' }`);
     await start("{ kind: tenant, name: acme, allowedOrigins: ['http://old.test', 'http://new.test'] }", toHttp('old'));
     const [hanging, counts] = [new Pending(), { old: 0, new: 0 }];
@@ -99,7 +99,7 @@ describe('a tenant whose rules have stuck outputs', () => {
     assert.equal(quota.outputs.bytes, 0);
   });
 
-  describe('and more requests than a server may get', () => {
+  describe('and exceed the request limit of a server', () => {
     const ruleCount = 10;
 
     /** Each rule gets 180 events. */
@@ -120,18 +120,18 @@ describe('a tenant whose rules have stuck outputs', () => {
       return counts;
     }
 
-    it('begins an output only when the server soon has a place for it', async () => {
+    it('starts an output only when the server will soon have capacity for it', async () => {
       const { answered, waitingMax } = await overload(500);
       assert.equal(answered, 180 * ruleCount);
       assert.ok(waitingMax <= 10 * ruleCount, `${waitingMax} requests have waited`);
     });
 
-    it('goes on with the other actions while the server is silent', async () => {
+    it('continues with the other actions while the server is unresponsive', async () => {
       assert.deepEqual(await overload(50_000), { begun: 180 * ruleCount, answered: 0, waitingMax: 0 });
     });
   });
 
-  it('goes on with the other actions of a rule whose path hangs, while the server answers another rule', async () => {
+  it('continues with the other actions of a rule whose path hangs, while the server responds to another rule', async () => {
     const toHttp = (path: string): string => `http: { url: 'http://one.test/${path}', timeout: 60s }`;
     await start(
       "{ kind: tenant, name: acme, allowedOrigins: ['http://one.test'] }",
@@ -174,7 +174,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       return outputs;
     }
 
-    it('takes the reports of its other rules, and ends their timers', async () => {
+    it('accepts the reports of its other rules, and fires their timers', async () => {
       const alarm = toRule('alarm', 'from: /mqtt/b, alarm: { raise: value != null, for: 2s }, to: /out/alarm');
       const outputs = await hang('2MiB', toHttp('stuck'), alarm);
       assert.ok(quota.outputs.overCount > 0);
@@ -183,7 +183,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.deepEqual([countAcks(), outputs], [1, ['alarm']]);
     });
 
-    it('takes the output of another rule where a report must wait, or a ring of rules could wait for ever', async () => {
+    it('accepts the output of another rule where a report must wait, so that a cycle of rules cannot deadlock', async () => {
       await hang('2MiB', toRule('on', 'from: /mqtt/b, to: /mqtt/in'), toHttp('stuck'));
       // The reports that wait must reach their deadline, because outputs do not overtake them.
       await site.plant.pass(25_000);
@@ -200,7 +200,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.equal(outputs.length, 20);
     });
 
-    it('does not show a corrected rule as failing for the requests of the version before', async () => {
+    it('does not show a corrected rule as failing because of requests of the previous version', async () => {
       await hang('64MiB', toHttp('r'));
       await site.plant.apply(toHttp('r', 'well'));
       await site.plant.pass(2000);
@@ -225,7 +225,7 @@ describe('a tenant whose rules have stuck outputs', () => {
     assert.deepEqual(counts, [0, 1]);
   });
 
-  it('ends the timers of its many rules over several turns', async () => {
+  it('fires the timers of its many rules over several turns', async () => {
     const fields = 'from: /mqtt/in, alarm: { raise: value > 0, for: 2s }';
     await start(...numbers(120).map((index) => toRule(`r${index}`, fields)));
     site.node.bus.publish(`${busRootOf('acme')}/mqtt/in`, 1);
@@ -241,7 +241,7 @@ describe('a tenant whose rules have stuck outputs', () => {
     assert.ok(turnMax <= 60, `${turnMax} alarms in one turn`);
   });
 
-  it('refuses further events at its limit without a write, and takes them when it has capacity', async () => {
+  it('refuses further events at its limit without a write, and accepts them when it has capacity', async () => {
     await start(toRule('r', 'from: /mqtt/in, steps: [{ delay: 1s }, { to: /out }]'));
     quota.outputs.bytes += quota.outputs.bytesMax;
     const forward = mock.method(EventForwarder.prototype, 'add');
@@ -253,7 +253,7 @@ describe('a tenant whose rules have stuck outputs', () => {
     assert.equal(countAcks(), 10);
   });
 
-  it('acknowledges the repetition of a stored event also at its limit', async () => {
+  it('acknowledges a duplicate of a stored event even at its limit', async () => {
     await start(toRule('r', 'from: /mqtt/in, alarm: { raise: value > 0 }'));
     const sinks = must(durablePublisherOf(site.node), 'a durable publisher');
     const kinds: string[] = [];
@@ -265,11 +265,11 @@ describe('a tenant whose rules have stuck outputs', () => {
     assert.deepEqual(kinds, ['stored kept', 'stored kept']);
   });
 
-  describe('and many of them', () => {
+  describe('in large numbers', () => {
     /** Stands for the outputs of many other rules. */
     const others = 20_000;
 
-    it('gets no further ones, and its healthy rule goes on', async () => {
+    it('accumulates no more of them, and keeps its healthy rule running', async () => {
       await start(
         toStream(1),
         toRule('stuck', 'from: /mqtt/in, stream: full'),
@@ -284,7 +284,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.deepEqual([waitingCount > others, waiting.openEvents.count, countAcks()], [true, waitingCount, 40]);
     });
 
-    it('goes on with a corrected rule', async () => {
+    it('resumes with a corrected rule', async () => {
       await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
       await send('in', 10);
       await site.plant.pass(2000);
@@ -296,7 +296,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.equal(countAcks(), 10);
     });
 
-    it('goes on with a corrected rule while its deliveries are at their limit', async () => {
+    it('resumes with a corrected rule while its deliveries are at their limit', async () => {
       await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
       await send('in', 10);
       await site.plant.pass(2000);
@@ -308,7 +308,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.equal(countAcks(), 10);
     });
 
-    it('cannot get ever more of them with new versions that are stuck too', async () => {
+    it('cannot accumulate more of them through new versions that are also stuck', async () => {
       await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
       await send('in', 10);
       await site.plant.pass(2000);
@@ -320,7 +320,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.equal(waiting.openEvents.count, waitingCount);
     });
 
-    it('gets no further ones from a rule that sends only some events to the full stream', async () => {
+    it('accumulates no more of them from a rule that sends only some events to the full stream', async () => {
       const steps = `steps: [{ if: 'topic == "/mqtt/in/hot"', stream: full }]`;
       await start(toStream(1), toRule('some', `from: /mqtt/in/*, ${steps}`));
       await send('in/hot', 10);
@@ -335,7 +335,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.deepEqual([waitingCount > others, waiting.openEvents.count], [true, waitingCount]);
     });
 
-    it('gets no further ones through another rule', async () => {
+    it('accumulates no more of them through another rule', async () => {
       await start(
         toStream(1),
         toRule('on', 'from: /mqtt/in/*, to: /next'),
@@ -352,7 +352,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.equal(waiting.openEvents.count, waitingCount + 10);
     });
 
-    it('does not wait for ever for rules that feed each other', async () => {
+    it('does not deadlock on rules that feed each other', async () => {
       const steps = `steps: [{ if: 'topic == "/mqtt/in"', to: /next, else: [{ to: /out }] }]`;
       await start(toRule('ring', `from: [/mqtt/in, /back], ${steps}`), toRule('back', 'from: /next, to: /back'));
       // The outputs are refused at first, so the events of the client become old.
@@ -392,7 +392,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       await expectCause(/steps for stream full at-risk: .* is full/, () => site.plant.apply(toStream(1000)));
     });
 
-    it('and the operator is not only sent to the disk for a rule that waits for a full stream', async () => {
+    it('and the operator is pointed to the full stream that a rule waits for, not only to the disk', async () => {
       await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
       await send('in', 10);
       await site.plant.pass(12_000);
@@ -418,7 +418,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       await expectCause(/http:\/\/hook\.test at-risk: A rule has had no answer/, () => answer.resolve());
     });
 
-    it('if its clients are held back', async () => {
+    it('if its clients are throttled', async () => {
       await start(...numbers(30).map((n) => toRule(`r${n}`, 'from: /mqtt/in, to: /out')));
       const release = tenantTurnsOf(site.node.parts.clock).holdSenders('acme');
       await site.plant.pass(100);
@@ -426,7 +426,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       await expectCause(/clients of tenant acme at-risk: They are read more slowly.* lack steps/, release);
     });
 
-    it('with another remedy if its clients wait for answers', async () => {
+    it('with a different remedy if its clients wait for responses', async () => {
       await start(toStream(1));
       mock.method(tenantTurnsOf(site.node.parts.clock), 'findHeldBack', () => [{ tenant: 'acme', cause: 'answers' }]);
       const status = await readStatus('admin@acme');
@@ -434,7 +434,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.doesNotMatch(status, /Send fewer/);
     });
 
-    it('and fails the check of the operator only if work has stopped', async () => {
+    it('and fails the health check of the operator only if work has stopped', async () => {
       await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
       await send('in', 10);
       await site.plant.pass(12_000);

@@ -116,7 +116,7 @@ describe('the work that a tenant with many rules causes in one turn', () => {
     }
   });
 
-  it('costs a rule no outputs of an acknowledged message, however many receive them', async () => {
+  it('drops no rule output for an acknowledged message, however many subscribers receive it', async () => {
     await start([`from: /mqtt/in, steps: [{ forEach: '${JSON.stringify(numbers(400))}', to: /out }]`], { copies: 3 }, [
       'b',
       'c',

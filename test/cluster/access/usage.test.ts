@@ -81,14 +81,14 @@ describe('the usage of a node', () => {
     open('ann', 6e6);
   });
 
-  it('refuses nothing for the memory of the program', () => {
+  it('refuses nothing because of memory that the program itself uses', () => {
     const readHeap = () => ({ liveBytes: 900, limitBytes: 1000 });
     const fleet = new Usage({ clock: new Simulator({ seed: 1 }), readHeap }).open(payer('fleet'), 'stored');
     fleet.add('sessions', 1, 30);
     for (const kind of ['connections', 'sessions', 'queued'] as const) assert.equal(fleet.findRefusal(kind), undefined);
   });
 
-  it('counts the records that devices leave once each, as far as the heap shows them', async () => {
+  it('counts the record that a device leaves behind once, up to the measured heap usage', async () => {
     const clock = new Simulator({ seed: 1 });
     const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 750, limitBytes: 1000 }) });
     const fleet = usage.open(payer('fleet'));
@@ -98,7 +98,7 @@ describe('the usage of a node', () => {
     assert.equal(fleet.findRefusal('devices')?.limit, 'heap');
   });
 
-  it('counts the records that devices leave for as long as the directory keeps them', async () => {
+  it('counts the records that devices leave behind for as long as the directory retains them', async () => {
     const clock = new Simulator({ seed: 1 });
     const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 750, limitBytes: 1000 }) });
     const leave = (owner: string, count: number): void => {
@@ -122,7 +122,7 @@ describe('the usage of a node', () => {
     assert.deepEqual(findRefused(), []);
   });
 
-  it('counts what is stored twice, for the copies that the node may have to load', () => {
+  it('counts stored data twice, for the replicas that the node may have to load', () => {
     const isRefused = (place: 'memory' | 'stored'): boolean => {
       const readHeap = () => ({ liveBytes: 0, limitBytes: 1000 });
       const holding = new Usage({ clock: new Simulator({ seed: 1 }), readHeap }).open(payer('ann'), place);
@@ -132,7 +132,7 @@ describe('the usage of a node', () => {
     assert.deepEqual([isRefused('memory'), isRefused('stored')], [false, true]);
   });
 
-  it('gives back all of a holding once, and ignores what comes later', () => {
+  it('releases a whole holding once, and ignores later calls', () => {
     const usage = new Usage({ clock: new Simulator({ seed: 1 }) });
     const ann = payer('ann', { devicesMax: 2 });
     const [one, two] = [usage.open(ann), usage.open(ann)];
@@ -147,7 +147,7 @@ describe('the usage of a node', () => {
     );
   });
 
-  it('has one rate for an owner, which a message that is too large does not use', async () => {
+  it('has one rate limit per owner, which an oversized message does not consume', async () => {
     const clock = new Simulator({ seed: 1 });
     const usage = new Usage({ clock });
     const ann = payer('ann', { messagesPerSecondMax: 1, messageBytesMax: 5 });
@@ -159,13 +159,13 @@ describe('the usage of a node', () => {
 });
 
 describe('the quotas of an account', () => {
-  it('are its own before those of its roles', () => {
+  it('take precedence over those of its roles', () => {
     const merged = mergeQuotas([{ filtersMax: 1, devicesMax: undefined }, undefined, { filtersMax: 2, devicesMax: 3 }]);
     assert.deepEqual(merged, { filtersMax: 1, devicesMax: 3 });
     assert.equal(mergeQuotas([undefined, {}]), undefined);
   });
 
-  it('count after a change, which keeps its stored sessions', () => {
+  it('apply after a change, which preserves its stored sessions', () => {
     const toAccess = (quotas: Quotas): AccountAccess =>
       new AccountAccess(new Map([['ann', { key: new Uint8Array(32), rights: { ...noRights, quotas } }]]));
     const access = new LiveAccess(toAccess({ filtersMax: 1 }));

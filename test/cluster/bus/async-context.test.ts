@@ -30,7 +30,7 @@ describe('the asynchronous context of an event handler', () => {
     assert.deepEqual(seen, ['ada as ada', 'bob as bob', 'timer as nobody']);
   });
 
-  it('is that of each publisher in a long burst, whatever the handlers before have entered', async () => {
+  it('is that of each publisher in a long burst, whatever context earlier handlers have entered', async () => {
     const noteAndEnter: EventHandler = (event) => {
       const result = noteSlowly(event);
       user.enterWith('eve');
@@ -51,7 +51,7 @@ describe('the asynchronous context of an event handler', () => {
     );
   });
 
-  it('has a storage that is first used in the middle of a burst', async () => {
+  it('includes an AsyncLocalStorage that is first used in the middle of a burst', async () => {
     const tenant = new AsyncLocalStorage<string>();
     let last: unknown;
     const handle = async (): Promise<void> => void (last = [user.getStore(), tenant.getStore()]);

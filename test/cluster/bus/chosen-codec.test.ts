@@ -6,7 +6,7 @@ import type { BusFault } from '../../../src/cluster/bus/api.js';
 import type { Codec, LaneCodec } from '../../../src/io/codec/api.js';
 import { TestCluster } from './three-nodes.js';
 
-describe('a codec of the user for events', () => {
+describe('a custom event codec', () => {
   it('is used between nodes that have it, and MessagePack with the others, in both directions', async () => {
     const { cluster, decoded } = await arrange();
     const got = await listen(cluster);
@@ -24,7 +24,7 @@ describe('a codec of the user for events', () => {
     await cluster.stop();
   });
 
-  it('is not used for requests, so every node can read requests and answers', async () => {
+  it('is not used for requests, so every node can read requests and responses', async () => {
     const { cluster, decoded } = await arrange();
     const responder = cluster.bus('c').respond('/sum', ({ value }) => (value as number[]).length);
     await cluster.sim.settle(responder.ready({ scope: 'cluster' }), 1000);
@@ -33,7 +33,7 @@ describe('a codec of the user for events', () => {
     await cluster.stop();
   });
 
-  it('reports what it cannot carry, with the path, and does not send it', async () => {
+  it('reports the path of a value that it cannot encode, and does not send it', async () => {
     const { cluster } = await arrange();
     await listen(cluster);
     const faults: BusFault[] = [];

@@ -5,7 +5,7 @@ import { TestCluster } from './three-nodes.js';
 import { collectGarbage } from '../../collect-garbage.js';
 
 describe('bus/confirm', () => {
-  it('waits for every copy that a node gets, whichever lane is quicker', async () => {
+  it('waits for every delivery to a node, whichever lane is faster', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const got: string[] = [];
@@ -24,7 +24,7 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
-  it('names a node once, as missing, when one of its copies fails', async () => {
+  it('reports a node as missing once when one of its deliveries fails', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     cluster.bus('b').subscribe('/n', () => undefined);
@@ -111,7 +111,7 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
-  it('repeats a result that was lost with its link', async () => {
+  it('resends a result that was lost with its link', async () => {
     const cluster = new TestCluster(1, { links: { delayMs: 30 } });
     await cluster.add('a', 'b');
     let isHandled = false;
@@ -126,7 +126,7 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
-  it('says that an event was sent again after its link was lost, and only then', async () => {
+  it('counts an event as resent only after its link was lost', async () => {
     const cluster = new TestCluster(1, { links: { delayMs: 30 } });
     await cluster.add('a', 'b');
     const got: unknown[] = [];
@@ -162,7 +162,7 @@ describe('bus/confirm', () => {
     });
   }
 
-  it('keeps no event past its deadline, though its handler never ends @slow', async () => {
+  it('retains no event past its deadline, even if its handler never finishes @slow', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const sub = cluster.bus('b').subscribe('/n', () => new Promise<void>(() => undefined));
@@ -183,7 +183,7 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
-  it('has sent its final number when `sayFinal` resolves, so that leaving at once causes no gap', async () => {
+  it('has sent its final number when `sayFinal` resolves, so that leaving immediately causes no gap', async () => {
     const cluster = new TestCluster(1, { links: { delayMs: 50 } });
     await cluster.add('a', 'b');
     const gaps: Gap[] = [];

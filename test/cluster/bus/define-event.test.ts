@@ -8,7 +8,7 @@ describe('defineEvent', () => {
     z.object({ tenths: z.number().transform((tenths) => tenths / 10) }),
   );
 
-  it('converts a value once, and gives names back as they were published', () => {
+  it('converts a value once, and returns captures as they were published', () => {
     const bus = createLocalBus({ logger: false });
     const got: [string, string, number][] = [];
     report.subscribe(bus, ({ captures, value }) => got.push([captures.site, captures.id, value.tenths]), {
@@ -33,7 +33,7 @@ describe('defineEvent', () => {
     deepEqual(seen, ['invalid-value']);
   });
 
-  it('refuses a topic that is malformed or has an open segment without a name', () => {
+  it('refuses a topic that is malformed or has an unnamed wildcard', () => {
     for (const topic of ['/a/**', '/a/*', 'a/{id}', '/a//b', '/a,b', '/{id}/{id}', '/a{id}', '/{1}', '/#/a', '']) {
       throws(() => defineEvent(topic, z.number()), { code: 'invalid-topic' }, topic);
     }

@@ -18,7 +18,7 @@ function subscribe(order: number, options: SubscribeOptions = {}): Subscriber {
 const listOrders = (...all: Subscriber[]): number[] => buildPlan(all, '/a').own.plain.map(({ order }) => order);
 
 describe('the plan of a topic', () => {
-  it('looks once at each of many plain subscriptions', () => {
+  it('inspects each of many plain subscriptions once', () => {
     const { options } = subscribe(0);
     let reads = 0;
     const get = () => {
@@ -43,7 +43,7 @@ describe('the plan of a topic', () => {
     assert.ok(add.mock.callCount() < 10);
   });
 
-  it('sorts by priority and age, and leaves out those that do not want the event', () => {
+  it('sorts subscriptions by priority and age, and omits those that exclude the event', () => {
     assert.deepEqual(listOrders(subscribe(2), subscribe(1)), [1, 2]);
     assert.deepEqual(listOrders(subscribe(1, { priority: 2 }), subscribe(2, { priority: 1 })), [2, 1]);
     assert.deepEqual(listOrders(subscribe(1), subscribe(2, { local: false }), subscribe(3)), [1, 3]);

@@ -34,7 +34,7 @@ describe('the warning of a full subscription', () => {
     });
   }
 
-  it('does not come when the program has chosen to drop, or listens to drops', () => {
+  it('is not logged if the program has chosen a drop policy or listens for drops', () => {
     const policies = ['drop-oldest', 'drop-newest', 'latest'] as const;
     const chosen = [...policies.map((overflow) => ({ overflow })), { onDropped: () => undefined }];
     const subscriptions = chosen.map((options) => subscribeStuck(options));
@@ -42,14 +42,14 @@ describe('the warning of a full subscription', () => {
     assert.deepEqual([subscriptions.map(({ stats }) => stats.dropped), warnings], [[1, 1, 1, 1], []]);
   });
 
-  it('does not come for the events that wait when a subscription stops', () => {
+  it('is not logged for events that are still queued when a subscription stops', () => {
     const subscription = subscribeStuck({});
     publish(2);
     subscription.stop();
     assert.deepEqual([subscription.stats.dropped, warnings], [1, []]);
   });
 
-  it('is limited for many subscriptions together', () => {
+  it('is rate-limited across all subscriptions', () => {
     for (let count = 0; count < 100; count += 1) subscribeStuck({});
     publish(3);
     assert.equal(warnings.length, 20);

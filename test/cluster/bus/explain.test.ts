@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('explain', () => {
-  it('gives back the word for a strategy that the program gave, on every node', async () => {
+  it('returns the strategy name that the program passed, on every node', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const nodes = await cluster.startAll();
     const words = ['by-key', 'hashed', 'least-in-flight', 'least-pending', 'oldest'] as const;

@@ -79,7 +79,7 @@ describe('the bus', () => {
     assert.equal(queries, 1);
   });
 
-  it('allows nothing when a hook answers with a promise', () => {
+  it('allows nothing when a hook returns a promise', () => {
     const allow = (): boolean => Promise.resolve(true) as unknown as boolean;
     const onPublish = (draft: Draft): Draft => Promise.resolve(draft) as unknown as Draft;
     for (const hooks of [{ allow }, { onPublish }]) {
@@ -130,7 +130,7 @@ describe('the bus', () => {
     assert.equal(getEventListeners(signal, 'abort').length, 0);
   });
 
-  it('takes a schema whose issues are null, and refuses one that answers later', () => {
+  it('accepts a schema whose issues are null, and refuses one that validates asynchronously', () => {
     const decode = decodeWith({ '~standard': { validate: (value) => ({ value, issues: null }) } });
     assert.equal(decode(5), 5);
     const later = withThen({ value: (done: (result: unknown) => void) => done({ value: 1 }) });
@@ -139,8 +139,8 @@ describe('the bus', () => {
   });
 });
 
-describe('what waits when the bus stops', () => {
-  it('settles at once and says that it may have run', async () => {
+describe('a pending operation when the bus stops', () => {
+  it('settles immediately and reports that it may have run', async () => {
     const { bus, sim } = createBus();
     bus.respond('/q', () => new Promise(() => undefined));
     const subscription = bus.subscribe('/t', () => new Promise(() => undefined));

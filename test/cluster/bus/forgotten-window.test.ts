@@ -4,7 +4,7 @@ import { TestCluster } from './three-nodes.js';
 
 describe('bus/forgotten-window', () => {
   for (const overflow of ['drop-oldest', 'block'] as const) {
-    it(`brings nothing twice to one that forgot its peer and could not say so at once, with ${overflow}`, async () => {
+    it(`delivers no duplicates to a node that forgot its peer and could not report it promptly, with ${overflow}`, async () => {
       const cluster = new TestCluster();
       await cluster.add('a', 'b');
       const got: unknown[] = [];
@@ -35,7 +35,7 @@ describe('bus/forgotten-window', () => {
     });
   }
 
-  it('sends again what was lost with the first connection of a window', async () => {
+  it('resends events that were lost with the first connection of a window', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const got: unknown[] = [];

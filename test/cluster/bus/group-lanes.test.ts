@@ -11,7 +11,7 @@ import { TestCluster } from './three-nodes.js';
 
 describe('bus/lossless groups', () => {
   for (const strategy of groupStrategies) {
-    it(`lose nothing of sources that wait, serve each event once and keep its order (${strategy})${strategy === 'oldest' ? '' : ' @slow'}`, async () => {
+    it(`lose nothing from sources that wait, and deliver each event once and in order (${strategy})${strategy === 'oldest' ? '' : ' @slow'}`, async () => {
       const cluster = new TestCluster();
       await cluster.add('a', 'b', 'c');
       const got = new Map<string, string[]>();
@@ -72,7 +72,7 @@ describe('bus/lossless groups', () => {
   });
 
   for (const strategy of ['random', 'local-first', 'least-pending'] as const) {
-    it(`pass a member by that stands still (${strategy}) @slow`, async () => {
+    it(`bypass a stalled member (${strategy}) @slow`, async () => {
       const cluster = new TestCluster();
       await cluster.add('a', 'b', 'c');
       let got = 0;
@@ -154,7 +154,7 @@ describe('bus/lossless groups', () => {
 });
 
 describe('bus/groups', () => {
-  it('refuse lossless members beside others on one node, and take them when those are gone', async () => {
+  it('refuse to mix lossless and other members on one node, and accept them once the others are gone', async () => {
     const cluster = new TestCluster();
     await cluster.add('a');
     const bus = cluster.bus('a');
@@ -206,7 +206,7 @@ describe('bus/groups', () => {
     await cluster.stop();
   });
 
-  it('refuse one lossless subscription more than peers open lanes for, and take it when another stopped', async () => {
+  it('refuse a lossless subscription beyond the lane limit of peers, and accept it once another stops', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const bus = cluster.bus('b');

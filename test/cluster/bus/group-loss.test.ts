@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Undelivered } from '../../../src/cluster/bus/event-bus.js';
 import { TestCluster } from './three-nodes.js';
 
-describe('an event whose group has no member any more where it comes', () => {
+describe('an event that arrives at a node where its group no longer has a member', () => {
   it('is reported to its publisher once, even if the first report was lost with its link', async () => {
     const { cluster, told } = await arrange();
     const jobs = await member(cluster, 'jobs');
@@ -45,7 +45,7 @@ describe('an event whose group has no member any more where it comes', () => {
     await cluster.stop();
   });
 
-  it('is not reported if only plain subscriptions wanted it', async () => {
+  it('is not reported if it matched only plain subscriptions', async () => {
     const { cluster, told } = await arrange();
     const plain = cluster.bus('b').subscribe('/job', () => undefined);
     await cluster.sim.settle(plain.ready({ scope: 'cluster' }), 2000);

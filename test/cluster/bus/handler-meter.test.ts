@@ -46,7 +46,7 @@ describe('bus/handler-meter', () => {
     assert.deepEqual(subscription.stats.timing, timing(2, 0, 0, 15, 30));
   });
 
-  it('measures nothing and says nothing unless it is asked to', async () => {
+  it('measures and reports nothing unless it is enabled', async () => {
     const { bus, sim } = createBus();
     const subscription = bus.subscribe('/t', () => pause(sim, 10), { concurrencyMax: 1 });
     for (let count = 0; count < 3; count += 1) bus.publish('/t', count);

@@ -65,7 +65,7 @@ describe('bus/local', () => {
       assert.equal(bus.publish('/a', 1).local, 0);
     });
 
-    it('replaces patterns atomically and drops what waits and is no longer wanted', async () => {
+    it('replaces patterns atomically and drops queued events that no longer match', async () => {
       const { bus, sim } = createBus();
       const got: string[] = [];
       const doors: (() => void)[] = [];
@@ -125,7 +125,7 @@ describe('bus/local', () => {
       assert.equal(faults[0]?.subscription, 'bad');
     });
 
-    it('refuses what is no schema where it is given', () => {
+    it('immediately rejects an argument that is not a schema', () => {
       for (const schema of [{}, undefined, 5, 'text']) {
         assert.throws(() => decodeWith(schema as never), {
           code: 'invalid-options',
@@ -172,7 +172,7 @@ describe('bus/local', () => {
       ['block', [1, 2, 3], 2],
     ];
     for (const [overflow, expected, dropped] of cases) {
-      it(`keeps ${expected.join(', ')} of 1 to 5 with ${overflow} and two places`, async () => {
+      it(`keeps ${expected.join(', ')} of 1 to 5 with ${overflow} and a capacity of two`, async () => {
         const { bus, sim } = createBus();
         const got: unknown[] = [];
         const doors: (() => void)[] = [];
@@ -192,7 +192,7 @@ describe('bus/local', () => {
       });
     }
 
-    it('has 256 places and a queue of 1024 that drops the oldest by default', async () => {
+    it('defaults to 256 concurrent handlers and a queue of 1024 that drops the oldest', async () => {
       const { bus, sim } = createBus();
       const got: unknown[] = [];
       bus.subscribe('/a', ({ value }) => (got.push(value), sim.settleLater(10)));
@@ -254,7 +254,7 @@ describe('bus/local', () => {
       );
     });
 
-    it('goes on pulling when a block subscription of a later priority handles at once', async () => {
+    it('keeps pulling when a block subscription of a later priority handles events synchronously', async () => {
       const { bus, sim } = createBus();
       const doors: (() => void)[] = [];
       bus.subscribe('/a', () => new Promise<void>((resolve) => doors.push(resolve)), { priority: 1 });
@@ -293,7 +293,7 @@ describe('bus/local', () => {
   });
 
   describe('concurrency', () => {
-    it('runs no more handlers at once than it says, and in order, though one publishes to its own topic', async () => {
+    it('runs handlers in order and within the limit, even if one publishes to its own topic', async () => {
       const { bus, sim } = createBus();
       const log: string[] = [];
       const doors: (() => void)[] = [];
@@ -398,7 +398,7 @@ describe('bus/local', () => {
   });
 
   describe('publishing', () => {
-    it('evaluates a lazy payload never without and once with many subscribers', () => {
+    it('evaluates a lazy payload once for many subscribers, and not at all for none', () => {
       const { bus } = createBus();
       let calls = 0;
       const value = (): number => (calls += 1);
@@ -410,7 +410,7 @@ describe('bus/local', () => {
       assert.equal(calls, 1);
     });
 
-    it('shows all subscriptions one order, even for what handlers publish', () => {
+    it('delivers events in the same order to all subscriptions, even those that handlers publish', () => {
       const { bus } = createBus();
       const seen: unknown[][] = [[], []];
       bus.subscribe('/a', (event) => {
@@ -443,7 +443,7 @@ describe('bus/local', () => {
       assert.deepEqual(got, [1, 3]);
     });
 
-    it('confirms handled when handlers are done, and says who failed', async () => {
+    it('confirms the handled level when handlers finish, and reports who failed', async () => {
       const { bus, sim } = createBus();
       let done = false;
       bus.subscribe('/a', async () => {
@@ -486,7 +486,7 @@ describe('bus/local', () => {
       assert.deepEqual(got, ['x!']);
     });
 
-    it('asks onDeliver also before the handler for events whose publisher waits', async () => {
+    it('also calls onDeliver before the handler for events whose publisher waits', async () => {
       const { bus } = createBus({ hooks: { onDeliver: (event) => (event.value === 'hide' ? undefined : event) } });
       const got: unknown[] = [];
       const options = { id: 'taker', [awaitedHandler]: (event: BusEvent) => void got.push(event.value) };
@@ -542,12 +542,12 @@ describe('bus/local', () => {
   });
 
   describe('requests', () => {
-    it('answers at once that nobody responds', async () => {
+    it('fails immediately if there is no responder', async () => {
       const { bus } = createBus();
       await assert.rejects(bus.request('/q', 1), hasCode('no-responders'));
     });
 
-    it('takes the first answer and cancels the others', async () => {
+    it('takes the first response and cancels the others', async () => {
       const { bus, sim } = createBus();
       let cancelled = 0;
       bus.respond('/q/{n}', async (event) => {
@@ -577,7 +577,7 @@ describe('bus/local', () => {
       assert.equal(cancelled, 1);
     });
 
-    it('waits 10 seconds by default, and a confirmation 5', async () => {
+    it('times out after 10 seconds by default, and a confirmation after 5', async () => {
       const { bus, sim } = createBus();
       bus.subscribe('/a', () => new Promise(() => undefined));
       bus.respond('/a', () => new Promise(() => undefined));
@@ -587,7 +587,7 @@ describe('bus/local', () => {
       assert.deepEqual(await sim.settle(Promise.all(ends), 20_000), [10_000, 5000]);
     });
 
-    it('is cancelled by its asker with an AbortSignal, and its responder has one', async () => {
+    it('is cancelled by its caller with an AbortSignal, and passes a signal to its responder', async () => {
       const { bus, sim } = createBus();
       const seen: AbortSignal[] = [];
       bus.respond('/a', (_event, { signal }) => {
@@ -613,7 +613,7 @@ describe('bus/local', () => {
       assert.equal(seen.length, 1, 'what was aborted before it began asks nobody');
     });
 
-    it('is cancelled by its asker', async () => {
+    it('is cancelled by its caller', async () => {
       const { bus, sim } = createBus();
       const cancel = new CancelSource();
       bus.respond('/q', () => new Promise(() => undefined));
@@ -624,13 +624,13 @@ describe('bus/local', () => {
       await assert.rejects(answer, hasCode('cancelled'));
     });
 
-    it('tells the asker what a handler threw', async () => {
+    it('passes the error of a handler to the caller', async () => {
       const { bus } = createBus();
       bus.respond('/q', () => assert.fail('wrong valve'));
       await assert.rejects(bus.request('/q', 1), /\[remote\].*wrong valve/);
     });
 
-    it('gives many answers of many responders until all ended, a count, or a stall', async () => {
+    it('yields responses from many responders until all have ended, a count is reached, or they stall', async () => {
       const { bus, sim } = createBus();
       async function* count(): AsyncGenerator<number> {
         for (let index = 0; index < 3; index += 1) {
@@ -648,7 +648,7 @@ describe('bus/local', () => {
       assert.equal(stalled.length, 4);
     });
 
-    it('asks a responder for more only as answers are taken', async () => {
+    it('pulls from a responder only as responses are consumed', async () => {
       const { bus, sim } = createBus();
       let made = 0;
       bus.respond('/q', async function* endless() {
@@ -664,7 +664,7 @@ describe('bus/local', () => {
       await answers.return?.();
     });
 
-    it('asks one member of a responder group', async () => {
+    it('sends a request to one member of a responder group', async () => {
       const { bus, sim } = createBus();
       let asked = 0;
       for (let index = 0; index < 3; index += 1) {

@@ -5,7 +5,7 @@ import type { BusEvent, Gap } from '../../../../src/cluster/bus/api.js';
 import { TestCluster } from '../three-nodes.js';
 
 describe('bus/cluster', () => {
-  it('carries an event to the nodes that want it, and only once to each', async () => {
+  it('delivers an event to the interested nodes, once to each', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b', 'c');
     const got: string[] = [];
@@ -62,7 +62,7 @@ describe('bus/cluster', () => {
     await cluster.stop();
   });
 
-  it('tells the publisher of every event that a killed node may not have got', async () => {
+  it('notifies the publisher of every event that a killed node may not have received', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const told: Undelivered[] = [];
@@ -87,7 +87,7 @@ describe('bus/cluster', () => {
     await cluster.stop();
   });
 
-  it('lets no more be on the way than it can hold, however much credit the peer gave', async () => {
+  it('limits in-flight events to its window, however much credit the peer granted', async () => {
     const cluster = new TestCluster(1, { windowEventsMax: 2000 });
     await cluster.add('a', 'b');
     const subscription = cluster.bus('b').subscribe('/flood', () => undefined);
@@ -105,7 +105,7 @@ describe('bus/cluster', () => {
     await cluster.stop();
   });
 
-  it('goes on after a connection that took all with it that could be on the way', async () => {
+  it('recovers after a connection loses a full window of in-flight events', async () => {
     const cluster = new TestCluster(1, { windowEventsMax: 400, links: { silentMs: 300 } });
     await cluster.add('a', 'b');
     const got: unknown[] = [];
@@ -128,7 +128,7 @@ describe('bus/cluster', () => {
     await cluster.stop();
   });
 
-  it('answers requests across nodes, and cancels them', async () => {
+  it('responds to requests across nodes, and cancels them', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b', 'c');
     let cancelled = 0;
@@ -151,7 +151,7 @@ describe('bus/cluster', () => {
     await cluster.stop();
   });
 
-  it('streams many answers with back-pressure', async () => {
+  it('streams many responses with back-pressure', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     let made = 0;
@@ -177,7 +177,7 @@ describe('bus/cluster', () => {
     await cluster.stop();
   });
 
-  it('confirms handled across nodes', async () => {
+  it('confirms the handled level across nodes', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b', 'c');
     const subs = [
@@ -243,7 +243,7 @@ describe('bus/cluster', () => {
 });
 
 describe('bus/cluster lossless patterns', () => {
-  it('refuses more than peers could read of one block subscription, and changes nothing', async () => {
+  it('refuses a block subscription with more patterns than peers can read, and changes nothing', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const topics = (count: number): readonly string[] => Array.from({ length: count }, (_, index) => `/t/${index}`);
@@ -359,7 +359,7 @@ describe('bus/cluster groups', () => {
   });
 });
 
-describe('bus/cluster lives', () => {
+describe('bus/cluster lifecycle', () => {
   it('reports a gap with an unknown end when a publisher fails, and none when it stops normally', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b', 'c');
@@ -462,7 +462,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('announces 50,000 devices of one subscription as one entry, and what is taken from its set @slow', async () => {
+  it('announces 50,000 devices of one subscription as one entry, and propagates removals from the set @slow', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const idsTo = (end: number): Set<string> => new Set(Array.from({ length: end }, (_, index) => `d${index}`));
@@ -515,7 +515,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('shows a tap what passes anywhere', async () => {
+  it('shows a tap the events of all nodes', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b', 'c');
     const seen: unknown[] = [];
@@ -532,7 +532,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('shows a tap its share of what passes, and a full or an empty share exactly', async () => {
+  it('samples events for a tap at its rate, and exactly at rates 0 and 1', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const seen = new Map<number, number>();

@@ -51,7 +51,7 @@ describe('bus/deliverer', () => {
     await cluster.stop();
   });
 
-  it('keeps an event of another node that waited longer than its ttlMs from the handler', async () => {
+  it('drops a remote event that was queued for longer than its ttlMs', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const got: unknown[] = [];

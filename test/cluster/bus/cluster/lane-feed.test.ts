@@ -8,7 +8,7 @@ import { createSubscriptionFilter } from '../../../../src/cluster/bus/subscripti
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('bus/lane-feed', () => {
-  it('keeps a place for a lane that waits while the others hold what they were allowed', async () => {
+  it('reserves capacity for a waiting lane while the others hold their credit', async () => {
     const capacity = new Capacity(1, 1);
     const lanes = [capacity.open(), capacity.open()];
     const [first] = lanes;
@@ -21,7 +21,7 @@ describe('bus/lane-feed', () => {
     );
   });
 
-  it('never leaves an open lane without credit once everything is handled, and never promises more than there is', async () => {
+  it('never leaves an open lane without credit once everything is handled, and never exceeds the capacity', async () => {
     const steps = fc.array(fc.tuple(fc.nat(5), fc.nat(9)), { maxLength: 120 });
     const property = fc.asyncProperty(fc.integer({ min: 1, max: 90 }), fc.integer({ min: 1, max: 5 }), steps, runSteps);
     await fc.assert(property, { numRuns: 300 });

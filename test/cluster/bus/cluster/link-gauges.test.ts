@@ -6,7 +6,7 @@ import { CountedMetrics } from '../../../testing/counted-metrics.js';
 import { TestCluster } from '../three-nodes.js';
 
 describe('bus/link-gauges', () => {
-  it('show a stall before anything is dropped, and nothing of it once it is over', async () => {
+  it('show a stall before anything is dropped, and return to zero after it', async () => {
     const metrics = new ProcessMetrics();
     const cluster = new TestCluster(1, { metricsOf: (name) => (name === 'a' ? metrics : new CountedMetrics()) });
     await cluster.add('a', 'b', 'c');
@@ -32,7 +32,7 @@ describe('bus/link-gauges', () => {
     await cluster.stop();
   });
 
-  it('have one series for each node that is there, and none after the bus has stopped', async () => {
+  it('have one series per current peer, and none after the bus has stopped', async () => {
     const metrics = new ProcessMetrics();
     const cluster = new TestCluster(1, { metricsOf: (name) => (name === 'a' ? metrics : new CountedMetrics()) });
     await cluster.add('a', 'b', 'c');
@@ -45,7 +45,7 @@ describe('bus/link-gauges', () => {
     assert.deepEqual(nodesOf(metrics), []);
   });
 
-  it('leave zeros in metrics that cannot forget', () => {
+  it('are set to zero in metrics that cannot remove a series', () => {
     const metrics = new CountedMetrics();
     const sim = new Simulator({ seed: 1 });
     const info = {

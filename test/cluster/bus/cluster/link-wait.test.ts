@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { TestCluster } from '../three-nodes.js';
 
 describe('bus/link-wait', () => {
-  it('has a subscription known at a member whose link is still to come', async () => {
+  it('waits until a subscription reaches a member whose link is not up yet', async () => {
     const cluster = new TestCluster(1, { links: { autoLink: false } });
     await cluster.add('a', 'b');
     const subscription = cluster.bus('b').subscribe('/t', () => undefined);
@@ -29,7 +29,7 @@ describe('bus/link-wait', () => {
     await cluster.stop();
   });
 
-  it('gives the deadline its due', async () => {
+  it('fails with deadline-exceeded if the timeout expires before the link is up', async () => {
     const cluster = new TestCluster(1, { links: { autoLink: false } });
     await cluster.add('a', 'b');
     const subscription = cluster.bus('b').subscribe('/t', () => undefined);

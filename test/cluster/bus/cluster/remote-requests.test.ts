@@ -5,7 +5,7 @@ import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { TestCluster } from '../three-nodes.js';
 
 describe('bus/remote-requests', () => {
-  it('answer no-responders for a responder that has just stopped', async () => {
+  it('fail with no-responders for a responder that has just stopped', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b')]), 20_000);
     const responder = cluster.node('b').bus.respond('/q', () => 1);
@@ -19,7 +19,7 @@ describe('bus/remote-requests', () => {
     alone: {},
     'in a group': { group: { name: 'g', strategy: 'oldest' as const } },
   })) {
-    it(`go to a suspect node only if no other node can answer (${kind})`, async () => {
+    it(`go to a suspect node only if no other node can respond (${kind})`, async () => {
       const cluster = new TestCluster();
       await cluster.add('a', 'b', 'c');
       const asked: string[] = [];
@@ -38,7 +38,7 @@ describe('bus/remote-requests', () => {
     });
   }
 
-  it('are refused where they are too large, in both directions, and the link stays @slow', async () => {
+  it('are refused if they are too large, in both directions, without closing the link @slow', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b')]), 20_000);
     const { bus } = cluster.node('a');
@@ -54,7 +54,7 @@ describe('bus/remote-requests', () => {
     assert.equal(bus.links()[0]?.resent, 0);
   });
 
-  it('ask the allow hook of the responding node, as events do', async () => {
+  it('call the allow hook of the responding node, as events do', async () => {
     const asked: string[] = [];
     const allow = ({ action, node }: AccessRequest): boolean => asked.push(`${action} ${node}`) > 0;
     const cluster = await startResponder(allow);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { BodySlab } from '../../../../src/cluster/bus/lanes/body-slab.js';
 import { collectGarbage, collectGarbageNow } from '../../../collect-garbage.js';
 
-describe('memory of events that wait', () => {
+describe('the memory of queued events', () => {
   it('is shared by short events in chunks of 8 KiB', () => {
     const slab = new BodySlab();
     const chunks = write(slab, 200, 100);
@@ -12,7 +12,7 @@ describe('memory of events that wait', () => {
     );
   });
 
-  it('is written again only after its last holder has released it', () => {
+  it('is reused only after its last holder has released it', () => {
     const slab = new BodySlab();
     const open = slab.take();
     open.writer.bytes(new Uint8Array(100).fill(1));
@@ -27,7 +27,7 @@ describe('memory of events that wait', () => {
     assert.ok(write(slab, 100, 500, false).has(buffer));
   });
 
-  it('is lost with a full collection when nobody holds it', async () => {
+  it('is freed by a full garbage collection when nobody holds it', async () => {
     const slab = new BodySlab();
     const { chunk } = slab.take();
     chunk.release();
@@ -35,7 +35,7 @@ describe('memory of events that wait', () => {
     assert.notEqual(slab.take().chunk, chunk);
   });
 
-  it('is lost above 8 MiB without holders, also within one turn', () => {
+  it('is not cached beyond 8 MiB without holders, even within one turn', () => {
     const slab = new BodySlab();
     collectGarbageNow();
     const before = process.memoryUsage().arrayBuffers;
@@ -60,7 +60,7 @@ describe('memory of events that wait', () => {
     assert.equal(after.at(-1)?.length, 8192);
   });
 
-  it('is not long for the short events after a very long one, because a lane would drop all but one of them', () => {
+  it('uses small chunks for short events after a very long one, because a lane would drop all but one', () => {
     const slab = new BodySlab();
     write(slab, 9_000_000, 1);
     assert.deepEqual(
@@ -75,14 +75,14 @@ describe('memory of events that wait', () => {
     assert.equal([...write(slab, 100, 20_000)].at(-1)?.length, 8192);
   });
 
-  it('takes little memory for the short events after a long one, because a lane counts whole chunks', () => {
+  it('stays small for short events after a long one, because a lane counts whole chunks', () => {
     const slab = new BodySlab();
     write(slab, 1_000_000, 1);
     const bytes = [...write(slab, 100, 1000)].reduce((sum, { length }) => sum + length, 0);
     assert.ok(bytes < 1_400_000, `${bytes} bytes`);
   });
 
-  it('goes to another writer when one is not given back', () => {
+  it('provides a new writer if the previous one was not returned', () => {
     const slab = new BodySlab();
     const first = slab.take();
     assert.notEqual(slab.take(), first);

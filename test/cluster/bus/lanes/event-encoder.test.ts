@@ -6,7 +6,7 @@ import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { TestCluster } from '../three-nodes.js';
 
 describe('bus/event-encoder', () => {
-  it('refuses an event that no peer would put together, and sends the largest that one will @slow', async () => {
+  it('refuses an event that is too large for peers to reassemble, and sends the largest that is not @slow', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b')]), 20_000);
     const got: number[] = [];
@@ -32,7 +32,7 @@ describe('bus/event-encoder', () => {
     subscription.stop();
   });
 
-  it('encodes an event once, whichever way it is published and however many nodes want it', async () => {
+  it('encodes an event once, however it is published and however many nodes subscribe to it', async () => {
     const encoded: unknown[] = [];
     const codecOf = (name: string): LaneCodec => (name === 'a' ? countingCodec(encoded) : createMsgpackCodec());
     const cluster = new TestCluster(1, { codecOf });

@@ -21,7 +21,7 @@ describe('bus/handled-reports', () => {
     assert.ok(again.every(([number], index) => number === 1977 + index));
   });
 
-  it('sends to the current lane, and says when no lane waits', () => {
+  it('sends to the current lane, and signals when it is idle', () => {
     const reports = new HandledReports();
     const sent: string[] = [];
     const first = (number: number): void => void sent.push(`first ${number}`);

@@ -20,7 +20,7 @@ import type { Stream } from '../../../../src/cluster/link/api.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('bus/in-lane', () => {
-  it('answers a frame with one item, results before the acknowledgement, before the lane ends', () => {
+  it('responds to a frame with one item, with results ahead of the acknowledgement, before the lane ends', () => {
     const sim = new Simulator({ seed: 1 });
     const { sink, items } = openLane(sim);
     const handled = (from: number, to: number): string[] =>
@@ -50,7 +50,7 @@ describe('bus/in-lane', () => {
     assert.deepEqual(items.slice(3), [['handled 3'], ['end']]);
   });
 
-  it('acknowledges a long event after it is decoded, and delivers it at once when the lane ends', () => {
+  it('acknowledges a long event after it is decoded, and delivers it immediately when the lane ends', () => {
     const sim = new Simulator({ seed: 1 });
     const { sink, items } = openLane(sim);
     const long = 'a'.repeat(300_000);

@@ -5,7 +5,7 @@ import { handledCode } from '../../../../src/cluster/bus/machine/bus-frame.js';
 import type { ConfirmLevel } from '../../../../src/cluster/bus/api.js';
 
 describe('bus/lane-confirms', () => {
-  it('settles each level once, by what it waits for', () => {
+  it('settles each confirmation once, when its level is reached', () => {
     const { confirms, add, told } = begin();
     add(1, 'written');
     add(2, 'delivered');

@@ -3,14 +3,14 @@ import { readHello, writeHello } from '../../../../src/cluster/bus/lanes/lane-he
 import { wireVersion } from '../../../../src/base/limits.js';
 
 describe('bus/lane-hello', () => {
-  it('gives back what was written', () => {
+  it('round-trips a hello', () => {
     for (const hasSent of [false, true]) {
       const hello = { key: '17', windowId: 300, hasSent };
       assert.deepEqual(readHello(writeHello(wireVersion, hello)), hello);
     }
   });
 
-  it('takes one of an earlier build, which says nothing of what it has sent', () => {
+  it('accepts a hello from an earlier build, which has no hasSent flag', () => {
     const bytes = writeHello(wireVersion, { key: '', windowId: 1, hasSent: true });
     assert.deepEqual(readHello(bytes.subarray(0, -1)), { key: '', windowId: 1, hasSent: false });
   });

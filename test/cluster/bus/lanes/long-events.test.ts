@@ -7,7 +7,7 @@ import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import type { Connection, Connections } from '../../../../src/io/transport/connections.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
-describe('events that a lane sends without a copy', () => {
+describe('events that a lane sends without copying them', () => {
   it('arrive whole and in order between short ones, also at a group', async () => {
     const cluster = new SimCluster(3, ['a', 'b']);
     await cluster.startAll({});

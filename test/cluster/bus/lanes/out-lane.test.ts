@@ -17,7 +17,7 @@ describe('bus/out-lane', () => {
     'fails the lane': ({ stream }) => stream.fail(streamErrorCodes.invalid, emptyBytes),
   };
   for (const [what, refuse] of Object.entries(refusals)) {
-    it(`gives up what was on its way, and tells it, when a peer ${what} over it twice`, async () => {
+    it(`drops and reports in-flight events when a peer ${what} over them twice`, async () => {
       const world = new World(3, refuse);
       world.publish(5);
       await world.sim.runAsync(3000);
@@ -31,7 +31,7 @@ describe('bus/out-lane', () => {
     });
   }
 
-  it('settles the confirmations of what it gave up', async () => {
+  it('settles the confirmations of the events that it dropped', async () => {
     const world = new World(1, ({ stream }) => stream.link.close('protocol'));
     const outcomes: string[] = [];
     world.publish(2, (outcome) => void outcomes.push(outcome));
@@ -40,7 +40,7 @@ describe('bus/out-lane', () => {
     world.stop();
   });
 
-  it('gives nothing up over links that are lost, however often', async () => {
+  it('drops nothing because of lost links, however often they are lost', async () => {
     const world = new World(3, ({ stream }) => stream.link.close('reset'));
     world.publish(5);
     await world.sim.runAsync(3000);

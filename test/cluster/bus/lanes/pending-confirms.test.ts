@@ -4,7 +4,7 @@ import type { ConfirmListener } from '../../../../src/cluster/bus/outlet.js';
 import { PendingConfirms, type Owed } from '../../../../src/cluster/bus/lanes/pending-confirms.js';
 
 describe('bus/pending-confirms', () => {
-  it('answers as a map in the order of its numbers does, whatever ends when', () => {
+  it('behaves like a map ordered by number, in whatever order entries end', () => {
     const step = fc.oneof(
       { weight: 4, arbitrary: fc.record({ kind: fc.constant('push' as const), by: fc.integer({ min: 1, max: 3 }) }) },
       { weight: 3, arbitrary: fc.record({ kind: fc.constant('end' as const), by: fc.nat(600) }) },
@@ -39,7 +39,7 @@ describe('bus/pending-confirms', () => {
     );
   });
 
-  it('ends each once, and lets go of who waited', () => {
+  it('ends each confirmation once, and releases its waiter', () => {
     const pending = new PendingConfirms();
     const one = owed(1);
     const { confirming } = one;

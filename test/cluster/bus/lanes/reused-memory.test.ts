@@ -31,7 +31,7 @@ describe('events of 4 to 16 KiB', () => {
       });
     }
 
-    it(`stay as they are for a peer that gets them again, while another one acknowledges them: ${kind}`, async () => {
+    it(`stay intact for a peer that needs a resend, while another one acknowledges them: ${kind}`, async () => {
       const cluster = new TestCluster(2);
       await cluster.add('a', 'b', 'c');
       const got = ['b', 'c'].map((name) => {

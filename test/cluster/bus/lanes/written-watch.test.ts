@@ -28,7 +28,7 @@ describe('bus/written-watch', () => {
     assert.deepEqual(told, [1, 2, 3]);
   });
 
-  it('looks no more once its link is gone', () => {
+  it('stops polling once its link is gone', () => {
     const { sim, watch, link, told } = begin();
     link.bufferedBytes = 10;
     watch.handedOver(link, 3);

@@ -27,7 +27,7 @@ import { SendWindow } from '../../../../src/cluster/bus/machine/send-window.js';
 import { TopicNumbers } from '../../../../src/cluster/bus/machine/topic-numbers.js';
 
 describe('protocol/bus windows', () => {
-  it('lose nothing silently and repeat nothing, whatever breaks when', () => {
+  it('neither lose silently nor duplicate, for any sequence of failures', () => {
     const step = fc.constantFrom('accept', 'accept', 'accept', 'send', 'send', 'ack', 'reconnect', 'lose');
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
@@ -129,7 +129,7 @@ describe('protocol/bus windows', () => {
     assert.equal(sender.heldBytes, 0);
   });
 
-  it('take a resume for the dropped numbers at the end as well, and for nothing that waits', () => {
+  it('let a resume cover trailing dropped numbers, but no event that is still unsent', () => {
     const sender = new SendWindow<string>({ eventsMax: 2, bytesMax: 100 });
     for (const item of ['a', 'b', 'dropped', 'dropped']) sender.accept(item, 1);
     sender.advance();
@@ -141,7 +141,7 @@ describe('protocol/bus windows', () => {
     assert.deepEqual([sender.acked, sender.inFlight, sender.peek()], [4, 0, undefined]);
   });
 
-  it('say apart what was sent and what never left, at the end', () => {
+  it('report sent and unsent events separately when they are abandoned', () => {
     const sender = new SendWindow<string>({ eventsMax: 4, bytesMax: 100 });
     for (const item of ['a', 'b', 'c']) sender.accept(item, 1);
     sender.advance();
@@ -150,7 +150,7 @@ describe('protocol/bus windows', () => {
 });
 
 describe('protocol/bus frames', () => {
-  it('give back events as they were written', () => {
+  it('round-trip events', () => {
     const text = fc.string({ maxLength: 30 });
     const head = fc.record({
       topicId: fc.nat(100_000),
@@ -194,7 +194,7 @@ describe('protocol/bus frames', () => {
     assert.equal(readFrame(Uint8Array.of(0, 1, 0), 0, 3, out), false);
   });
 
-  it('have records of any length, and none that reaches beyond the frame', () => {
+  it('support records of any length, but none that extends beyond the frame', () => {
     for (const length of [0, 1, 127, 128, 16_383, 16_384]) {
       const writer = new ByteWriter();
       beginFrame(writer, 1);
@@ -211,7 +211,7 @@ describe('protocol/bus frames', () => {
     }
   });
 
-  it('never throw at junk', () => {
+  it('never throw on random bytes', () => {
     const out = {
       wireVersion: 1,
       record: (_: number, bytes: Uint8Array, start: number, end: number) => {
@@ -233,7 +233,7 @@ describe('protocol/bus frames', () => {
 });
 
 describe('protocol/bus interest rows', () => {
-  it('give back what was written', () => {
+  it('round-trip through their encoding', () => {
     const groups = groupStrategies.map((strategy, order) => ({ name: strategy, strategy, order, members: 2 }));
     assert.deepEqual(readPatternInterest(writePatternInterest({ plain: 1, groups })), { plain: 1, groups });
     const lane = { patterns: ['/a/*', '/b'], batchMax: 64 };
@@ -256,7 +256,7 @@ describe('protocol/bus interest rows', () => {
     }
   });
 
-  it('carry their marks in bytes after those that earlier releases read', () => {
+  it('carry their flags in bytes after those that earlier releases read', () => {
     const [plain, old] = ['g', 'h'].map((name) => ({ name, strategy: 'by-key' as const, order: 0, members: 1 }));
     assert.ok(plain !== undefined && old !== undefined);
     const marked = { plain: 1, groups: [plain, { ...old, hasOldName: true }], isUnsure: true };
@@ -265,7 +265,7 @@ describe('protocol/bus interest rows', () => {
     assert.deepEqual(readPatternInterest(writePatternInterest(marked)), marked);
   });
 
-  it('carry the ids of subscriptions after the marks, and are read without ids that are cut off', () => {
+  it('carry subscription ids after the flags, and ignore truncated ids', () => {
     const interest = { plain: 1, groups: [{ name: 'g', strategy: 'by-key' as const, order: 0, members: 1 }] };
     const row = writePatternInterest({ ...interest, ids: ['s', 't'] });
     assert.deepEqual([...row], [...writePatternInterest(interest), 0, 0, 2, 1, 0x73, 1, 0x74]);
@@ -273,7 +273,7 @@ describe('protocol/bus interest rows', () => {
     for (let cut = 1; cut <= 7; cut += 1) assert.deepEqual(readPatternInterest(row.subarray(0, -cut)), interest);
   });
 
-  it('can say of each set of patterns whether one row takes it', () => {
+  it('determine whether any set of patterns fits in one row', () => {
     const many = (count: number, length: number): readonly string[] =>
       Array.from({ length: count }, (_, index) => `/${String(index).padEnd(length, 'x')}`);
     assert.equal(findLaneFault(many(256, 20)), undefined);
@@ -285,7 +285,7 @@ describe('protocol/bus interest rows', () => {
     }
   });
 
-  it('have keys that read back, and unknown ones that do not', () => {
+  it('have keys that round-trip, and reject unknown keys', () => {
     for (const key of [
       { kind: 'events', pattern: '/a/**' },
       { kind: 'requests', pattern: '/q' },
@@ -301,7 +301,7 @@ describe('protocol/bus interest rows', () => {
 });
 
 describe('protocol/bus topic numbers', () => {
-  it('number a topic when it comes again, up to a bound', () => {
+  it('are assigned when a topic recurs, up to a limit', () => {
     const numbers = new TopicNumbers(2);
     assert.deepEqual(
       ['/a', '/a', '/a'].map((topic) => numbers.number(topic)),

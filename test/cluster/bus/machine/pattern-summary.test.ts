@@ -31,7 +31,7 @@ function matches(pattern: string, topic: string): boolean {
 }
 
 describe('a summary of patterns', () => {
-  it('matches the same topics as its patterns, while they come and go @slow', () => {
+  it('matches the same topics as its patterns while they are added and removed @slow', () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const random = new SeededRandom(seed);
       const draw = (...choices: string[]): string => findRandom(random, choices) ?? '';
@@ -64,7 +64,7 @@ describe('a summary of patterns', () => {
     assert.equal(new Set([...told.values()].map(({ row }) => interestKeyToText(row))).size, 3 * 1024 + 32 + 2);
   });
 
-  it('leaves out topics that would make one row too large', () => {
+  it('omits topics that would make one row too large', () => {
     const { summary, told } = new Reader();
     let last = '';
     for (let id = 0; summary.isComplete && told.size < 3000; id += 1) {

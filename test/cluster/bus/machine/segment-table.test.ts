@@ -4,7 +4,7 @@ import { SeededRandom } from '../../../../src/base/random.js';
 import { SegmentTable } from '../../../../src/cluster/bus/machine/segment-table.js';
 
 describe('protocol/bus/segment-table', () => {
-  it('holds what a Map holds, whatever comes and goes', () => {
+  it('matches a Map for any sequence of inserts and deletes', () => {
     const random = new SeededRandom(3);
     const table = new SegmentTable<number>();
     const expected = new Map<string, number>();
