@@ -29,10 +29,10 @@ const subscriptions: readonly SubscribeOptions[] = [
   { group: { name: 'workers', strategy: 'random' } },
 ];
 
-describe('memory that is overwritten at its release', () => {
+describe('memory that is poisoned on release', () => {
   afterEach(() => mock.restoreAll());
 
-  it('changes no event, input or answer on slow and breaking links @slow', async () => {
+  it('corrupts no event, input or response on slow and failing links @slow', async () => {
     const { seed, numRuns } = fuzzRuns(100);
     const run = new PoisonedRun(seed);
     await run.start();

@@ -83,14 +83,14 @@ describe(`the queue of a bridge and ${earlyRelease}`, function bridgeQueues() {
     assert.deepEqual(arrived(), everything);
   });
 
-  it('lets the old release send the records of today, without their marks', async () => {
+  it('lets the old release send records of the current version, without their internal headers', async () => {
     await run(today, [hot, all, copy], fill);
     await run(old, [hot, all, copy], drain);
     assert.deepEqual(arrived(), everything);
     for (const { headers } of sent) assert.deepEqual(Object.keys(headers), ['scalebus-via']);
   });
 
-  it('gets no copies with nodes while the old release could take it over, which sees only the queue', async () => {
+  it('with nodes set is not replicated while the old release, which sees only the queue, could take it over', async () => {
     const common = { port: 0, joinTimeoutMs, label, logger: quiet };
     const first = today.createNode({ ...common, name: 'today', data: join(data, 'a'), seeds: [], registry: true });
     await first.start();

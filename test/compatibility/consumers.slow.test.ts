@@ -62,7 +62,7 @@ for (const [leaderVersion, workerVersion] of [
       rmSync(data, { recursive: true });
     });
 
-    it('is defined by both, and raised only by today', async () => {
+    it('can be defined by both, but only the current version can extend its retention', async () => {
       const [today, old] = leaderVersion === 'today' ? [leader, worker] : [worker, leader];
       await worker.streams.define('orders', { retention: { age: '7d' } });
       await assert.rejects(old.streams.define('orders', { retention: { age: '30d' } }), { code: 'incompatible' });
@@ -72,7 +72,7 @@ for (const [leaderVersion, workerVersion] of [
       }
     });
 
-    it('gives up an event whose worker is lost each time', async () => {
+    it('dead-letters an event whose worker is lost on every attempt', async () => {
       const orders = await worker.streams.open('orders');
       await orders.append('bad');
       const consumer = orders.consumer('billing', { retry: { attempts: 3 } });
@@ -82,7 +82,7 @@ for (const [leaderVersion, workerVersion] of [
       assert.equal((await consumer.info()).deadLettered, 1);
     });
 
-    it('keeps paused and crashed events while its leader changes the release in both directions', async () => {
+    it('retains paused and crashed events while its leader is upgraded and downgraded', async () => {
       const orders = await worker.streams.open('orders');
       const consumer = orders.consumer('billing', { topics: '/a' });
       await orders.append('paused', { topic: '/a', key: '1' });

@@ -33,7 +33,7 @@ const session = { clientId: 'reader', clean: false } as const;
 const order = { text: 'größe', bytes: Uint8Array.of(1, 2), list: [1.5, null] };
 
 for (const release of selectBuilds(recordedReleases)) {
-  describe(`data folders of ${release}`, function dataFolders() {
+  describe(`data directories of ${release}`, function dataFolders() {
     this.timeout(300_000);
     const voterPort = releasesWithCopies.includes(release) ? drawVoterPort() : undefined;
     const hasUndo = releasesWithUndo.includes(release);
@@ -128,7 +128,7 @@ for (const release of selectBuilds(recordedReleases)) {
           }
         });
 
-        it('let consumers go on where they were', async () => {
+        it('let consumers resume at their positions', async () => {
           for (const name of ['plain', 'orders', 'payments']) {
             const consumer = (await plant.b.streams.open(name)).consumer('billing', {
               ackWaitMs: 20_000,
@@ -174,7 +174,7 @@ for (const release of selectBuilds(recordedReleases)) {
           await assert.rejects(plant.connect({ clientId: 'thief' }), /refused/);
         });
 
-        it('have devices with their values and kept commands', async () => {
+        it('have devices with their values and stored commands', async () => {
           const { devices } = plant.b;
           const { labels, settings, secretNames, kept } = await devices.get('boiler/b1');
           assert.deepEqual({ labels, settings, secretNames, kept }, written.device);
@@ -190,9 +190,9 @@ for (const release of selectBuilds(recordedReleases)) {
         if (releasesWithPartitions.includes(release)) {
           const data = (): ServiceData => services ?? assert.fail();
           it('have a stream with partitions, and each key stays in its partition', () => data().checkStream(plant.b));
-          it('have a history with partitions, and its days with few readings', () => data().checkHistory(plant.b));
+          it('have a partitioned history, including its sparse days', () => data().checkHistory(plant.b));
           it('have a delayed run, which still waits', () => data().checkDelayedRun(plant.b));
-          it('give the first answer for an idempotency key', () => data().checkAnswer(today, plant.b));
+          it('return the first response for an idempotency key', () => data().checkAnswer(today, plant.b));
           it('have the value of the last acknowledged report', () => data().checkLatestValue(plant.b));
           it('have the audit log', () => data().checkAudit(today, plant.b));
           // A running node stores its counts only once a minute, so the backup may lack them.
@@ -214,13 +214,13 @@ for (const release of selectBuilds(recordedReleases)) {
           assert.deepEqual(plant.delivered, ['one', 'two']);
         });
 
-        it('let an edge send what it has kept, and nothing twice', async () => {
+        it('let an edge send its queued records, without duplicates', async () => {
           await plant.startEdge(today, plant.a.address);
           await eventually('the hub has the record', async () => (await readValues(plant.a, 'halls')).includes('kept'));
           assert.deepEqual(await readValues(plant.a, 'halls'), ['sent', 'kept']);
         });
 
-        it('let in an account whose stored key looks like a placeholder, with that text only', async () => {
+        it('treat a stored account key that resembles a placeholder as a literal', async () => {
           const server = today.createConsole(plant.b, { listen: '127.0.0.1:0', accounts: true });
           await server.start();
           const login = async (key: string): Promise<number> => {

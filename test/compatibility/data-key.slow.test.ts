@@ -52,7 +52,7 @@ describe(`${earlyRelease} and the data key`, function dataKeys() {
       (name) => statSync(join(folder, name)).isFile() && readFileSync(join(folder, name)).includes('PLANTED'),
     );
 
-  it('keeps working while it is a member, and its files are encrypted after its update', async () => {
+  it('keeps working while it is a member, and its files are encrypted after its upgrade', async () => {
     const [released, today] = [await loadPackage(buildRelease(earlyRelease)), await loadSources(todayFolder)];
     const start = async (node: ClusterNode): Promise<ClusterNode> => {
       nodes.push(node);

@@ -36,7 +36,7 @@ function compile(folder: string, names: readonly string[]): readonly string[] {
   );
 }
 
-describe('the declarations of today', function declarations() {
+describe('the current type declarations', function declarations() {
   this.timeout(180_000);
   let today: string;
 
@@ -58,7 +58,7 @@ describe('the declarations of today', function declarations() {
       assert.deepEqual(compile(declareRelease(release), names), []);
     });
 
-    it(`give all that ${release} gave, and need no more`, function compare() {
+    it(`provide everything that ${release} provided, and require nothing more`, function compare() {
       needRelease(this, release);
       const old = declareRelease(release);
       const files = Object.entries(entries)
@@ -74,7 +74,7 @@ describe('the declarations of today', function declarations() {
 });
 
 describe('the comparison of declarations', () => {
-  it('names what programs no longer get or must now supply, and allows the opposite', () => {
+  it('reports what programs no longer get or must now supply, and allows the opposite', () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-declarations-'));
     const files = { name: 'p', old: join(folder, 'old.d.ts'), today: join(folder, 'today.d.ts') };
     writeFileSync(

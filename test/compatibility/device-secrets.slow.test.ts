@@ -30,7 +30,7 @@ describe(`${earlyRelease} and rotated secrets`, function rotatedSecrets() {
     for (const node of nodes.toReversed()) await node.stop();
   });
 
-  it('knows only the new secret, ends an overlap with a plain one, and keeps others from rotating', async () => {
+  it('accepts only the new secret, ends an overlap when it sets a secret, and blocks rotation on other nodes', async () => {
     const [released, today] = [await loadPackage(buildRelease(earlyRelease)), await loadSources(todayFolder)];
     const common = { port: 0, joinTimeoutMs, logger: quiet, label: `device-secrets-${process.pid}` };
     const node = today.createNode({ ...common, name: 'a', seeds: [] });

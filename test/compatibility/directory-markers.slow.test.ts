@@ -53,7 +53,7 @@ for (const release of selectBuilds(releasesWithUndo)) {
     });
 
     for (const restorer of ['that release', 'today']) {
-      it(`keep a copy apart from its original, if ${restorer} restores it`, async () => {
+      it(`isolate a restored cluster from its original, if ${restorer} restores it`, async () => {
         const backup = join(folder, 'backup');
         const original = await start(old, 'a', { name: 'a', registry: true });
         await original.registry.put('/color', 'red');
@@ -71,7 +71,7 @@ for (const release of selectBuilds(releasesWithUndo)) {
       });
     }
 
-    it('remember that a new node has met no peer, or has joined without the option copies', async () => {
+    it('record that a new node has met no peer, or has joined without the option copies', async () => {
       await (await start(old, 'alone')).stop();
       const member = await start(old, 'member', { registry: true, copies: 2 });
       await (await start(old, 'joined', { seeds: [member.address], joinTimeoutMs })).stop();

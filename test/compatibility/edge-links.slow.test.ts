@@ -99,7 +99,7 @@ describe('an edge whose hub has the release 23bcc59', function suite() {
     rmSync(folder, { recursive: true });
   });
 
-  it('moves to another node when its way is cut, without waiting for the end of its link', async () => {
+  it('fails over to another node when its network path is cut, without waiting for its link to end', async () => {
     const old: typeof today = await import(pathToFileURL(join(buildRelease('23bcc59'), 'dist/index.js')).href);
     const start = async (from: typeof today, name: string, more: today.NodeOptions): Promise<today.ClusterNode> => {
       const node = from.createNode({ name, port: 0, seeds: [], logger: false, data: join(folder, name), ...more });

@@ -6,7 +6,7 @@ import { installedFolder, installTimeoutMs } from '../package/user-folder.js';
 import { releases, selectBuilds } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 
-describe('the package of today', function programs() {
+describe('the current package', function programs() {
   this.timeout(installTimeoutMs);
   const toText = ({ snippets, outputs }: Example): string =>
     JSON.stringify(snippets.map(({ code, group }) => [code, outputs.get(group)]));
@@ -18,7 +18,7 @@ describe('the package of today', function programs() {
   afterEach(async () => (await installedFolder()).stop());
 
   for (const release of selectBuilds(releases)) {
-    it(`runs the examples in the documents of ${release}`, async function examples() {
+    it(`runs the examples in the docs of ${release}`, async function examples() {
       needRelease(this, release);
       const all = findExamples(buildRelease(release));
       assert.ok(all.length > 25);

@@ -10,7 +10,7 @@ import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
-describe(`files beside a node of ${earlyRelease}`, function mixedFiles() {
+describe(`files in a cluster with a node of ${earlyRelease}`, function mixedFiles() {
   this.timeout(180_000);
   const running: ClusterNode[] = [];
   let old: Product;
@@ -35,7 +35,7 @@ describe(`files beside a node of ${earlyRelease}`, function mixedFiles() {
     return node;
   }
 
-  it('have their copy and their names on the old node, and are read from there', async () => {
+  it('are replicated with their names to the old node, and can be read from there', async () => {
     const [bytes, label] = [makeBytes(mebibyte + 1), drawLabel()];
     const first = await start(old, 'old', { label, registry: true });
     const second = await start(today, 'new', { label, seeds: [first.address] });
@@ -49,7 +49,7 @@ describe(`files beside a node of ${earlyRelease}`, function mixedFiles() {
     assert.equal(await third.files.remove('one'), true);
   });
 
-  it('are not served by an old hub, and the edge says so', async () => {
+  it('are not served by an old hub, and the edge reports why', async () => {
     const key = 'the secret of hall 1';
     const hub = await start(old, 'center', { key: 'the key of the cluster', accounts: { hall: { key } } });
     const edge = await start(today, 'hall', { edge: { hub: [hub.address], key } });

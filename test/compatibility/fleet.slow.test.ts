@@ -9,7 +9,7 @@ import { earlyRelease } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, quiet } from './product.js';
 
-describe(`the figures of the fleet beside a node of ${earlyRelease}`, function mixed() {
+describe(`the fleet statistics in a cluster with a node of ${earlyRelease}`, function mixed() {
   this.timeout(180_000);
   const stops: (() => unknown)[] = [];
   after(async () => {

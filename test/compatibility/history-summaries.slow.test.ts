@@ -62,7 +62,7 @@ describe('the summaries of a history of 98126cf8', function summaries() {
     return Object.fromEntries(series.map(({ group, values }) => [group, Number(Number(values[name]?.[0]).toFixed(6))]));
   }
 
-  it('give the right increase of a meter that fell, also when its readings have expired', async () => {
+  it('give the correct increase of a meter whose value dropped, even after its readings have expired', async () => {
     const meters = {
       'm/dip': [21_570.9, 21_571, 21_570.99, 21_571.1, 21_571.2],
       'm/zero': [21_570.9, 21_571, 0, 21_571.1, 21_571.2],
@@ -91,7 +91,7 @@ describe('the summaries of a history of 98126cf8', function summaries() {
     assert.deepEqual(await ask(later, 'increase'), right);
   });
 
-  it('take late readings and corrections', async () => {
+  it('accept late readings and corrections', async () => {
     const earlier = await start(old, 'a');
     await write(earlier, 'm/a', hourMs, [1, 2, 4]);
     await earlier.history.compact();

@@ -14,7 +14,7 @@ import { loadPackage, loadSources, type Product, quiet } from './product.js';
 const dayMs = 86_400_000;
 const streams = ['inbox', 'commits', 'young', 'days', 'hours'].map((part) => `history.default.${part}`);
 
-describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
+describe(`a history in a cluster with a node of ${earlyRelease}`, function mixedHistory() {
   this.timeout(180_000);
   let old: Product;
   let today: Product;
@@ -83,7 +83,7 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
     return [...new Set(infos.map(({ home: leader, copy }) => [leader, copy ?? []].flat().toSorted().join('+')))];
   }
 
-  it('records the devices of that node, and names it to the operator until it is upgraded', async () => {
+  it('records the devices of that node, and warns the operator about it until it is upgraded', async () => {
     const earlier = await start(old, 'old', { registry: true });
     const node = await start(today, 'a', { history: true, registry: { voters: [earlier.address] } });
     await eventually('the old node knows the inbox', async () => (await earlier.streams.list()).length === 5);
@@ -106,7 +106,7 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
     assert.doesNotMatch(await readStatus(node), /earlier release/);
   });
 
-  it('runs as a resource on the other nodes, and the answer to apply names that node', async () => {
+  it('runs as a resource on the other nodes, and the response to apply names that node', async () => {
     const earlier = await start(old, 'old', { registry: true });
     const node = await start(today, 'a', { registry: { voters: [earlier.address] } });
     const { revision } = await node.resources.apply([{ file: 'history.yaml', text: '{ kind: history, name: all }' }]);
@@ -121,7 +121,7 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
     await eventually('the history has the report', async () => (await readNumbers(node)) === '1');
   });
 
-  it('puts no stream on that node, and gets its copies with replication when that node is upgraded', async () => {
+  it('places no stream on that node, and with replication gets its replicas once that node is upgraded', async () => {
     const voter = await start(today, 'voter', { registry: true, data: undefined });
     const registry = { voters: [voter.address] };
     const options = { history: true, copies: 2, registry } as const;

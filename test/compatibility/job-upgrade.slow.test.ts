@@ -107,7 +107,7 @@ describe('66c365bb and its jobs in a rolling upgrade', function upgrade() {
     );
   });
 
-  it('takes the starts of a late node of 0.2.0, but gives it no run, and it says why', async () => {
+  it('accepts runs started by a late-joining 0.2.0 node but assigns it none, and that node logs why', async () => {
     await start(old, 'late');
     await eventually('it reports the job', () => errors.join().includes('upgrade this node'));
     for (const id of ['done', 'new']) await node('late').jobs.start('mail', { id });

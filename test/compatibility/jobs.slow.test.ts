@@ -8,7 +8,7 @@ import { todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, quiet } from './product.js';
 
-describe('98126cf8 and the jobs of today', function mixedJobs() {
+describe('98126cf8 with jobs of the current version', function mixedJobs() {
   this.timeout(180_000);
   const nodes: ClusterNode[] = [];
   const errors: string[] = [];
@@ -32,7 +32,7 @@ describe('98126cf8 and the jobs of today', function mixedJobs() {
     for (const node of nodes.toReversed()) await node.stop();
   });
 
-  it('leaves a delayed run alone and says so, until a node of today has ended the delay', async () => {
+  it('skips a delayed run and reports it, until a current node has ended the delay', async () => {
     const began: string[] = [];
     await old.jobs.define('mail', {}, ({ id }) => began.push(id));
     await today.jobs.start('mail', { id: 'late', delay: '1h' });
@@ -62,7 +62,7 @@ describe('98126cf8 and the jobs of today', function mixedJobs() {
     assert.equal((await old.jobs.wait('print', 'x')).result, 7);
   });
 
-  it('keeps no input of a failed run, so retry says why it cannot start it', async () => {
+  it('stores no input of a failed run, so retry explains why it cannot start it', async () => {
     await old.jobs.define('fax', {}, () => assert.fail('no line'));
     await today.jobs.start('fax', { id: 'x', input: 7 });
     await today.jobs.wait('fax', 'x');

@@ -16,7 +16,7 @@ import { assertNoLoss } from './record-file.js';
 const handled = { level: 'handled' } as const;
 
 for (const release of selectBuilds(recordedReleases)) {
-  describe(`${release} and today`, function mixedCluster() {
+  describe(`${release} and the current version`, function mixedCluster() {
     this.timeout(180_000);
     const folders: string[] = [];
     let old: Product;
@@ -79,7 +79,7 @@ for (const release of selectBuilds(recordedReleases)) {
           }
         });
 
-        it('keep copies of streams for each other', async () => {
+        it('replicate streams for each other', async () => {
           for (const [leader, other] of bothWays()) {
             const [name, definition] = [`of-${leader.name}`, { copies: 2, retention: { ageMs: 3_600_000 } }] as const;
             await leader.streams.define(name, definition);
@@ -113,7 +113,7 @@ for (const release of selectBuilds(recordedReleases)) {
         });
 
         if (release === earlyRelease) {
-          it('keep no stream in a way that the old node cannot read', async () => {
+          it('store no stream in a format that the old node cannot read', async () => {
             const { streams } = isOldFirst ? plant.b : plant.a;
             await streams.define('changed', { copies: 2 });
             const refusal = { code: 'incompatible', message: /cannot change while node [ab] has an earlier release/ };
@@ -156,7 +156,7 @@ for (const release of selectBuilds(recordedReleases)) {
           await eventually('the bridge delivers', () => plant.delivered.includes('one'));
         });
 
-        it('take the records of an edge of the other version', async () => {
+        it('accept records from an edge of the other version', async () => {
           await plant.a.streams.define('halls', { sources: [{ edge: '*', stream: 'hall' }] });
           const edge = await plant.startEdge(ofB, plant.a.address);
           await (await edge.streams.define('hall')).append('sent');
@@ -174,7 +174,7 @@ for (const release of selectBuilds(recordedReleases)) {
         assert.deepEqual(failed, [], 'the old release itself must do as the list says');
       });
 
-      it('the old command line gets the same from new nodes', async () => {
+      it('the old command line prints the same for new nodes', async () => {
         assertNoLoss(compareSessions(expected, await typeCommands(old, today, createFolder())));
       });
 

@@ -14,7 +14,7 @@ import { loadPackage, loadSources, type Product, quiet } from './product.js';
 const keys = Array.from({ length: 24 }, (_, at) => `b${at}`);
 const rule = 'name: hot\nfrom: /heat/{boiler}\neach: boiler\nalarm: { raise: value > 80 }\n';
 
-describe(`mutes beside a node of ${earlyRelease}`, function mixed() {
+describe(`mutes in a cluster with a node of ${earlyRelease}`, function mixed() {
   this.timeout(180_000);
   const running: ClusterNode[] = [];
   const label = drawLabel();
@@ -36,7 +36,7 @@ describe(`mutes beside a node of ${earlyRelease}`, function mixed() {
     return node;
   }
 
-  it('are refused, and alarms that this node has owned in a mute are announced after it', async function visits() {
+  it('are refused, and alarms that the old node owned during a mute are announced after it', async function visits() {
     needRelease(this, earlyRelease);
     const [today, earlier] = [await loadSources(todayFolder), await loadPackage(buildRelease(earlyRelease))];
     const node = await start(today, 'new', `${rule}escalate: [{ after: 1h, to: /page }]`);

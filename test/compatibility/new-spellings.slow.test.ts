@@ -11,7 +11,7 @@ import { buildRelease, needRelease } from './old-release.js';
 import type { CommandResult } from './run-command.js';
 import { loadPackage, loadSources, quiet } from './product.js';
 
-describe(`${earlyRelease} and the documents of today`, function newSpellings() {
+describe(`${earlyRelease} with documents of the current version`, function newSpellings() {
   this.timeout(180_000);
   const nodes: ClusterNode[] = [];
   let old: ClusterNode;
@@ -45,7 +45,7 @@ describe(`${earlyRelease} and the documents of today`, function newSpellings() {
   const apply = (node: ClusterNode, text: string) => node.resources.apply([{ file: 'f', text }]);
   const account = (key: string): string => `kind: account\nname: e\nkey: ${key}\n`;
 
-  it('fails at a placeholder, which works on the node of today', async () => {
+  it('fails on a placeholder that works on a current node', async () => {
     const { revision } = await apply(today, account('${ACCOUNT_OF_TEST}'));
     const reports = new Map((await today.resources.wait(revision)).map((one) => [one.node, one]));
     assert.equal(reports.get('today')?.state, 'ready');
@@ -53,7 +53,7 @@ describe(`${earlyRelease} and the documents of today`, function newSpellings() {
     assert.equal(old.parts.access.keyOf('e'), undefined);
   });
 
-  it('does not let a placeholder pass when it checks or applies the document', async () => {
+  it('rejects a placeholder when it checks or applies the document', async () => {
     await assert.rejects(
       apply(today, `${account('${ADMIN_PASSWORD_OF_TEST}')}nodes: [old]`),
       /not ADMIN_PASSWORD_OF_TEST/,
@@ -83,7 +83,7 @@ describe(`${earlyRelease} and the documents of today`, function newSpellings() {
   const bridge = (password: string): string =>
     `kind: bridge\nname: b\nnodes: [old]\nserver: tcp://127.0.0.1:1\nforwards: [/a]\npassword: ${password}\n`;
 
-  it('leaves a placeholder to the node of today, if the command of today is connected to it', async () => {
+  it('leaves a placeholder to the current node when the current CLI is connected to it', async () => {
     assert.match((await applyThrough(old, bridge('${BRIDGE_A}'))).errors, /upgrade-this-node/);
     assert.match((await applyThrough(old, bridge('${OTHER}'))).errors, /begin with BRIDGE_, not OTHER/);
     const text = 'kind: account\nname: f\nnodes: [today]\nkey: ${ACCOUNT_OF_TEST}\n';
@@ -91,7 +91,7 @@ describe(`${earlyRelease} and the documents of today`, function newSpellings() {
     assert.deepEqual(await today.resources.get('bridge'), []);
   });
 
-  it('gets only documents without placeholders from the command of today, if it has no newer node beside it', async () => {
+  it('gets only documents without placeholders from the current CLI if the cluster has no newer node', async () => {
     const options = { port: 0, logger: quiet, label: `alone-${process.pid}`, name: 'old', seeds: [], registry: true };
     const alone = (await loadPackage(buildRelease(earlyRelease))).createNode(options);
     nodes.push(alone);

@@ -6,7 +6,7 @@ import { listCommands } from './read-commands.js';
 import { listRoutes, listServices } from './read-node.js';
 import { assertNoLoss, type Facts, findLosses, readFacts } from './record-file.js';
 
-describe('today offers what the releases offered', function offers() {
+describe('the current version keeps the API of earlier releases', function offers() {
   this.timeout(180_000);
 
   it('every command, argument and flag', async () => {
@@ -15,7 +15,7 @@ describe('today offers what the releases offered', function offers() {
     checkRecords('commands.txt', 'scalebus stream read --from', (recorded) => compareInputs(recorded, today));
   });
 
-  it('every route with its right, input and answer', async () => {
+  it('every route with its permission, input and response', async () => {
     const today = await listRoutes(await loadSources(todayFolder));
     checkRecords('routes.txt', 'POST /api/bridges/replay body.name', (recorded) => compareInputs(recorded, today));
   });
@@ -37,8 +37,8 @@ function checkRecords(name: string, sample: string, compare: (recorded: Facts) =
   );
 }
 
-describe('the comparison with a record', () => {
-  it('names what is gone or changed, and allows more', () => {
+describe('the comparison with a recorded API', () => {
+  it('reports removals and changes, and allows additions', () => {
     const recorded = toFacts({ a: ['x'], b: ['x', 'y'], c: [] });
     assert.deepEqual(compareInputs(recorded, toFacts({ a: ['x', 'z'], b: ['y'], d: [] })), [
       'b has lost: x (today: y)',

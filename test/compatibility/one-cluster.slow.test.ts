@@ -9,7 +9,7 @@ import { copyRelease, needRelease } from './old-release.js';
 
 const member = join(import.meta.dirname, 'member.js');
 
-describe('2ec91f2 and this tree', function compatibility() {
+describe('2ec91f2 and the current version', function compatibility() {
   this.timeout(installTimeoutMs);
   let old: UserFolder;
   let today: UserFolder;
@@ -54,7 +54,7 @@ describe('2ec91f2 and this tree', function compatibility() {
     for (const program of running) assert.equal(await program.exit(), 0, program.errors);
   });
 
-  it('give keys only to nodes of today, while the old node carries events and calls', async () => {
+  it('assign keys only to current nodes, while the old node carries events and calls', async () => {
     const label = drawLabel();
     for (const folder of [old, today]) {
       cpSync(join(import.meta.dirname, 'key-owner.js'), join(folder.path, 'key-owner.mjs'));

@@ -11,7 +11,7 @@ import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, quiet } from './product.js';
 
-describe(`a rollout beside a node of ${earlyRelease}`, function mixedRollout() {
+describe(`a rollout in a cluster with a node of ${earlyRelease}`, function mixedRollout() {
   this.timeout(180_000);
   const ends: (() => unknown)[] = [];
   after(async () => {

@@ -12,7 +12,7 @@ import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
 const key = 'the secret of hall 1';
 
-describe(`sources between ${earlyRelease} and today`, function sources() {
+describe(`stream sources between ${earlyRelease} and the current version`, function sources() {
   this.timeout(180_000);
   let old: Product;
   let today: Product;
@@ -73,7 +73,7 @@ describe(`sources between ${earlyRelease} and today`, function sources() {
   }
 
   for (const first of ['hub', 'edge']) {
-    it(`deliver each record once when the ${first} is updated first`, async () => {
+    it(`deliver each record once when the ${first} is upgraded first`, async () => {
       const [ofHub, ofEdge] = first === 'hub' ? [today, old] : [old, today];
       await exchange(old, old);
       await exchange(ofHub, ofEdge);
@@ -94,7 +94,7 @@ describe(`sources between ${earlyRelease} and today`, function sources() {
     await exchange(today, today);
   });
 
-  it('wait and say why when the hub goes back to the old release', async () => {
+  it('pause and report why when the hub is downgraded', async () => {
     await exchange(today, today);
     const [, edge] = await start(old, today);
     const copy = await edge.streams.open('copy');

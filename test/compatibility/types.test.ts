@@ -8,7 +8,7 @@ import { listReachableMembers } from './reachable-members.js';
 import { PublicTypes } from './read-types.js';
 import { assertNoLoss, findLosses, readFacts } from './record-file.js';
 
-describe('today exports what the releases exported @slow', function exported() {
+describe('the current version keeps the exports of earlier releases @slow', function exported() {
   this.timeout(180_000);
 
   let types: PublicTypes;
@@ -51,7 +51,7 @@ describe('today exports what the releases exported @slow', function exported() {
 });
 
 describe('the list of reachable members', () => {
-  it('follows bases, parameters, results and generics, and leaves out what programs cannot see', () => {
+  it('follows base types, parameters, results and generics, and omits what programs cannot see', () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-members-'));
     try {
       mkdirSync(join(folder, 'src'));

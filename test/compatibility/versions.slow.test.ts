@@ -11,7 +11,7 @@ import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
 for (const release of selectBuilds(releases)) {
-  describe(`the versions in a cluster of ${release} and today`, function versions() {
+  describe(`the versions in a mixed cluster with ${release}`, function versions() {
     this.timeout(180_000);
     const nodes: ClusterNode[] = [];
     const isUnnumbered = !releasesWithPartitions.includes(release);
@@ -35,7 +35,7 @@ for (const release of selectBuilds(releases)) {
     });
     after(() => Promise.all(nodes.map((node) => node.stop())));
 
-    it('are in the members, whichever node is asked', async () => {
+    it('are in the member list, whichever node is queried', async () => {
       for (const { address } of nodes) {
         const { out } = await today.run('members', '--json', '--node', address);
         const members = out
@@ -49,7 +49,7 @@ for (const release of selectBuilds(releases)) {
       }
     });
 
-    it('let the log level be changed at each node that has one, and name the others', async () => {
+    it('allow changing the log level on each node that supports it, and name the others', async () => {
       for (const { name, address } of nodes) {
         const { out, errors } = await today.run('log', 'level', 'debug', '--node', address);
         if (!isUnnumbered) {
@@ -61,7 +61,7 @@ for (const release of selectBuilds(releases)) {
       }
     });
 
-    it('give one warning of doctor', async () => {
+    it('cause one warning in doctor', async () => {
       const { out } = await today.run('doctor', ...nodes.flatMap(({ address }) => ['--seed', address]));
       assert.deepEqual(
         out
@@ -75,7 +75,7 @@ for (const release of selectBuilds(releases)) {
 
     // The console of 2ec91f2 has no logins for commands, and no route for doctor.
     for (const [at, name] of release === '2ec91f2' ? [] : ['old', 'today'].entries()) {
-      it(`give one warning of doctor at the console of ${name}`, async () => {
+      it(`cause one warning in doctor through the console of ${name}`, async () => {
         const { createConsole } = name === 'old' ? old : today;
         const server = createConsole(nodes[at] ?? assert.fail(name), { listen: '127.0.0.1:0' });
         await server.start();

@@ -15,7 +15,7 @@ import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
 const names = Array.from({ length: 24 }, (_, at) => `p/d${at}`);
 
-describe(`desired state beside a node of ${earlyRelease}`, function mixed() {
+describe(`desired state in a cluster with a node of ${earlyRelease}`, function mixed() {
   this.timeout(180_000);
   const running: ClusterNode[] = [];
   const label = drawLabel();
@@ -35,7 +35,7 @@ describe(`desired state beside a node of ${earlyRelease}`, function mixed() {
     return node;
   }
 
-  it('is refused while that node keeps devices, and survives its changes of the records', async function rewrites() {
+  it('is refused while that node stores devices, and survives its changes to the records', async function rewrites() {
     needRelease(this, earlyRelease);
     const node = await start(await loadSources(todayFolder), 'new');
     const { devices } = node;
@@ -62,7 +62,7 @@ describe(`desired state beside a node of ${earlyRelease}`, function mixed() {
     for (const name of names) assert.deepEqual((await devices.get(name)).wanted?.values, { own: name, limit: 80 });
   });
 
-  it('is left to the edge by a hub of that release', async function asksHub() {
+  it('is reported as absent to an edge whose hub runs that release', async function asksHub() {
     needRelease(this, earlyRelease);
     const key = 'the secret of hall 1';
     const accounts = { hall: { key, publish: ['/device/**'], answer: ['/device/**'] } };

@@ -7,7 +7,7 @@ import { assertNoLoss, findLosses, readFacts } from './record-file.js';
 import { correctPlaces } from './corrected-places.js';
 
 for (const release of recordedReleases) {
-  describe(`today reads the YAML files of ${release}`, function yamlFiles() {
+  describe(`the current version reads the YAML files of ${release}`, function yamlFiles() {
     this.timeout(180_000);
     const all = readYamlFiles(release);
 

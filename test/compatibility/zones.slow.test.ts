@@ -32,7 +32,7 @@ describe('nodes with the tag zone during an upgrade', function mixedZones() {
     if (folder !== undefined) rmSync(folder, { recursive: true });
   });
 
-  it('spread their copies only when the last node is upgraded', async function upgrade() {
+  it('spread their replicas across zones only when the last node is upgraded', async function upgrade() {
     needRelease(this, '98126cf8');
     // Other systems have only one address on the loopback.
     if (process.platform !== 'linux') this.skip();

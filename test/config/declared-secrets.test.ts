@@ -48,7 +48,7 @@ describe('every field that is declared as a secret', () => {
     }
   });
 
-  it('is in no error about the options of a node, of a console or of a config file', () => {
+  it('appears in no error about the options of a node, a console or a config file', () => {
     for (const fields of [nodeFields, consoleFields, configFields]) {
       assert.notDeepEqual(listSecrets(fields), []);
       assert.deepEqual(

@@ -5,14 +5,14 @@ import { framingField } from '../../src/features/devices/network/framing/framing
 import { checkDefinition, checkSameDefinition } from '../../src/state/streams/definition.js';
 
 describe('null in the options of a program', () => {
-  it('counts as not given where earlier versions took it', () => {
+  it('counts as absent where earlier versions accepted it', () => {
     assert.equal(read(busFields, { checkValues: null }).checkValues, false);
     const length = { bytes: 2, at: null, adds: null, littleEndian: null };
     assert.deepEqual(read(framingField, { length, max: null }), { length: { bytes: 2 } });
     assert.throws(() => read(framingField, { size: null }), /size: give/);
   });
 
-  it('gives the stream that an earlier version has stored', () => {
+  it('yields the stream definition that an earlier version stored', () => {
     const text = '{ "sources": [{ "stream": "a", "topics": null }] }';
     const defined = checkDefinition(JSON.parse(text));
     assert.deepEqual(defined, { sources: [{ stream: 'a' }] });

@@ -70,7 +70,7 @@ function refusalOf(work: () => unknown): string {
   return assert.fail('it was not refused');
 }
 
-describe('declared options in code', () => {
+describe('the reader of declared options in code', () => {
   it('fills in defaults and reads units', () => {
     const given: Given<typeof sample> = { drain: '2m', packetMax: '64KiB', queueBytesMax: '1GB', age: 90 };
     const resolved = read(sample, given);
@@ -86,7 +86,7 @@ describe('declared options in code', () => {
     });
   });
 
-  it('names the option and its owner, and every mistake', () => {
+  it('names the option and its owner, and reports every error', () => {
     const message = refusalOf(() => read(sample, { slot: 1, drainMs: -1, queueMax: '5' }, { of: 'createThing' }));
     assert.match(message, /^createThing takes no option slot; did you mean slots\?/);
     assert.match(message, /\noption drainMs: give a time from 0ms to 10m.*not -1\n/);
@@ -98,7 +98,7 @@ describe('declared options in code', () => {
     assert.throws(() => read(sample, { drain: 5 }), /with a unit/);
   });
 
-  it('reads and checks fields that an object inherits, but none of Object.prototype', () => {
+  it('reads and validates inherited fields, but not those of Object.prototype', () => {
     const group = fields({ slots: count({ usual: 1 }), waitMs: duration(), constructor: text() });
     class Settings {
       get slots(): number {
@@ -110,7 +110,7 @@ describe('declared options in code', () => {
     assert.throws(() => read(group, Object.create({ slots: 'many' })), /slots/);
   });
 
-  it('takes a secret as it is', () => {
+  it('takes a secret literally', () => {
     assert.equal(read(sample, { key: '${NAME}' }).key, '${NAME}');
   });
 
@@ -119,13 +119,13 @@ describe('declared options in code', () => {
     assert.deepEqual([inherited.slots, inherited.drainMs], [3, 1000]);
   });
 
-  it('drops unknown fields if it is asked to', () => {
+  it('drops unknown fields if allowsUnknown is set', () => {
     assert.deepEqual(read(sample, { later: 1, slots: 2 }, { allowsUnknown: true, withoutDefaults: true }), {
       slots: 2,
     });
   });
 
-  it('names the field of a conversion that throws, and keeps another code', () => {
+  it('names the field whose conversion throws, and preserves a specific error code', () => {
     const failing = (error: Error): Field =>
       fields({
         a: converted(text(), () => {
@@ -137,8 +137,8 @@ describe('declared options in code', () => {
   });
 });
 
-describe('declared options in files', () => {
-  it('reads both spellings, but not in the names of the user', () => {
+describe('the reader of declared options in files', () => {
+  it('accepts both spellings, but does not convert user-defined names', () => {
     const yaml = 'drain_ms: "70"\nis_on: TRUE\ntitle: 0123\nmode: Safe\ntags: { my_Tag: 1.10 }\nacl_file: a';
     assert.deepEqual(readText(yaml, { toPath: (name) => `/etc/${name}` }), {
       drainMs: 70,
@@ -150,7 +150,7 @@ describe('declared options in files', () => {
     });
   });
 
-  it('gives line and column of each mistake', () => {
+  it('reports the line and column of each error', () => {
     const lines = refusalOf(() => readText('slots: 0\nlogins:\n  - kind: file\n    fiel: a\nhook: a\nlabel:')).split(
       '\n',
     );
@@ -163,7 +163,7 @@ describe('declared options in files', () => {
     ]);
   });
 
-  it('takes digits as the name of the file of a secret', () => {
+  it('accepts digits as the file name of a secret', () => {
     for (const name of ['90', '0123', '1e3', 'true']) {
       assert.deepEqual(readText(`token: { file: ${name} }`), { token: [{ source: 'file', name }] });
     }
@@ -183,7 +183,7 @@ describe('declared options in files', () => {
     ]);
   });
 
-  it('never takes a placeholder as the secret', () => {
+  it('never uses an unresolved placeholder as the secret', () => {
     assert.throws(() => readText('key: ${B}'), /1:6: key: set the variable B/);
     assert.throws(() => readText('key: ${B}', { variables: { B: '' } }), /set the variable B/);
     assert.throws(() => readText('users: { a: { env: B } }'), /users\.a: set the variable B/);
@@ -191,7 +191,7 @@ describe('declared options in files', () => {
     assert.throws(() => readText('token: ${B}', { variablePrefix: 'RULE_' }), /begin with RULE_, not B/);
   });
 
-  it('refuses a placeholder that is not closed, unless it is stored', () => {
+  it('rejects an unclosed placeholder, unless it is stored', () => {
     for (const key of ['${BC', 'abc${B_2', 'a${!${B']) {
       assert.throws(() => readText(`key: ${key}`), /key: close the placeholder/, key);
       assert.equal(readText(`key: ${key}`, { keepsPlaceholders: true }).key, key);
@@ -214,16 +214,16 @@ describe('declared options in files', () => {
     assert.match(warnings.join(), /^key: the stored text \$\{B\}/);
   });
 
-  it('resolves a late secret at its use', async () => {
+  it('resolves a lazy secret when it is used', async () => {
     const { token = [] } = readText('token: Bearer ${T}');
     assert.equal(await resolveSecret(token, (source, name) => Promise.resolve(`${source} ${name}`)), 'Bearer env T');
   });
 
-  it('takes the name of a file, and not its content, as a path', () => {
+  it('uses the name of a file, and not its content, as a path', () => {
     assert.equal(readText('aclFile: !file acl.txt').aclFile, 'acl.txt');
   });
 
-  it('reads a long text in one pass', () => {
+  it('reads a long string in one pass', () => {
     const unclosed = '${a'.repeat(500_000);
     assert.ok(read(sample, { key: `${unclosed}$\${` }, { from: 'file' }).key === `${unclosed}\${`);
     assert.throws(() => read(sample, { slots: '://'.repeat(500_000) }), /slots: give an integer/);
@@ -243,7 +243,7 @@ describe('declared options in files', () => {
 describe('the JSON Schema of declared options', () => {
   const compile = (field: Field) => new Ajv({ strict: true }).compile(fieldToSchema(field, { isFile: true }));
 
-  it('takes both spellings, units and secrets, and nothing else', () => {
+  it('accepts both spellings, units and secrets, and nothing else', () => {
     const holds = compile(sample);
     const right = [{ drain: '5s' }, { drain_ms: 5 }, { retry: { backoff_max: '1m' } }, { key: { env: 'A' } }];
     const wrong = [{ slots: 0 }, { hook: 1 }, { logins: [{ kind: 'file' }] }, { retry: { wait: 1 } }, { drain: 'x' }];
@@ -257,7 +257,7 @@ describe('the JSON Schema of declared options', () => {
     );
   });
 
-  it('takes a bare number for a time only where the reader does', () => {
+  it('accepts a bare number as a duration only where the reader does', () => {
     const times = fields({
       drainMs: duration({ least: 0 }),
       late: duration({ bare: 'refused' }),
@@ -274,7 +274,7 @@ describe('the JSON Schema of declared options', () => {
     }
   });
 
-  it('describes a field that contains itself', () => {
+  it('describes a recursive field', () => {
     const tree: Field = fields({ size: count(), parts: list(lazy(() => tree)) });
     assert.ok(compile(tree)({ parts: [{ parts: [{ size: 1 }] }] }));
     assert.ok(!compile(tree)({ parts: [{ parts: [{ size: 0 }] }] }));
@@ -282,18 +282,18 @@ describe('the JSON Schema of declared options', () => {
   });
 });
 
-describe('reading very many parts', () => {
+describe('reading very large inputs', () => {
   const many = Array.from({ length: 2000 }, (_, at) => `k${at}`);
   const wide = Object.fromEntries(many.map((name) => [name, 'v']));
 
-  it('counts the items of a list and the names of a map before it reads one', () => {
+  it('checks the size of a list or a map before it reads any entry', () => {
     const never = converted(text(), () => assert.fail('it was read'));
     assert.throws(() => read(list(never, { most: 10 }), many), /^[^\n]*not 2000 items$/);
     assert.throws(() => read(map(never, { most: 10 }), wide), /^[^\n]*at most 10 names, not 2000$/);
     assert.deepEqual(read(map(text(), { most: 2000 }), wide), wide);
   });
 
-  it('stops after a hundred mistakes in a list, a map or a group', () => {
+  it('stops after a hundred errors in a list, a map or a group', () => {
     assert.throws(() => read(list(count()), many), /and at least 91 more mistakes$/);
     assert.throws(() => read(map(count()), wide), /and at least 91 more mistakes$/);
     assert.throws(() => read(fields({ size: count() }), wide), /and at least 91 more mistakes$/);

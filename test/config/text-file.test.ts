@@ -5,8 +5,8 @@ import { decodeTextFile } from '../../src/config/text-file.js';
 
 const text = 'name: störung\nto: /störung/{device}\n';
 
-describe('the text of a file', () => {
-  it('is read in every encoding that names itself', () => {
+describe('a text file', () => {
+  it('is decoded in every self-identifying encoding', () => {
     const utf16le = Buffer.from(text, 'utf16le');
     const utf16be = Buffer.from(utf16le).swap16();
     const files = {
@@ -22,7 +22,7 @@ describe('the text of a file', () => {
     }
   });
 
-  it('is refused in an older encoding, with the position and what to do', () => {
+  it('is rejected in a legacy encoding, with the position and a remedy', () => {
     assert.deepEqual(decodeTextFile(Buffer.from(`a: ü\n${text}`, 'latin1')), {
       kind: 'unreadable',
       line: 1,
@@ -34,13 +34,13 @@ describe('the text of a file', () => {
     assert.deepEqual([second.kind === 'unreadable' && [second.line, second.column]], [[2, 2]]);
   });
 
-  it('is refused in UTF-32 and when UTF-16 is cut', () => {
+  it('is rejected in UTF-32 and in truncated UTF-16', () => {
     assert.equal(decodeTextFile(Uint8Array.of(0xff, 0xfe, 0, 0, 0x61, 0, 0, 0)).kind, 'unreadable');
     assert.equal(decodeTextFile(Uint8Array.of(0, 0, 0xfe, 0xff, 0, 0, 0, 0x61)).kind, 'unreadable');
     assert.equal(decodeTextFile(Uint8Array.of(0xff, 0xfe, 0x61)).kind, 'unreadable');
   });
 
-  it('survives every UTF-8 file, and any bytes throw nothing', () => {
+  it('round-trips in UTF-8, and arbitrary bytes never throw', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), (any) => {
         fc.pre(!/^.?\0/s.test(any) && !any.startsWith('\ufeff'));

@@ -7,8 +7,8 @@ const amounts = fc.oneof(
   fc.tuple(fc.nat(9999), fc.constantFrom(1000, 60_000, 86_400_000, 1024, 2 ** 30)).map(([count, unit]) => count * unit),
 );
 
-describe('times and sizes', () => {
-  it('reads every spelling of a time', () => {
+describe('the parser of durations and sizes', () => {
+  it('reads every spelling of a duration', () => {
     const times = {
       '500ms': 500,
       '30s': 30_000,
@@ -20,14 +20,14 @@ describe('times and sizes', () => {
     for (const [text, ms] of Object.entries(times)) assert.equal(findDurationMs(text), ms, text);
   });
 
-  it('refuses what may mean something else', () => {
+  it('rejects ambiguous input', () => {
     for (const text of ['', '90', '1M', '-1s', '1,5h', '1h30m', '1e3s', '1w']) {
       assert.equal(findDurationMs(text), undefined, text);
     }
     for (const text of ['', '1.024', '-1KB', '1,5GB', '1PB', '1iB']) assert.equal(findSizeBytes(text), undefined, text);
   });
 
-  it('gives a bare number the unit of its place', () => {
+  it('gives a bare number the default unit of its field', () => {
     assert.deepEqual(
       [findDurationMs('90', 's'), findDurationMs('90', 'ms'), findDurationMs('90ms', 's')],
       [90_000, 90, 90],
@@ -51,7 +51,7 @@ describe('times and sizes', () => {
     );
   });
 
-  it('makes an integer or nothing of any text', () => {
+  it('returns an integer or undefined for any string', () => {
     const pieces = fc.constantFrom('0', '9', '99999999', '.', '-', ' ', 'e', 'm', 's', 'd', 'K', 'i', 'B');
     fc.assert(
       fc.property(fc.string({ unit: pieces, maxLength: 6 }), (text) => {

@@ -29,7 +29,7 @@ describe('the limits of a YAML document', () => {
     it(`refuse ${name}`, () => assert.throws(() => read(text), { code: 'too-large', message }));
   }
 
-  it('hold for each document, and not for a text that is stored @slow', () => {
+  it('apply per document, and not to stored documents @slow', () => {
     assert.equal(read(lines(20, () => `---\n[${'1,'.repeat(400)}]`)).length, 20);
     assert.equal([...parseYaml(`[${'1,'.repeat(600)}]`)].length, 1);
   });
@@ -41,7 +41,7 @@ describe('the limits of a YAML document', () => {
     );
   });
 
-  it('change nothing in a text within them @slow', () => {
+  it('do not affect a document that is within them @slow', () => {
     const outline = (text: string, options: YamlOptions): unknown =>
       Array.from(parseYaml(text, options), (one) => [one.tree.range, one.placeAt(one.tree.range[1]), one.findFault()]);
     const signs = fc.constantFrom(

@@ -43,7 +43,7 @@ describe('YAML that is parsed in slices', function () {
     });
   }
 
-  it('gives the same tree or a mistake for any large value with any damage @slow', () => {
+  it('gives the same tree or an error for any large value with any corruption @slow', () => {
     const styles = fc.constantFrom('block' as const, 'flow' as const);
     const signs = fc.constantFrom('', ',', ':', '- ', '\n', ' ', '#', ']', '}', '? ', '"', '&a ');
     const items = fc.array(fc.jsonValue({ maxDepth: 2 }), { minLength: 1, maxLength: 5 });
@@ -58,7 +58,7 @@ describe('YAML that is parsed in slices', function () {
     fc.assert(property, runs);
   });
 
-  it('finds a mistake and a repeated key in an early piece, at their places @slow', () => {
+  it('reports a syntax error and a duplicate key in an early chunk at their positions @slow', () => {
     for (const wrong of ['k0: 1\n', ' a: b: c\n', 'a: [1,,2]\n']) {
       const text = many(2000, (at) => (at === 700 ? wrong : `k${at}: 1\n`));
       const sliced = [...parseYamlInSlices(text)].find((step) => step !== undefined);
@@ -68,17 +68,17 @@ describe('YAML that is parsed in slices', function () {
     }
   });
 
-  it('makes few errors of a long row of commas', () => {
+  it('reports only a few errors for a long run of commas', () => {
     const document = [...parseYamlInSlices(`[a${','.repeat(5000)}]`)].find((step) => step !== undefined);
     assert.equal(document?.tree.errors.length, 7);
   });
 
-  it('refuses a very large set from outside, because it cannot be cut', () => {
+  it('rejects a very large untrusted set, because it cannot be split', () => {
     const text = `!!set {${many(6000, (at) => `k${at},`)}}`;
     assert.throws(() => [...parseYamlInSlices(text, { limits: findYamlLimits(0) })], { code: 'too-large' });
   });
 
-  it('is parsed once for all readers within withYaml, and forgotten after it', async () => {
+  it('is parsed once for all readers within withYaml, and not cached afterwards', async () => {
     const simulator = new Simulator({ seed: 1 });
     const text = texts['nested lists'];
     const first = (): unknown => parseYaml(text).next().value;

@@ -21,7 +21,7 @@ function attempt(make: () => unknown): unknown {
 describe('the value of a YAML document', function () {
   this.timeout(600_000);
 
-  it('is what the library gives', () => {
+  it('matches that of the library', () => {
     const compare = (text: string): void => assert.deepEqual(open(text).values().value, open(text).tree.toJS());
     fc.assert(
       fc.property(fc.jsonValue(), (value) => compare(stringify(value))),
@@ -41,7 +41,7 @@ describe('the value of a YAML document', function () {
     }
   });
 
-  it('is what the library gives or throws, with aliases, merges and tags @slow', () => {
+  it('matches the result or error of the library, with aliases, merges and tags @slow', () => {
     const { node } = fc.letrec<{ node: string }>((tie) => {
       const key = fc.constantFrom('a', 'b', '1', '~', '<<', '<<', '"<<"', '__proto__', '&x k', '*y ');
       const pairs = fc
@@ -68,25 +68,25 @@ describe('the value of a YAML document', function () {
     fc.assert(property, fuzzRuns(100));
   });
 
-  it('is made without the library, also with aliases, merges and tags', () => {
+  it('is built without the library, even with aliases, merges and tags', () => {
     const document = open('a: &a {x: 01}\nb: {<<: [*a], 2: *a}\nc: !!set {d}\ne: !!omap [f: *a]\ng: !!pairs [h: 1]');
     const toJs = mock.method(document.tree, 'toJS');
     assert.deepEqual(readField(document.values().typed, 'b'), { x: '01', 2: { x: '01' } });
     assert.equal(toJs.mock.callCount(), 0);
   });
 
-  it('is made in slices @slow', () => {
+  it('is built in slices @slow', () => {
     const document = open(`a:\n${Array.from({ length: 5000 }, (_, at) => `  f${at}: 01\n`).join('')}`);
     assert.equal([...document.valuesInSlices()].length, 3);
   });
 });
 
-describe('a long YAML list in brackets', function () {
+describe('a long YAML flow sequence', function () {
   this.timeout(600_000);
   const parse = (parser: Parser, text: string): Generator<CST.Token | undefined> =>
     parseWithin(parser, text, undefined, () => assert.fail());
 
-  it('gets the tree that the library makes @slow', () => {
+  it('gets the same tree as from the library @slow', () => {
     const item = fc.constantFrom(
       '1',
       '"a" ',
@@ -112,7 +112,7 @@ describe('a long YAML list in brackets', function () {
     fc.assert(property, fuzzRuns(15));
   });
 
-  it('leaves few items for the step in which it ends', () => {
+  it('is processed incrementally, and leaves few items for the final step', () => {
     const parser = new Parser();
     let pauses = 0;
     for (const token of parse(parser, `[${'1,'.repeat(4000)}1]`)) {

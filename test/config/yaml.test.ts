@@ -9,15 +9,15 @@ function parseOne(text: string): YamlDocument {
   return document;
 }
 
-describe('the reader of YAML', () => {
-  it('finds a repeated key in any map, without the slow check of the parser', () => {
+describe('the YAML reader', () => {
+  it('finds a duplicate key in any map, without the slow check of the parser', () => {
     const document = parseOne('a: 1\nb: [{ a: 1, c: 2, "c": 3 }]\na: 2');
     assert.equal(document.tree.options.uniqueKeys, false);
     assert.deepEqual(document.findFault(), { line: 2, column: 19, message: 'Map keys must be unique' });
     assert.equal(parseOne('a: { a: 1 }\nb: { a: 1 }').findFault(), undefined);
   });
 
-  it('reads what another program wrote, with any line end @slow', () => {
+  it('reads what another program wrote, with any line ending @slow', () => {
     const values = fc.dictionary(fc.stringMatching(/^[a-z]{1,5}$/), fc.jsonValue({ maxDepth: 2 }), { minKeys: 1 });
     fc.assert(
       fc.property(values, fc.constantFrom('\n', '\r\n', '\r'), (value, end) => {
@@ -39,7 +39,7 @@ describe('the reader of YAML', () => {
     );
   });
 
-  it('either reads a damaged file or names a line of it, without quoting it @slow', () => {
+  it('either parses a corrupt file or reports a line number, without quoting the content @slow', () => {
     const pieces = fc.constantFrom(
       'a: ',
       'zzz',

@@ -45,7 +45,7 @@ describe('the overview of the console', () => {
     assert.deepEqual((await read()).gone, []);
   });
 
-  it('asks each node once for all viewers, and not at all without one', async () => {
+  it('queries each node once for all viewers, and not at all without viewers', async () => {
     const invoke = mock.method(cluster.node('a').rpc, 'invoke');
     for (let viewer = 0; viewer < 50; viewer += 1) await read();
     await cluster.pass(30_000);
@@ -71,7 +71,7 @@ describe('the overview of the console', () => {
     assert.ok(JSON.stringify(sample).length < 20_000);
   });
 
-  it('does not give a restarted member the version of its earlier run', async () => {
+  it('does not show a restarted member with the version of its previous epoch', async () => {
     const node = cluster.node('a');
     const { name, bus, rpc, state, startup } = node;
     const members = node.members().map((one) => Object.assign({}, one, one.name === 'b' && { epoch: one.epoch + 1 }));

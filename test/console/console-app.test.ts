@@ -57,7 +57,7 @@ describe('the console on a simulated clock', function simulated() {
     return { cluster, send, sendSlowly, logIn };
   }
 
-  it('answers only this machine and local names while it has no login', async () => {
+  it('serves only this machine and local host names while no login is configured', async () => {
     const { send } = await start({});
     assert.equal(statusOf(await send('/api/members')), 200);
     assert.equal(statusOf(await send('/api/members', { from: '192.0.2.1' })), 403);
@@ -81,7 +81,7 @@ describe('the console on a simulated clock', function simulated() {
     assert.equal(statusOf(await send('/api/members')), 401);
   });
 
-  it('lets a name wait for a minute after wrong passwords, but not others at its address', async () => {
+  it('locks out a user for a minute after wrong passwords, but not others at the same address', async () => {
     const { cluster, logIn } = await start({ users: { anna: 'right', ben: 'right' } });
     for (let count = 0; count < 20; count += 1) assert.equal(await logIn('anna', 'wrong'), 403);
     assert.deepEqual([await logIn('anna', 'right'), await logIn('ben', 'right')], [429, 200]);
@@ -89,7 +89,7 @@ describe('the console on a simulated clock', function simulated() {
     assert.equal(await logIn('anna', 'right'), 200);
   });
 
-  it('limits the live answers of an account, and ends them when the user gets another account', async () => {
+  it('limits the live responses of an account, and ends them when the user gets another account', async () => {
     let account = 'staff';
     const { cluster, send } = await start({ authenticate: () => ({ name: 'carl', account }) });
     const running: Promise<void>[] = [];
@@ -105,7 +105,7 @@ describe('the console on a simulated clock', function simulated() {
     assert.equal(statusOf(await send('/api/live')), 200);
   });
 
-  it('refuses a request whose password has changed while its body came', async () => {
+  it('refuses a request whose password changed while its body was being received', async () => {
     const { cluster, sendSlowly } = await start({ accounts: true });
     const { access } = cluster.node('a').parts;
     assert.ok(access instanceof LiveAccess);
@@ -117,7 +117,7 @@ describe('the console on a simulated clock', function simulated() {
     assert.equal(await sendSlowly(() => put('the new one'), { headers }), 401);
   });
 
-  it('asks the hook again if a body has taken a second', async () => {
+  it('calls the hook again if receiving a body took a second', async () => {
     const users = [{ name: 'carl', mayChange: true }];
     const { cluster, sendSlowly } = await start({ authenticate: () => users[0] });
     const wait = (): Promise<void> => sleep(cluster.node('a').parts.clock, 1000);
@@ -125,7 +125,7 @@ describe('the console on a simulated clock', function simulated() {
     assert.equal(await sendSlowly(() => wait().then(() => users.pop())), 401);
   });
 
-  it('gives up on a login function that never answers', async () => {
+  it('times out a login function that never settles', async () => {
     const { logIn } = await start({ login: () => new Promise(() => undefined) });
     assert.equal(await logIn('anna', 'right'), 504);
   });

@@ -40,13 +40,13 @@ describe('the console before a login', () => {
     `transfer-encoding: chunked\r\n\r\n${text.replaceAll(/./g, '1\r\n$&\r\n')}`;
   const users = { anna: 'sailing' };
 
-  it('answers without waiting for a body that it does not need', async () => {
+  it('responds without waiting for a body that it does not need', async () => {
     await open({ users });
     assert.match(await post('/livez', inChunks('x'.repeat(100))), /^HTTP\S+ 200.*connection: close/is);
     assert.match(await post('/api/publish', 'content-length: 900000\r\n\r\n{'), /^HTTP\S+ 401/);
   });
 
-  it('takes only a small body for a login, and a large one after it', async () => {
+  it('accepts only a small body for a login, and a large one after it', async () => {
     await open({ users });
     assert.match(await post('/api/login', 'content-length: 20000\r\n\r\n'), /^HTTP\S+ 413/);
     assert.match(await post('/api/login', inChunks(' '.repeat(17_000))), /^HTTP\S+ 413/);
@@ -59,7 +59,7 @@ describe('the console before a login', () => {
     );
   });
 
-  it('answers pipelined requests in their order, also more than it holds at a time', async () => {
+  it('responds to pipelined requests in order, even to more than it buffers at a time', async () => {
     await open({ users });
     const socket = dial();
     const pair = 'GET /livez HTTP/1.1\r\nhost: a\r\n\r\nGET /api/members HTTP/1.1\r\nhost: a\r\n\r\n';
@@ -76,7 +76,7 @@ describe('the console before a login', () => {
     await closed;
   });
 
-  it('gives the place of a silent WebSocket client to a new one, and reads only a short first message', async () => {
+  it('evicts a silent WebSocket client for a new one, and reads only a short first message', async () => {
     await open({ users, socketsMax: 1 });
     const silent = new WebSocket(`ws://${url.host}/api/socket`);
     await once(silent, 'open');
@@ -86,7 +86,7 @@ describe('the console before a login', () => {
     assert.match(String(await once(next, 'message')), /too-large/);
   });
 
-  it('believes X-Forwarded-For only as far as trusted proxies have written it @slow', async () => {
+  it('trusts X-Forwarded-For only as far as trusted proxies have written it @slow', async () => {
     const seen: string[] = [];
     const authenticate: ConsoleOptions['authenticate'] = ({ from }) => void seen.push(from);
     const ask = (header: string): Promise<unknown> =>

@@ -36,7 +36,7 @@ describe('an open connection of the console', () => {
     assert.equal(connection.isOpen, false);
   });
 
-  it('is checked at the end of its token, and not before', async () => {
+  it('is checked when its token expires, and not before', async () => {
     const clock = new Simulator({ seed: 1 });
     const caller = new Caller({ name: 'ann' }, {} as Access, { endMs: clock.wallMs() + 3000 });
     const checks: string[] = [];
@@ -50,7 +50,7 @@ describe('an open connection of the console', () => {
     assert.deepEqual(checks, ['open']);
   });
 
-  it('asks a slow hook only once at a time', async () => {
+  it('does not call a slow hook concurrently', async () => {
     const clock = new Simulator({ seed: 1 });
     let asked = 0;
     const authenticate = () => ((asked += 1) === 1 ? { name: 'ann' } : new Promise<undefined>(() => undefined));

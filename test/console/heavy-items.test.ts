@@ -66,10 +66,10 @@ async function start() {
   return { cluster, ask, watch, decode: mock.method(LayoutDecoder.prototype, 'decodeInSlices') };
 }
 
-describe('heavy items for the readers of a login @slow', () => {
+describe('large items for the readers of a login @slow', () => {
   afterEach(() => mock.restoreAll());
 
-  it('are written in slices for a viewer, who is told of the events that came meanwhile', async () => {
+  it('are serialized in slices for a viewer, who is notified of the events that arrived meanwhile', async () => {
     const { cluster, watch } = await start();
     const { events, gone } = await watch('live?topic=/seen');
     const wave = Array.from({ length: 70_000 }, () => 1);
@@ -127,7 +127,7 @@ describe('heavy items for the readers of a login @slow', () => {
     assert.deepEqual(outcomes, ['item', 'item', 'overloaded', 'item']);
   });
 
-  it('and very long answers are encoded with other work between', async () => {
+  it('and very long responses are encoded without blocking other work', async () => {
     const { cluster, ask } = await start();
     const value = Array.from({ length: 40_000 }, (_, at) => ({ at }));
     cluster
@@ -151,7 +151,7 @@ describe('heavy items for the readers of a login @slow', () => {
     assert.ok(pack.mock.calls.every((made) => made.arguments[0] !== value));
   });
 
-  it('are decoded one by one while many readers hold pieces of small records', async () => {
+  it('are decoded one by one while many readers hold chunks of small records', async () => {
     const { cluster } = await start();
     const decode = mock.method(LayoutDecoder.prototype, 'decode');
     const small = await cluster.settle(cluster.node('a').streams.define('small', {}));
@@ -170,7 +170,7 @@ describe('heavy items for the readers of a login @slow', () => {
     assert.equal((await open()).decoded, 30);
   });
 
-  it('are decoded and written with other work between, and keep their order', async () => {
+  it('are decoded and serialized without blocking other work, and keep their order', async () => {
     const { cluster, ask } = await start();
     const mixed = await cluster.settle(cluster.node('a').streams.define('mixed', {}));
     const values = [1, Array.from({ length: 9000 }, (_, at) => ({ at, on: true })), 2];

@@ -60,7 +60,7 @@ async function serve(
 
 describe('HTTP clients that do not read', () => {
   for (const [kind, answer] of Object.entries(answers)) {
-    it(`are closed when too many ${kind} answers wait, and give their capacity back when they leave`, async () => {
+    it(`are closed when too many ${kind} responses are pending, and release their capacity on disconnect`, async () => {
       let closed = 0;
       const unread = new UnreadBytes(2.9 * length, () => (closed += 1));
       await serve(unread, answer, async (ask) => {
@@ -70,7 +70,7 @@ describe('HTTP clients that do not read', () => {
       assert.deepEqual([closed, unread.bytes], [1, 0]);
     });
 
-    it(`pay for each ${kind} answer that waits behind another one, until they leave`, async () => {
+    it(`are charged for each ${kind} response that is queued behind another, until they disconnect`, async () => {
       const unread = new UnreadBytes(Infinity);
       await serve(unread, answer, async (ask) => {
         await ask(3);
@@ -79,7 +79,7 @@ describe('HTTP clients that do not read', () => {
       assert.equal(unread.bytes, 0);
     });
 
-    it(`give their capacity back when they have read a ${kind} answer`, async () => {
+    it(`release their capacity when they have read a ${kind} response`, async () => {
       const unread = new UnreadBytes(Infinity);
       await serve(unread, answer, async (ask) => {
         const client = await ask(1);
@@ -91,7 +91,7 @@ describe('HTTP clients that do not read', () => {
     });
   }
 
-  it('end the live answers that wait behind another one when they leave', async () => {
+  it('end their queued live responses when they disconnect', async () => {
     let ended = 0;
     const run: LiveAnswer['run'] = async (_send, gone) => {
       await new Promise((resolve) => gone.listen(resolve));
@@ -106,9 +106,9 @@ describe('HTTP clients that do not read', () => {
   });
 });
 
-describe('a quiet live answer', () => {
+describe('an idle live response', () => {
   for (const ending of ['ends', 'fails']) {
-    it(`has a comment every 15 s, until it ${ending}`, async () => {
+    it(`sends a comment every 15 s, until it ${ending}`, async () => {
       const done = new Pending();
       const run: LiveAnswer['run'] = async (send) => {
         await done.promise;

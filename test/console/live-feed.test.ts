@@ -8,7 +8,7 @@ import { createLocalBus } from '../../src/index.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('the live feeds of several viewers', () => {
-  it('write the value of an event once, and again after a change', () => {
+  it('serialize the value of an event once, and again after a change', () => {
     const clock = new Simulator({ seed: 1 });
     const bus = createLocalBus({ clock, random: clock.random });
     const caller = new Caller({ name: 'ann', mayChange: true }, {} as Access);

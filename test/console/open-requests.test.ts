@@ -106,7 +106,7 @@ describe('the open requests of a login', function suite() {
     assert.deepEqual([codes, answers.length], [['overloaded', 'answer', 'answer'], 3]);
   });
 
-  it('count for the heap guard, which still lets small ones pass', () => {
+  it('count towards the heap guard, which still admits small ones', () => {
     const usage = new Usage({ clock: new Simulator({ seed: 1 }), readHeap });
     const ann = { owner: 'ann', quotas: {} };
     usage.open(ann).add('filters', 1, 170 * mebibyte);
@@ -120,7 +120,7 @@ describe('the open requests of a login', function suite() {
 });
 
 describe('the devices that a login registers', () => {
-  it('count for the heap guard, which still lets it change a registered one', async () => {
+  it('count towards the heap guard, which still allows updating a registered one', async () => {
     const { cluster, node, send } = await start(() => ({ liveBytes: mebibyte, limitBytes: mebibyte }));
     await cluster.settle(node.devices.put('meter/first'), 10_000);
     const statuses: (number | undefined)[] = [];
@@ -129,7 +129,7 @@ describe('the devices that a login registers', () => {
     assert.equal(statusOf(await send('devices/put', { device: 'meter/first', entry: { disabled: true } })), 200);
   });
 
-  it('count until they are removed, and for as long as their empty records stay', async () => {
+  it('count until they are removed, and for as long as their tombstones remain', async () => {
     const { cluster, node, send } = await start(() => ({ liveBytes: mebibyte, limitBytes: mebibyte }));
     const names = Array.from({ length: 18 }, (_, at) => `meter/m${at}`);
     await cluster.settle(node.devices.put('meter/first'), 10_000);

@@ -56,7 +56,7 @@ describe('the HTTP API, for a program in another language', () => {
     assert.equal(site.node.parts.access.principalOf('shop').hasAny('edge'), false);
   });
 
-  it('takes the options of append, without the headers of the system', async () => {
+  it('accepts the options of append, except system headers', async () => {
     const headers = { origin: 'till', 'scalebus-user': 'boss' };
     const { sequence } = await read('streams/other/append', { value: null, key: 'anna', headers, id: null });
     const event = await readLast('other');
@@ -65,7 +65,7 @@ describe('the HTTP API, for a program in another language', () => {
     assert.deepEqual([await append(), await append()], [200, 409]);
   });
 
-  it('reads null as absent wherever it is no value', async () => {
+  it('reads null as absent everywhere except in payload values', async () => {
     const values: unknown[] = [];
     site.node.bus.subscribe('/nulls', ({ value }) => void values.push(value));
     await read('publish', { topic: '/nulls', value: null, key: null, headers: null });
@@ -104,7 +104,7 @@ describe('the HTTP API, for a program in another language', () => {
     assert.match(await site.read('root', 'openapi.json'), /"iban"/);
   });
 
-  it('takes points in time as milliseconds', async () => {
+  it('accepts timestamps in milliseconds', async () => {
     const timeMs = Math.floor(site.node.parts.clock.wallMs()) - 60_000;
     const device = 'boiler/b2';
     await read('readings/write', { points: [{ device, timeMs, properties: { celsius: 1 } }] });
@@ -115,7 +115,7 @@ describe('the HTTP API, for a program in another language', () => {
     assert.equal((await read('jobs/info?name=later&id=1')).dueAtMs, timeMs + 3_600_000);
   });
 
-  it('passes a trace on to calls, events, requests and records', async () => {
+  it('propagates a trace to calls, events, requests and records', async () => {
     const trace = { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, tracestate: 'shop=1' };
     const seen: unknown[] = [];
     site.node.bus.subscribe('/told', ({ headers }) => void seen.push({ ...headers }));

@@ -6,8 +6,8 @@ import { noticeToLine } from '../../src/io/nodejs/repeat-limit-logger.js';
 const odd = '<script>"} 1\\\nerror  made up\u001b[2J\u202e';
 const long = 'n'.repeat(65_536);
 
-describe('texts from devices', () => {
-  it('stay inside one short line of a log', () => {
+describe('strings from devices', () => {
+  it('stay inside one short log line', () => {
     const fields = { device: odd, name: long, error: new Error(odd + long) };
     const lines = [noticeToLine({ level: 'warn', text: 'refused', fields, repeats: 0 }, 0)];
     new JsonLogger({ write: (line) => void lines.push(line.trimEnd()) }).warn('refused', fields);
@@ -18,7 +18,7 @@ describe('texts from devices', () => {
     assert.equal((JSON.parse(lines[1] ?? '') as typeof fields).device, odd);
   });
 
-  it('stay inside their label', () => {
+  it('stay inside their metric label', () => {
     const metrics = new ProcessMetrics();
     for (const product of [odd, long, `${long}x`, '\ud800', '\ud801']) {
       metrics.counter('a_total', 'A', { product }).add();

@@ -8,7 +8,7 @@ describe('requests that wait for the page', () => {
     ['is loaded', async () => new Map()],
     ['has failed', () => Promise.reject(new Error('no page'))],
   ] as const) {
-    it(`go on over several turns when it ${outcome}, and later ones do not wait`, async () => {
+    it(`resume over several event loop turns when it ${outcome}, and later ones do not wait`, async () => {
       const clock = new TurnClock();
       const page = throttlePage(clock, load);
       let count = 0;

@@ -29,7 +29,7 @@ describe('the input of an HTTP request', () => {
     assert.throws(() => readJson(unsafe), /cannot be sent/);
   });
 
-  it('is checked under each name', () => {
+  it('is validated under each spelling of a name', () => {
     assert.throws(() => ofQuery('timeout_ms=zz'), /timeout_ms: give a time/);
     assert.throws(() => ofBody({ timeout_ms: 5, timeoutMs: 6 }), /the same field/);
   });

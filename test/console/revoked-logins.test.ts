@@ -76,7 +76,7 @@ describe('live data of the console', () => {
   for (const kind of ['password', 'cookie', 'token'] as const) {
     for (const change of ['a new password', 'the end of its account', 'its own end'] as const) {
       if (kind === 'password' && change === 'its own end') continue;
-      it(`by a ${kind} ends within a second after ${change}, also if that comes before the data begins`, async () => {
+      it(`opened with a ${kind} ends within a second after ${change}, even if that happens before the data starts`, async () => {
         const { cluster, setAccount, logins, admit } = await start();
         const { login, end } = await logins[kind]();
         const [early, beginLate] = [(await admit(login))(), await admit(login)];
@@ -93,7 +93,7 @@ describe('live data of the console', () => {
     }
   }
 
-  it('ends after a new password while the node of its session does not answer', async () => {
+  it('ends after a password change while the node of its session is unresponsive', async () => {
     const { cluster, setAccount, logins, admit } = await start();
     const live = (await admit((await logins.cookie()).login))();
     cluster.kill('home', 'silent');
@@ -102,7 +102,7 @@ describe('live data of the console', () => {
     assert.equal(live.isOpen, false);
   });
 
-  it('ends within a second after a logout while the node of its session does not answer, and the logout says so', async () => {
+  it('ends within a second after a logout while the node of its session is unresponsive, which the logout reports', async () => {
     const { cluster, send, logins, admit } = await start();
     const { login } = await logins.cookie();
     const live = (await admit(login))();
@@ -138,7 +138,7 @@ describe('live data of the console', () => {
     });
   }
 
-  it('ends with a logout while strangers name its silent node, and few of their logouts reach other nodes', async () => {
+  it('ends on logout while its node is silent and forged logouts arrive, few of which reach other nodes', async () => {
     const { cluster, send, logins, admit, apps } = await start();
     const { login } = await logins.cookie();
     const live = (await admit(login))();
@@ -152,7 +152,7 @@ describe('live data of the console', () => {
     assert.deepEqual([live.isOpen, heard], [false, 11]);
   });
 
-  it('ends within a second with its token while the registry does not answer, which deletes the token later', async () => {
+  it('ends within a second of revoking its token while the registry is down, which deletes the token later', async () => {
     const { cluster, send, logins, admit } = await start();
     const { login } = await logins.token();
     const made = await send('tokens/create', login, { label: 'its child' });
@@ -175,7 +175,7 @@ describe('live data of the console', () => {
     assert.equal(readField(await send('tokens', basic(password)), 'body'), '[]\n');
   });
 
-  it('does not lock its user out with the old password that it ends with', async () => {
+  it('does not lock its user out by rechecking the old password after a change', async () => {
     const { cluster, setAccount, send, admit } = await start();
     for (let count = 0; count < 21; count += 1) (await admit(basic(password)))();
     setAccount('the new password');

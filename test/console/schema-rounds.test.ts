@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { SchemaRounds } from '../../src/console/clients/schema-rounds.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
-describe('the questions for schemas', () => {
-  it('go to the nodes once a second, however many requests come', async () => {
+describe('schema queries', () => {
+  it('are sent to the nodes once a second, however many requests arrive', async () => {
     const cluster = new SimCluster(1, ['a']);
     const node = await cluster.start('a');
     const rounds = new SchemaRounds(node, node.parts.clock);

@@ -98,7 +98,7 @@ async function subscribed(unread?: UnreadBytes) {
 const longMessage = { type: 'publish', id: 2, topic: '/b/long', value: 'x'.repeat(70_000) };
 
 describe('the connection of a WebSocket client', () => {
-  it('begins a subscription with many alternatives before the next publish of its client', async () => {
+  it('starts a subscription with many alternatives before the next publish of its client', async () => {
     const { say, sent, socket } = await subscribed();
     const messages = ['b', 'c'].flatMap((name, at) => [
       { type: 'subscribe', id: 10 + at, topic: `/${name}/1,2,3/1,2,3` },
@@ -143,7 +143,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual(sent, []);
   });
 
-  it('counts the heap of each short message that waits in its socket', async () => {
+  it('accounts for the heap use of each short message that is buffered in its socket', async () => {
     const unread = new UnreadBytes(6000);
     const { bus, clock, socket } = await subscribed(unread);
     socket.bufferedAmount = 100;
@@ -162,7 +162,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual([sent.map(({ error }) => error?.code), socket.end], [['overloaded'], 'overloaded']);
   });
 
-  it('reads its first message in a later turn if others have used up this one', async () => {
+  it('defers its first message to a later event loop turn if others have used up this one', async () => {
     const [patient, hasty] = [open(), open()];
     for (const { parts } of [patient, hasty]) parts.firstMessages.take(100_000);
     const said = patient.say({ type: 'hello', id: 0 });
@@ -174,7 +174,7 @@ describe('the connection of a WebSocket client', () => {
     );
   });
 
-  it('sends the ready items of many streams over several turns, each stream in its order', async () => {
+  it('sends the ready items of many streams over several event loop turns, each stream in order', async () => {
     const { clock, sent, say, parts, socket } = await subscribed();
     const texts = ['a', 'b', 'c'].map((letter) => letter.repeat(20_000));
     async function* invokeStream(): AsyncIterable<string> {
@@ -204,7 +204,7 @@ describe('the connection of a WebSocket client', () => {
     }
   });
 
-  it('writes a long event of another node later, and keeps the order', async () => {
+  it('defers serializing a large event from another node, and keeps the order', async () => {
     const { bus, sent, clock, connection } = await subscribed();
     const long = (): unknown[] => {
       const value = Array.from({ length: 20_000 }, () => 1);
@@ -228,7 +228,7 @@ describe('the connection of a WebSocket client', () => {
   });
 
   for (const topic of ['/a', '/b']) {
-    it(`writes a long value anew that is changed and published on ${topic} while it is being written`, async () => {
+    it(`serializes a large value again if it is changed and published on ${topic} during serialization`, async () => {
       const { bus, sent, clock, say } = await subscribed();
       await say({ type: 'subscribe', id: 2, topic: '/b' });
       const value = { secret: 'the pin', readings: Array.from({ length: 100_000 }, () => 1) };
@@ -247,7 +247,7 @@ describe('the connection of a WebSocket client', () => {
     });
   }
 
-  it('reports a gap for a third heavy event, and writes none of them in one step', async () => {
+  it('reports a gap for a third large event, and serializes none of them in one step', async () => {
     const { bus, sent, clock } = await subscribed();
     for (let count = 0; count < 3; count += 1) {
       const value = Array.from({ length: 5 }, () => 'x'.repeat(900_000));
@@ -262,7 +262,7 @@ describe('the connection of a WebSocket client', () => {
     );
   });
 
-  it('gives a long event only to as many subscriptions of a client as fit into 16 MiB', async () => {
+  it('sends a large event only to as many subscriptions of a client as fit into 16 MiB', async () => {
     const { bus, socket, clock, say, parts } = await subscribed();
     await say(...Array.from({ length: 29 }, (_, at) => ({ type: 'subscribe', id: at + 2, topic: '/a' })));
     const lengths: number[] = [];
@@ -277,7 +277,7 @@ describe('the connection of a WebSocket client', () => {
     equal(dropped.mock.callCount(), 14);
   });
 
-  it('writes a long event of this process once for all subscriptions, and again after a change', async () => {
+  it('serializes a large local event once for all subscriptions, and again after a change', async () => {
     const { bus, sent, say } = await subscribed();
     await say({ type: 'subscribe', id: 2, topic: '/{name}' }, { type: 'subscribe', id: 3, topic: '/a' });
     sent.length = 0;
@@ -294,7 +294,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual(readField(readField(captured, 'value'), 'captures'), { name: 'a' });
   });
 
-  it('writes an event of a few kilobytes once too, and one without a value for each', async () => {
+  it('also serializes an event of a few kilobytes once, and sends one without a value to each subscription', async () => {
     const { bus, sent, say } = await subscribed();
     await say({ type: 'subscribe', id: 2, topic: '/a' });
     sent.length = 0;
@@ -305,7 +305,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual([writings, events[1], events[3]], [1, events[0], events[2]]);
   });
 
-  it('writes a short event once for all subscriptions without captures, and again after a change', async () => {
+  it('serializes a small event once for all subscriptions without captures, and again after a change', async () => {
     const { bus, sent, say } = await subscribed();
     await say({ type: 'subscribe', id: 2, topic: '/a' }, { type: 'subscribe', id: 3, topic: '/{name}' });
     sent.length = 0;
@@ -321,7 +321,7 @@ describe('the connection of a WebSocket client', () => {
     );
   });
 
-  it('writes a long event of a client later too', async () => {
+  it('also defers serializing a large event from a client', async () => {
     const { bus, sent, clock } = await subscribed();
     const value = Array.from({ length: 50_000 }, (_, at) => at);
     bus.publish('/a', finishNow(SocketFrame.read(JSON.stringify({ type: 'publish', id: 2, value }))).data('value'));
@@ -330,7 +330,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual(readField(readField(sent[0], 'value'), 'value'), value);
   });
 
-  it('writes a very long answer in slices', async () => {
+  it('serializes a very large response in slices', async () => {
     const { bus, sent, say } = await subscribed();
     const value = Array.from({ length: 70_000 }, (_, at) => at);
     bus.respond('/long', () => ({ value }));
@@ -340,7 +340,7 @@ describe('the connection of a WebSocket client', () => {
     ok(stringify.mock.calls.every(({ result = '' }) => result.length < 100_000));
   });
 
-  it('checks a long message while it is parsed, and takes values of the greatest depth', () => {
+  it('validates a large message while parsing it, and accepts values of the maximum depth', () => {
     const read = (value: string): SocketFrame => finishNow(SocketFrame.read(`{"type":"x","id":1,"value":${value}}`));
     const fields = Array.from({ length: 8000 }, (_, at) => `"f${at}":1`).join();
     const frame = read(`{${fields}}`);
@@ -352,7 +352,7 @@ describe('the connection of a WebSocket client', () => {
     throws(() => read(nested(65)).data('value'), /deeper/);
   });
 
-  it('ends without a login', async () => {
+  it('is closed if the client does not log in', async () => {
     const [silent, early] = [open(), open()];
     await silent.clock.runAsync(10_001);
     await early.say({ type: 'subscribe', id: 1, topic: '/a' });
@@ -368,7 +368,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual([...revoked.bus.subscriptions(), ...gone.bus.subscriptions()], []);
   });
 
-  it('tells a slow client how many events it has missed, and ends one that reads no answers', async () => {
+  it('reports to a slow client how many events it has missed, and terminates one that reads no responses', async () => {
     const { socket, bus, sent, say } = await subscribed();
     socket.bufferedAmount = 2_000_000;
     for (let index = 0; index < 5000; index += 1) bus.publish('/a', index);
@@ -380,7 +380,7 @@ describe('the connection of a WebSocket client', () => {
     equal(socket.end, 'terminated');
   });
 
-  it('gives gaps to the clients that are behind when much waits for all, and then closes the largest', async () => {
+  it('sends gaps to lagging clients when the shared buffer fills up, and then closes the one with the most', async () => {
     const unread = new UnreadBytes(2_000_000);
     const [good, slow, worst] = [await subscribed(unread), await subscribed(unread), await subscribed(unread)];
     const fallBehind = ({ socket, bus }: typeof good, bytes: number): void => {
@@ -404,7 +404,7 @@ describe('the connection of a WebSocket client', () => {
     equal(unread.bytes, 0);
   });
 
-  it('reads a long message later, before those behind it, also if the client closes meanwhile', async () => {
+  it('defers parsing a large message but keeps the order, even if the client closes meanwhile', async () => {
     for (const closes of [false, true]) {
       const { bus, socket, say, connection } = await subscribed();
       const topics: string[] = [];
@@ -418,7 +418,7 @@ describe('the connection of a WebSocket client', () => {
     }
   });
 
-  it('drops a long message that waits when the login ends', async () => {
+  it('drops a queued large message when the login ends', async () => {
     const { bus, say, connection } = await subscribed();
     const topics: string[] = [];
     bus.subscribe('/b/*', ({ topic }) => void topics.push(topic));
@@ -428,7 +428,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual(topics, []);
   });
 
-  it('ends when more than 256 MiB of its user wait, which leaves capacity for other users and comes back', async () => {
+  it('ends when its user has more than 256 MiB queued, which leaves capacity for others and is released later', async () => {
     const { socket, connection, clock, longMessages } = await subscribed();
     const mebibyte = new Uint8Array(2 ** 20);
     // Each also counts 4 KiB.
@@ -499,7 +499,7 @@ describe('the connection of a WebSocket client', () => {
     );
   });
 
-  it('passes the trace of a call on', async () => {
+  it('propagates the trace of a call', async () => {
     const { parts, say } = await subscribed();
     const seen: unknown[] = [];
     const invoke = async (...given: { headers?: object }[]) => seen.push(given[3]?.headers);
@@ -515,7 +515,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual([bus.subscriptions().length, sent.flatMap(({ error }) => error?.code ?? [])], [1000, ['overloaded']]);
   });
 
-  it('answers any fields with a result or an error of the client @slow', async () => {
+  it('responds to arbitrary fields with a result or a client error @slow', async () => {
     const { sent, say } = await subscribed();
     const field = fc.oneof(fc.constant('/b'), fc.jsonValue());
     const fields = fc.dictionary(fc.constantFrom('topic', 'value', 'headers', 'key', 'timeoutMs'), field);

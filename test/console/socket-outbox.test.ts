@@ -22,7 +22,7 @@ function open(clock: SpentClock, timeSlice: WriteTimeSlice, writeMs: number) {
 describe('the outbox of a WebSocket client', () => {
   const texts = Array.from({ length: 100 }, (_, at) => JSON.stringify(at % 40 === 39 ? 'x'.repeat(2000) : `ä\n${at}`));
 
-  it('spreads one event for many clients over turns', () => {
+  it('spreads one event for many clients over several event loop turns', () => {
     const clock = new SpentClock();
     const timeSlice = new WriteTimeSlice(clock);
     const clients = Array.from({ length: 50 }, () => open(clock, timeSlice, 1));
@@ -31,7 +31,7 @@ describe('the outbox of a WebSocket client', () => {
     assert.deepEqual(turns, [15, 15, 15, 5]);
   });
 
-  it('keeps the order of what waits, and closes after it', () => {
+  it('sends queued messages in order, and closes after them', () => {
     const clock = new SpentClock();
     const { socket, outbox } = open(clock, new WriteTimeSlice(clock), 1);
     for (const text of texts) outbox.send(text);
@@ -40,7 +40,7 @@ describe('the outbox of a WebSocket client', () => {
     assert.deepEqual([socket.sent, outbox.waitingLength], [[...texts, 'close'], 0]);
   });
 
-  it('makes the messages of one event for many subscriptions only in their turns, and keeps the order', () => {
+  it('builds the messages of one event for many subscriptions lazily, and keeps the order', () => {
     const clock = new SpentClock();
     const { socket, outbox } = open(clock, new WriteTimeSlice(clock), 1);
     const send = mock.method(outbox, 'send');
@@ -59,7 +59,7 @@ describe('the outbox of a WebSocket client', () => {
     assert.deepEqual([socket.sent, outbox.waitingLength], [[...wanted, 'close'], 0]);
   });
 
-  it('does not let a client count as slow because others took the turn', () => {
+  it('does not count a client as slow because others used up the time slice', () => {
     const clock = new SpentClock();
     const { socket, outbox } = open(clock, new WriteTimeSlice(clock), 20);
     socket.waitingMax = 100;
@@ -67,7 +67,7 @@ describe('the outbox of a WebSocket client', () => {
     assert.ok(outbox.waitingLength <= 100);
   });
 
-  it('gives a socket that is behind only a few messages, and the rest when it has sent them', () => {
+  it('writes only a few messages to a congested socket, and the rest when it has drained', () => {
     const clock = new SpentClock();
     const { socket, outbox } = open(clock, new WriteTimeSlice(clock), 0);
     socket.isBehind = true;

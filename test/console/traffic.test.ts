@@ -5,7 +5,7 @@ import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
 import { loadOperations } from '../../src/node/all-operations.js';
 import { allRights, TenantSite } from '../cluster/access/tenant-site.js';
 
-describe('the quotas for traffic at the HTTP API', function suite() {
+describe('the traffic quotas of the HTTP API', function suite() {
   this.timeout(60_000);
   let site: TenantSite;
   before(async () => void (site = await TenantSite.start()));
@@ -27,7 +27,7 @@ describe('the quotas for traffic at the HTTP API', function suite() {
     );
   });
 
-  it('refuse large messages by address and by command, but no document and no upload', async () => {
+  it('refuse large messages by URL and by relayed command, but not documents or uploads', async () => {
     const user = await addTenant('small', 'messageMax: 100');
     const long = 'x'.repeat(200);
     const encoded = Buffer.from(createMsgpackCodec().encode(long)).toString('base64');
@@ -52,7 +52,7 @@ describe('the quotas for traffic at the HTTP API', function suite() {
     assert.notEqual((await site.relay(user, 'files/write', { long })).status, 413);
   });
 
-  it('let an administrator disable a device while the rate is used up', async () => {
+  it('let an administrator disable a device while the rate limit is exhausted', async () => {
     const user = await addTenant('busy', 'messagesPerSecondMax: 1');
     const send = async (): Promise<number> => (await site.ask(user, 'publish', { topic: '/a', value: 1 })).status;
     assert.deepEqual([await send(), await send()], [200, 429]);
@@ -61,7 +61,7 @@ describe('the quotas for traffic at the HTTP API', function suite() {
     assert.equal((await site.relay(user, 'resources/get', {})).status, 200);
   });
 
-  it('refuse a further subscription when all connections are taken, but no live list', async () => {
+  it('refuse another subscription at the connection limit, but not a live list', async () => {
     const user = await addTenant('full', 'connectionsMax: 1');
     await site.connect(user, 'c1');
     assert.equal((await site.ask(user, 'live?topic=/a')).status, 429);

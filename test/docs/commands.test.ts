@@ -66,7 +66,7 @@ const foreign: ReadonlySet<string> = new Set([
   'cp',
 ]);
 
-describe('commands of the documents', () => {
+describe('commands in the docs', () => {
   const found = documents.flatMap(commandsOf);
 
   it('are found', () => {
@@ -79,10 +79,10 @@ describe('commands of the documents', () => {
   });
 
   for (const { place, words } of found) {
-    it(`can be typed: ${words.join(' ')} (${place})`, async () => assert.equal(await faultOf(words), undefined));
+    it(`are valid: ${words.join(' ')} (${place})`, async () => assert.equal(await faultOf(words), undefined));
   }
 
-  it('would be refused with a mistake', async () => {
+  it('would be rejected if they had a mistake', async () => {
     for (const line of [
       'scalebus subs /x',
       'scalebus sub /x --cuont 1',
@@ -98,7 +98,7 @@ describe('commands of the documents', () => {
   });
 });
 
-describe('the reference of commands', () => {
+describe('the command reference', () => {
   it('has a section for each command, with exactly the flags of its help', async () => {
     const sections = new Map(
       reference.split(/^#{2,3} /m).map((section) => [section.slice(0, section.indexOf('\n')), section]),
@@ -120,14 +120,14 @@ describe('the reference of commands', () => {
     }
   });
 
-  it('names each variable of the source, and no other', () => {
+  it('lists exactly the environment variables that the source uses', () => {
     const source = readdirSync('src', { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.ts'))
       .map((name) => readFileSync(`src/${name}`, 'utf8'));
     assert.deepEqual(variablesOf(reference), variablesOf(source.join('\n')));
   });
 
-  it('and that of options name each field of a config file', () => {
+  it('and the options reference list each field of a config file', () => {
     const pages = reference + readFileSync('docs/reference/options.md', 'utf8');
     assert.deepEqual(
       listRows(configFileFields, '').filter(({ name }) => !name.includes('.') && !pages.includes(`| \`${name}\` `)),
@@ -136,8 +136,8 @@ describe('the reference of commands', () => {
   });
 });
 
-describe('the guide to the command line', () => {
-  it('shows a config file that is taken', () => {
+describe('the CLI guide', () => {
+  it('shows a valid config file', () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-docs-'));
     try {
       const file = join(folder, 'node.yaml');

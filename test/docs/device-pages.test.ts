@@ -7,7 +7,7 @@ import { valueToRequest } from '../../src/features/devices/network/modbus/regist
 import { speak } from '../features/devices/protocols/speaker.js';
 import { readNamedBlock } from './snippets.js';
 
-describe('the guides to devices', () => {
+describe('the device guides', () => {
   const listeners = 'docs/guide/other-protocols.md';
 
   it('write a scaled value to the Modbus register 40011', () => {
@@ -22,7 +22,7 @@ describe('the guides to devices', () => {
     assert.deepEqual(hear('tele/plug1/SENSOR', { Power: 7 }), [['report', 'tasmota/plug1', { Power: 7 }]]);
   });
 
-  it('name the table of their history as the queries of the reference do', () => {
+  it('use the same history table name as the queries in the reference', () => {
     const guide = 'docs/guide/history-databases.md';
     const { name }: { name: string } = parse(readNamedBlock(guide, 'database'));
     for (const page of [guide, 'docs/reference/history-databases.md']) {

@@ -8,11 +8,11 @@ import { makeReport, peerVersions } from '../../bench/harness/report.js';
 import { sizingPath, sizingText } from '../../bench/harness/sizing.js';
 import { suites } from '../../bench/suites.js';
 
-describe('the page of the bench', () => {
+describe('the benchmark page', () => {
   const differs = 'run `npm run bench -- report`: the page is not what its lines give';
   const lines = readPage();
 
-  it('is exactly what the report makes of the lines that are kept with it', () => {
+  it('matches the report generated from the stored results', () => {
     const files = makeReport({ lines, benches: suites, entries, versions: peerVersions() });
     for (const { path, text } of files) {
       assert.ok(readFileSync(`bench/${path}`, 'utf8') === text, `${path}: ${differs}`);
@@ -30,7 +30,7 @@ describe('the page of the bench', () => {
 });
 
 describe('figures in the README', () => {
-  it('stand nowhere else in README, guide and reference', () => {
+  it('appear nowhere else in the README, the guide or the reference', () => {
     const pages = ['docs/guide', 'docs/reference'].flatMap((folder) =>
       readdirSync(folder, { recursive: true, encoding: 'utf8' })
         .filter((file) => file.endsWith('.md'))

@@ -12,7 +12,7 @@ describe('the generated parts of the reference', function parts() {
     });
   }
 
-  it('refuse a code of an error without an explanation, and an explanation without a code', () => {
+  it('reject an error code without an explanation, and an explanation without a code', () => {
     const source = readFileSync('src/base/errors.ts', 'utf8');
     assert.throws(() => createErrorTable(source.replace(/ \* - `gap`.*\n/, '')), /does not explain gap/);
     assert.throws(() => createErrorTable(source.replace("  | 'gap'\n", '')), /a code that does not exist/);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { generatedFiles } from '../../scripts/api/generated-files.js';
 
-describe('the files that follow from the operations', function generated() {
+describe('the files generated from the operations', function generated() {
   this.timeout(180_000);
 
   for (const [path, create] of generatedFiles) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { fillLimitNumbers } from '../../scripts/reference/limit-numbers.js';
 
-describe('the page of limits', function limits() {
+describe('the limits page', function limits() {
   this.timeout(60_000);
 
   it('gets its numbers from the constants, in the unit of the page', () => {
@@ -14,7 +14,7 @@ describe('the page of limits', function limits() {
     assert.equal(fillLimitNumbers(line(['1 KiB', '1', '1,000,000'])), line(['8 KiB', '50,000', '2,000']));
   });
 
-  it('refuses a mark without a number, without one constant, or with a unit that does not fit', () => {
+  it('rejects a marker without a number, without a unique constant, or with an unsuitable unit', () => {
     assert.throws(() => fillLimitNumbers('many<!--base/limits headersMax-->'), /no mark behind a number/);
     assert.throws(() => fillLimitNumbers('1<!--base/limits goneMax-->'), /no constant goneMax/);
     assert.throws(() => fillLimitNumbers('1<!--tenant-documents lengthMax-->'), /several constants/);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { findBrokenLinks, linksOf } from './links.js';
 import { findDocuments } from './snippets.js';
 
-describe('links of the documents', () => {
+describe('links in the docs', () => {
   const documents = [...findDocuments(), 'CHANGELOG.md'];
   const links = documents.flatMap((from) => linksOf('.', from));
 

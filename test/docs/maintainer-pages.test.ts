@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 
-describe('the decisions', () => {
+describe('the decision records', () => {
   const decisions = readdirSync('docs/decisions')
     .filter((file) => file !== 'README.md')
     .toSorted()
     .map((file) => ({ file, text: readFileSync(`docs/decisions/${file}`, 'utf8') }));
 
-  it('stand once in the index, each with its title and with those that replace it', () => {
+  it('appear once in the index, each with its title and with those that supersede it', () => {
     const listed = readFileSync('docs/decisions/README.md', 'utf8').match(/^\* \[.+/gm) ?? [];
     assert.deepEqual(
       listed.toSorted(),
@@ -17,7 +17,7 @@ describe('the decisions', () => {
   });
 });
 
-describe('the internals', () => {
+describe('the internals docs', () => {
   it('name only files that exist', () => {
     const paths = ['src', 'test', 'scripts'].flatMap((folder) =>
       readdirSync(folder, { recursive: true, encoding: 'utf8' }).map(

@@ -27,7 +27,7 @@ const valueTypes = [
   ],
 ] as const;
 
-describe('the reference of metrics', () => {
+describe('the metrics reference', () => {
   const source = listSourceFiles('src')
     .map((path) => readFileSync(path, 'utf8'))
     .join('\n');
@@ -44,14 +44,14 @@ describe('the reference of metrics', () => {
     assert.deepEqual(declarations.map(({ name }) => name).toSorted(), names);
   });
 
-  it('tells the kind of a metric by the end of its name', () => {
+  it('uses name suffixes that match the kind of each metric', () => {
     for (const { name, kind } of declarations) {
       assert.equal(kind === 'counter', name.endsWith('_total'), name);
       assert.equal(kind === 'histogram', name.endsWith('_duration_seconds'), name);
     }
   });
 
-  it('knows every series, because none is made without a declaration', () => {
+  it('covers every series, because none is created without a declaration', () => {
     assert.equal(/\.(?:counter|gauge|histogram)\(\s*['`].*/.exec(source)?.[0], undefined);
   });
 

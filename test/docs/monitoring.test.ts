@@ -4,7 +4,7 @@ import { createMonitoringFiles, readMetrics } from '../../scripts/monitoring.js'
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 
-describe('the files for monitoring', () => {
+describe('the monitoring files', () => {
   const page = read('docs/reference/metrics.md');
 
   it('have the dashboard and the alerts that npm run monitoring writes', () => {

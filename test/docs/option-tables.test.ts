@@ -5,10 +5,10 @@ import { createOptionTables, listRows } from '../../scripts/option-tables.js';
 import { loadDocumentKinds } from '../../src/cli/file-schemas.js';
 import { nodeFields } from '../../src/node/options/node-fields.js';
 
-describe('the tables of options', function tables() {
+describe('the option tables', function tables() {
   this.timeout(60_000);
 
-  it('are those of the declarations; `npm run options` writes them', async () => {
+  it('match the declarations; `npm run options` writes them', async () => {
     const pages = await createOptionTables();
     assert.match(
       pages.get('docs/reference/options.md') ?? '',

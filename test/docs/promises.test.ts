@@ -12,7 +12,7 @@ import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { TenantSite } from '../cluster/access/tenant-site.js';
 import { readNamedBlock } from './snippets.js';
 
-describe('a prepared token of a device', () => {
+describe('a pre-provisioned device token', () => {
   it('is imported from the column Access token, while the column token is a password', () => {
     assert.deepEqual(findColumns(['Access token']), [
       { title: 'Access token', field: 'secret', key: 'password', secondKey: 'accessToken' },
@@ -31,7 +31,7 @@ describe('a prepared token of a device', () => {
 });
 
 describe('a device with the JSON topics', () => {
-  it('has no question for the values that it has reported', () => {
+  it('has no request for the values that it has reported', () => {
     assert.deepEqual([...questionNames].toSorted(), ['file', 'firmware', 'provision', 'wanted']);
   });
 });
@@ -88,7 +88,7 @@ describe('a node of the guides', () => {
     assert.deepEqual(completed.toSorted(), ['members', 'partition']);
   });
 
-  it('has no text of metrics if the program collects them', async () => {
+  it('returns empty metricsText() if the program collects the metrics', async () => {
     const series = { add: () => undefined, set: () => undefined, observe: () => undefined };
     const metrics = { counter: () => series, gauge: () => series, histogram: () => series };
     // A simulated node has no metrics of its own.
@@ -99,7 +99,7 @@ describe('a node of the guides', () => {
     assert.equal(text, '');
   });
 
-  it('gives the last record of a topic, whose sequence fits expect', async () => {
+  it('returns the last record of a topic, whose sequence is valid for expect', async () => {
     const { streams } = await cluster.settle(cluster.start('a', { data: 'data' }));
     const orders = await cluster.settle(streams.define('orders', { topics: ['/order/*'] }));
     for (const id of [7, 7, 8]) await cluster.settle(orders.append(id, { topic: `/order/${id}` }));
@@ -113,7 +113,7 @@ describe('a node of the guides', () => {
     await cluster.settle(orders.append(7, { topic: '/order/7', expect }));
   });
 
-  it('gives a part of its start 60 seconds', async () => {
+  it('gives a startup task 60 seconds', async () => {
     const { startup } = await cluster.settle(cluster.start('a'));
     startup.add('database', new Promise(() => undefined));
     const stateOf = (): unknown => startup.parts().find(({ name }) => name === 'database')?.state;
@@ -123,7 +123,7 @@ describe('a node of the guides', () => {
     assert.equal(stateOf(), 'failed');
   });
 
-  it('does not get a lock again that it holds', async () => {
+  it('cannot acquire a lock that it already holds', async () => {
     const { registry } = await cluster.settle(cluster.start('a', { registry: true }));
     const lock = await cluster.settle(registry.lock('job'));
     let isGranted = false;

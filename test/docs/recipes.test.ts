@@ -36,7 +36,7 @@ describe('the recipes', function () {
     return stdout.split('\n').slice(0, -1);
   }
 
-  it('store one event for each committed order, wherever the outbox dies', function () {
+  it('store one event for each committed order, wherever the outbox crashes', function () {
     if (!isBuiltin('node:sqlite')) this.skip();
     run('outbox', '1', "db.exec('COMMIT')");
     run('outbox', '2', 'await relay()');
@@ -44,12 +44,12 @@ describe('the recipes', function () {
     assert.deepEqual(run('outbox', '3'), ['/order/2/placed 950', '/order/3/placed 950']);
   });
 
-  it('charge once if the saga dies between its steps', () => {
+  it('charge once if the saga crashes between its steps', () => {
     assert.deepEqual(run('saga', '950', "return 'paid'"), ['reserved boiler for acme', 'charged 950']);
     assert.deepEqual(run('saga', '950'), ['paid']);
   });
 
-  it('compensate once if the saga dies after a refusal, or is started again', () => {
+  it('compensate once if the saga crashes after a refusal, or is started again', () => {
     assert.deepEqual(run('saga', '5000', 'await stockClient.release'), ['reserved boiler for acme']);
     assert.deepEqual(run('saga', '5000'), ['released boiler', 'declined']);
     assert.deepEqual(run('saga', '5000'), ['declined']);

@@ -39,7 +39,7 @@ const documented: readonly (readonly [string, string, string])[] = [
 ];
 
 describe('the reference', () => {
-  it('says of the codes of calls nothing else', () => {
+  it('agrees with mayHaveRun for each RPC error code', () => {
     const rows = rowsOf('docs/reference/rpc.md');
     assert.ok(rows.length > 10);
     for (const { code, ran } of rows) {

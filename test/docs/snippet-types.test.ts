@@ -7,8 +7,8 @@ import { type Block, findAllBlocks, findDocuments } from './snippets.js';
 const blocks = findDocuments().flatMap(findAllBlocks);
 const snippets = blocks.filter(({ info }) => /^ts\b/.test(info));
 
-describe('the blocks of the documents', () => {
-  it('are of a kind that a test looks at', () => {
+describe('the code blocks in the docs', () => {
+  it('are of a kind that a test checks', () => {
     const kinds = /^(ts run(=\S+)?|ts check|js load|text( of=\S+)?|sh|yaml( part| foreign| registry)?|java|)$/;
     // Tests among those with servers run the programs and files of these pages.
     const run = /\/(?:(?:write-a-device|workers)\.md:\d+ python|languages\.md:\d+ (?:python|go)|opc-ua\.md:\d+ json)$/;

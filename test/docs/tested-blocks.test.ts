@@ -22,7 +22,7 @@ function isTested(page: string, { info, name }: Omit<Block, 'place' | 'text'>): 
   return tests.some((text) => [signsOf(page), picks].every((texts) => texts.some((one) => text.includes(one))));
 }
 
-describe('each block of the guides, the tutorials, the concepts and the README', () => {
+describe('each code block in the guides, the tutorials, the concepts and the README', () => {
   it('is marked with run, or has a name by which a test picks it', () => {
     const pages = findDocuments().filter((path) =>
       /^(?:README|docs\/(?:guide|tutorials|concepts|guarantees))\b/.test(path),
@@ -34,7 +34,7 @@ describe('each block of the guides, the tutorials, the concepts and the README',
     );
   });
 
-  it('would be missed without a name, or with a name that no test has', () => {
+  it('would be reported as untested without a name, or with a name that no test uses', () => {
     assert.deepEqual(
       [undefined, 'forgotten', 'lock'].map((name) => isTested('docs/guide/registry.md', { info: 'sh', name })),
       [false, false, true],

@@ -37,7 +37,7 @@ describe('the YAML in the manual', function examples() {
     it(`is accepted at ${block.place}`, async () => assert.deepEqual(await findFaults(block, blocks), []));
   }
 
-  it('would be refused with a mistake', async () => {
+  it('would be rejected if it had a mistake', async () => {
     for (const [info, text] of [
       ['yaml', 'kind: stream\nname: a\ntopcis: [/a]'],
       ['yaml', 'name: a\nfrom: /a\nwhere: value >\nto: /b'],

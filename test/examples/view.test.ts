@@ -34,7 +34,7 @@ describe('the live view of the demo', () => {
     }
   });
 
-  it('says that the observer is starting, and which processes run meanwhile', () => {
+  it('shows that the observer is starting, and which processes run meanwhile', () => {
     const lines = read({ viewAgeMs: 9000 });
     assert.ok(lines.includes('  the observer is starting'));
     assert.match(lines[4] ?? '', /^ {2}gateway +4194304 +running/);

@@ -25,7 +25,7 @@ function createSite(hasBudget = true) {
 }
 
 describe('the quota of a tenant', () => {
-  it('ends a turn also on a machine so slow that the steps come back as fast as they are used', () => {
+  it('ends a turn even on a machine so slow that the budget refills as fast as it is used', () => {
     const ends: (() => void)[] = [];
     let nowMs = 0;
     const clock = { wallMs: () => nowMs, afterTurn: (run: () => void) => void ends.push(run) };
@@ -42,7 +42,7 @@ describe('the quota of a tenant', () => {
 
 describe('an expression with a budget', () => {
   for (const text of ['value.substring(0, 20)', 'value.trim()', 'value.split("x ")[0]']) {
-    it(`keeps no large text alive through the result of ${text} @slow`, () => {
+    it(`retains no large string through the result of ${text} @slow`, () => {
       setFlagsFromString('--expose-gc');
       const measure = (): number => {
         runInNewContext('gc()');
@@ -96,7 +96,7 @@ describe('an expression with a budget', () => {
     });
   }
 
-  it('gives what an expression without one gives', () => {
+  it('returns the same result as one without a budget', () => {
     const value = { t: 2, list: numbers(1000), text: 'a,b', long: '9007199254740993', odd: { constructor: 1 } };
     for (const text of [
       'value.t > 1 && has(value.text) ? -value.t : 0.0',
@@ -136,7 +136,7 @@ describe('an expression with a budget', () => {
     });
   }
 
-  it('shares the steps of a tenant with all others, which come back with time', () => {
+  it('shares the step budget of its tenant with all others, which refills over time', () => {
     const { templates, clock, run } = createSite();
     const template = templates.compileText({ text: '{value}'.repeat(50), place });
     const long = 'a'.repeat(600_000);
@@ -158,7 +158,7 @@ describe('an expression with a budget', () => {
     budget.checkCapacity('event');
   });
 
-  it('is the only kind with a limit', () => {
+  it('is limited, unlike one without a budget', () => {
     assert.equal(createSite(false).run(`size(${doubled('"a"', 'x + x', 21)})`), 2 ** 21);
   });
 });

@@ -9,7 +9,7 @@ import { speak } from '../features/devices/protocols/speaker.js';
 const value = { t: 31.26, flags: 0b11_0000, list: [1, 40], data: 'CP0=', id: 7, properties: {} };
 
 describe('the functions of expressions', () => {
-  it('give the same in a rule and in a profile, for each example of the reference', async () => {
+  it('give the same result in a rule and in a profile, for each example of the reference', async () => {
     const page = readFileSync('docs/reference/expressions.md', 'utf8');
     const rows = /\| to \| write \|\n.*\n.*\n([\s\S]*?)\n\n/.exec(page)?.[1] ?? '';
     const texts = [...rows.matchAll(/`([^`]*)`/g)].map(([, text = '']) => text).filter((text) => /[(?]/.test(text));
@@ -20,7 +20,7 @@ describe('the functions of expressions', () => {
     }
   });
 
-  it('look into arrays, for each example of the reference', () => {
+  it('search arrays, for each example of the reference', () => {
     const page = readFileSync('docs/reference/expressions.md', 'utf8');
     const rows = /## Arrays of objects.*\n\n([\s\S]*?)\n\n/.exec(page)?.[1] ?? '';
     const texts = [...rows.matchAll(/`([^`]*)`/g)].map(([, text = '']) => text);
@@ -49,7 +49,7 @@ describe('the functions of expressions', () => {
     assert.deepEqual(inRule('without(value, "b")', {}, event), { constructor: 1 });
   });
 
-  it('give way to a function of the program', () => {
+  it('can be overridden by a function of the program', () => {
     const functions = { bits: (a: number, b: number, c: number) => a + b + c, merge: (text: string) => `${text}!` };
     assert.deepEqual(inRule('[bits(1, 2, 3), merge("a")]', functions), [6, 'a!']);
     assert.equal(inRule('bits(6, 1, 2)'), 3);
@@ -57,7 +57,7 @@ describe('the functions of expressions', () => {
     assert.throws(() => inRule('twice(2)'), /no matching overload/);
   });
 
-  it('read times with long fractions and in each unit, and keep the digits of long integers', async () => {
+  it('parse timestamps with long fractions and in each unit, and keep the digits of long integers', async () => {
     const timeMs = 1_721_295_255_775;
     for (const time of [
       '"2024-07-18T09:34:15.775023123+00:00"',
@@ -75,7 +75,7 @@ describe('the functions of expressions', () => {
     assert.equal(inRule('json("[1795292668348461057]")[0]'), '1795292668348461057');
   });
 
-  it('write a time as a text, in UTC or in a zone', () => {
+  it('format a timestamp as a string, in UTC or in a time zone', () => {
     const [winter, summer] = ['2026-01-05T10:00:00.250Z', '2026-07-05T23:30:00.000Z'];
     const event = { ms: Date.parse(winter), seconds: Date.parse(summer) / 1000, text: '2026-01-05 11:00:00.25+01:00' };
     const results = {
@@ -148,7 +148,7 @@ describe('the functions of expressions', () => {
     assert.throws(() => inRule('topic > 5'), /no such overload/);
   });
 
-  it('leave rules and profiles their own arithmetic', async () => {
+  it('keep the separate arithmetic of rules and profiles', async () => {
     assert.equal(inRule('7.5 % 2.0'), 1.5);
     await assert.rejects(inProfile('7.5 % 2.0'), /no such overload/);
     assert.throws(() => inRule('double(value.id) == 7'), /no such overload/);

@@ -13,7 +13,7 @@ const message = ruleMessage(
 );
 
 describe('an expression', () => {
-  it('reads the message, and gives plain data', () => {
+  it('reads the message, and returns plain data', () => {
     const cases: readonly (readonly [string, unknown])[] = [
       ['value.t > 30', true],
       ['value.t > 30.0 && value.n == 3', true],
@@ -46,13 +46,13 @@ describe('an expression', () => {
     for (const [text, expected] of cases) assert.deepEqual(evaluate(text), expected, text);
   });
 
-  it('fails for a message that lacks what it asks for, and says so', () => {
+  it('fails for a message with a missing field, and names it', () => {
     assert.throws(() => evaluate('value.nothing > 3'), /\[handler-failed\] value.nothing > 3: No such key: nothing/);
     assert.throws(() => evaluate('value.text * 2'), /no such overload/);
     assert.throws(() => evaluate('headers.other'), /No such key: other/);
   });
 
-  it('says what to write for a number that is added to a text', () => {
+  it('suggests a fix when a number is added to a string', () => {
     assert.throws(
       () => evaluate('"t=" + value.t'),
       /no such overload: string \+ .*; write string\(…\) around the number/,
@@ -73,7 +73,7 @@ describe('an expression', () => {
     assert.equal(evaluate('value.deep.constructor', ruleMessage({ deep: { constructor: 'x' } })), 'x');
   });
 
-  it('as a condition fails unless it gives true or false', () => {
+  it('as a condition fails unless it returns a boolean', () => {
     const condition = compiler().compileCondition(placed('value.n'));
     assert.throws(() => condition?.(message), /value.n: a condition gives true or false, this one gives 3/);
   });
@@ -96,7 +96,7 @@ describe('an expression', () => {
     });
   });
 
-  it('is compiled or refused with a place in its text, whatever a person types', () => {
+  it('is either compiled or rejected with a position, for any input', () => {
     const words = [
       'value.t',
       'device',
@@ -138,19 +138,19 @@ describe('an expression', () => {
     );
   });
 
-  it('reaches nothing behind the data', () => {
+  it('cannot access the prototypes of the data', () => {
     for (const text of ['value.constructor', 'value.toString', 'headers.constructor', 'value.list.constructor']) {
       assert.throws(() => evaluate(text), text);
     }
   });
 
-  it('gives what it passes on without a copy', () => {
+  it('passes a value through without copying it', () => {
     assert.equal(evaluate('value'), message.value);
   });
 });
 
 describe('a template', () => {
-  it('makes one segment of whatever an expression gives', () => {
+  it('turns any expression result into one topic segment', () => {
     const topics: readonly (readonly [string, string])[] = [
       ['/alarm/{device}', '/alarm/r1'],
       ['/alarm/{topic}', '/alarm/%2Froom%2Fr1'],
@@ -160,7 +160,7 @@ describe('a template', () => {
     for (const [text, expected] of topics) assert.equal(topicOf(text), expected);
   });
 
-  it('fails when an expression gives no text', () => {
+  it('fails when an expression returns neither a string nor a number', () => {
     assert.throws(() => topicOf('/a/{value.deep}'), /\{value.deep\} gives object, not a string or number/);
     assert.throws(() => topicOf('/a/{value.deep.a}'), /gives null/);
   });

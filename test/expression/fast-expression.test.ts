@@ -44,8 +44,8 @@ function attempt(run: () => unknown): unknown {
   }
 }
 
-describe('the short ways of rules', () => {
-  it('give the results of the expression library @slow', () => {
+describe('the fast paths of rules', () => {
+  it('return the same results as the expression library @slow', () => {
     const values = [
       0,
       2,
@@ -79,7 +79,7 @@ describe('the short ways of rules', () => {
     assert.ok(results > 1000, String(results));
   });
 
-  it('give the captures of a pattern', () => {
+  it('return the captures of a pattern', () => {
     for (let round = 0; round < 3000; round += 1) {
       const parts = Array.from({ length: pick(1, 2, 3) }, (_, index) => pick('a', 'ab', '*', `{c${index}}`));
       const segments = Array.from({ length: pick(1, 2, 3, 4) }, () => pick('a', 'ab', 'a%2F'));
@@ -98,7 +98,7 @@ describe('the short ways of rules', () => {
 });
 
 describe('the functions of expressions', () => {
-  it('round, measure and find areas, also across the date line', () => {
+  it('round, measure distances and test polygons, including across the date line', () => {
     const area = '[[0, 179], [2, 179], [1, -179]]';
     const text = `[abs(-2), round(-2.5), round(1.005, 2), round(distanceM(0, 0, 1, 0)), inPolygon(1, -179.5, ${area}), inPolygon(1, 0, ${area})]`;
     assert.deepEqual(compile(text)?.(message), [2, -3, 1.01, 111_195, true, false]);

@@ -19,17 +19,17 @@ function evaluate(text: string, value: unknown): { readonly result: unknown; rea
 }
 
 describe('matches()', () => {
-  it('ends for a pattern with nested repetition, also inside a macro', () => {
+  it('terminates for a pattern with nested repetition, even inside a macro', () => {
     const text = `${'a'.repeat(10_000)}!`;
     assert.deepEqual(evaluate('value.matches("^(a+)+$")', text), { result: false, doubts: [] });
     assert.deepEqual(evaluate('value.exists(x, x.matches("^(a+)+$"))', [text, 'aa']), { result: true, doubts: [] });
   });
 
-  it('takes the syntax that only RE2 has', () => {
+  it('accepts RE2-only syntax', () => {
     assert.deepEqual(evaluate('value.matches("(?i)^boiler")', 'BOILER 1'), { result: true, doubts: [] });
   });
 
-  it('keeps the result of a pattern that RE2 rejects or reads in another way, and warns', () => {
+  it('keeps the result of a pattern that RE2 rejects or interprets differently, and warns', () => {
     for (const [pattern, text, why] of [
       ['a(?!b)', 'ac', /RE2 rejects it/],
       [String.raw`(a)\1`, 'aa', /RE2 reads \\1 in another way/],
@@ -42,12 +42,12 @@ describe('matches()', () => {
     }
   });
 
-  it('warns of a computed pattern, and fails a message for a wrong one', () => {
+  it('warns of a computed pattern, and fails a message for an invalid one', () => {
     assert.match(evaluate('"a".matches(value)', 'a').doubts.join(), /is computed/);
     assert.throws(() => evaluate('"a".matches(value)', '('), /Invalid regular expression: \(/);
   });
 
-  it('warns the reader of a rule file', () => {
+  it('warns when a rule file is loaded', () => {
     const doubts: string[] = [];
     const text = 'name: a\nfrom: /a\nwhere: topic.matches("a(?=b)")\nto: /b\n';
     compileRules([{ file: 'a.yaml', text, warn: (one) => void doubts.push(one) }], new NodeClock(), {});

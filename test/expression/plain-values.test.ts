@@ -5,13 +5,13 @@ import { toData, toReadable } from '../../src/expression/plain-values.js';
 const plain = { list: [{ at: 1, level: Number.NaN }, null], wave: new Float32Array(2), tags: new Set(['a']) };
 
 describe('the conversions of expressions', () => {
-  it('give a value itself if it has nothing to convert', () => {
+  it('return the same value if there is nothing to convert', () => {
     assert.equal(toData(plain), plain);
     const withMap = { ...plain, map: new Map([[1, 2]]) };
     assert.equal(toReadable(withMap), withMap);
   });
 
-  it('copy only the parts around a change, and leave the given value alone', () => {
+  it('copy only the path to a change, and do not mutate the input', () => {
     const given = { all: plain, counts: [0.5, 1n, 2n ** 60n] };
     const data = toData(given);
     assert.deepEqual(data, { all: plain, counts: [0.5, 1, 2n ** 60n] });

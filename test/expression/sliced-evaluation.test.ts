@@ -74,7 +74,7 @@ describe('an evaluation in slices', () => {
     'value.list.map(x, x > 20 ? "text" > x : true)',
   ];
   for (const text of texts) {
-    it(`gives what the library gives for ${text}`, () => {
+    it(`returns the same result as the library for ${text}`, () => {
       const expected = outcomeOf(() => compile(text)(value));
       // Each size puts the pauses in other places.
       for (const stepsMax of [1030, 1170, 1510]) assert.deepEqual(inSlices(text, value, stepsMax).outcome, expected);
@@ -119,13 +119,13 @@ describe('an evaluation in slices', () => {
     ['reads a long duration', 'duration(value)', '1'.repeat(500)],
   ];
   for (const [name, text, given = 1] of costly) {
-    it(`ends an expression that ${name}`, () => {
+    it(`aborts an expression that ${name}`, () => {
       assert.match(JSON.stringify(inSlices(text, given, 1000).outcome), /too-large.* needs more than \d+ steps/);
       assert.throws(() => compile(text, new WorkMeter(1000))(given), /more than 1000 steps without a pause/);
     });
   }
 
-  it('has no limit of steps unless one is set, and warns of a long call', () => {
+  it('has no step limit unless one is set, and warns of a long call', () => {
     let warnings = 0;
     const meter = Object.assign(new WorkMeter(), { warn: () => void (warnings += 1) });
     // Each search is priced as if it passed the whole list, and ends at its first item.
@@ -140,7 +140,7 @@ describe('an evaluation in slices', () => {
     }
   });
 
-  it('ends its count of shared references, also without a limit', () => {
+  it('terminates on deeply shared references, even without a limit', () => {
     const [pair, triple] = [doubled('1', '[x, x]', 40), doubled('1', '[x, x, x]', 40)];
     assert.equal(compile(`${pair} == ${triple}`, new WorkMeter())(1), false);
   });

@@ -14,7 +14,7 @@ function createHistory(promises: Promises = {}): History {
 describe('the checker of the fault tests', () => {
   const one = { id: 1, place: 7 };
 
-  it('accepts a write with an unknown end, whether it is there or not', () => {
+  it('accepts a write with an unknown outcome, whether it is present or not', () => {
     assert.deepEqual(createHistory({ end: 'consumer' }).check([one]), []);
     assert.deepEqual(createHistory().check([one, { id: 3 }]), []);
   });
@@ -30,7 +30,7 @@ describe('the checker of the fault tests', () => {
     it(`finds that ${fault}`, () => assert.deepEqual(createHistory({ end: 'consumer' }).check(held), [fault]));
   }
 
-  it('tells a read that is short from a consumer that is late', () => {
+  it('distinguishes an incomplete read from a lagging consumer', () => {
     const history = createHistory({ end: 'consumer' });
     assert.deepEqual(history.checkAtOnce([]), ['1 was confirmed and is lost']);
     assert.deepEqual(history.checkAtOnce([one, { id: 3, lacks: 'alarm' }]), []);
@@ -39,7 +39,7 @@ describe('the checker of the fault tests', () => {
   describe('for reports', () => {
     const createReports = (): History => createHistory({ end: 'bridge', isAtLeastOnce: true });
 
-    it('accepts a repetition, and a report without an acknowledgement that only the stream has', () => {
+    it('accepts a duplicate, and an unacknowledged report that only the stream has', () => {
       assert.deepEqual(createReports().check([one, one, { id: 3, lacks: 'alarm' }]), []);
     });
 

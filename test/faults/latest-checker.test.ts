@@ -12,7 +12,7 @@ function check(outcomes: readonly Outcome[], id: number, temperature: number, ha
 }
 
 describe('the checker of latest values and alarms', () => {
-  it('demands those of the newest acknowledged report', () => {
+  it('requires those of the newest acknowledged report', () => {
     const all = [confirmed, confirmed, confirmed];
     assert.deepEqual(check(all, 3, 90, true), []);
     assert.deepEqual(check(all, 2, 20, true), ['3 was confirmed and is lost']);
@@ -21,7 +21,7 @@ describe('the checker of latest values and alarms', () => {
     assert.match(check(all, 3, 20, true).join(), /3 has no latest values of one report/);
   });
 
-  it('lets a newer report without an answer count, but not a refused one', () => {
+  it('accepts a newer report with an unknown outcome, but not a refused one', () => {
     const open = [confirmed, confirmed, { result: 'unknown', error: 'late' } as const];
     assert.deepEqual([check(open, 3, 90, false), check(open, 2, 20, true)], [[], []]);
     const refused = { result: 'refused', error: 'no' } as const;

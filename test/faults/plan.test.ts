@@ -3,7 +3,7 @@ import { faults } from './faults.js';
 import { commandOf, readPlan } from './plan.js';
 
 describe('the plan of the fault tests', () => {
-  it('gives each fault of three nodes to the cluster without replication once in four seeds', () => {
+  it('assigns each three-node fault to the cluster without replication once in four seeds', () => {
     const { trials } = readPlan({ FAULT_SEEDS: '4', FAULT_CLUSTERS: 'copies,plain' });
     const plain = trials.filter(({ cluster }) => cluster === 'plain');
     const expected = Object.entries(faults).flatMap(([name, { hitsTwo, grows }]) => (hitsTwo || grows ? [] : name));
@@ -11,7 +11,7 @@ describe('the plan of the fault tests', () => {
     assert.equal(trials.length - plain.length, 4 * Object.keys(faults).length);
   });
 
-  it('repeats each trial alone by its command', () => {
+  it('reproduces each single run from its command', () => {
     for (const trial of readPlan({ FAULT_FROM: '7', FAULT_SECONDS: '20', FAULT_CLUSTERS: 'copies,plain' }).trials) {
       const variables = Array.from(
         commandOf(trial).matchAll(/(\w+)=(\S+)/g),
@@ -21,11 +21,11 @@ describe('the plan of the fault tests', () => {
     }
   });
 
-  it('runs trials side by side only if each has two cores, or if a variable says so', () => {
+  it('schedules runs in parallel only if each has two cores, or if FAULT_JOBS is set', () => {
     assert.deepEqual([readPlan({}, 2).jobs, readPlan({}, 4).jobs, readPlan({ FAULT_JOBS: '3' }, 2).jobs], [1, 2, 3]);
   });
 
-  it('refuses variables that choose nothing', () => {
+  it('rejects variables that select nothing', () => {
     assert.throws(() => readPlan({ FAULT_NAMES: 'kill,flood' }), /"flood": give some of stop,kill/);
     assert.throws(() => readPlan({ FAULT_SEEDS: '0' }), /integer/);
     assert.throws(() => readPlan({ FAULT_CLUSTERS: 'plain', FAULT_NAMES: 'two-kills' }), /no trial/);

@@ -3,7 +3,7 @@ import { readPlan } from './plan.js';
 import { timesToText } from './times-table.js';
 import { TrialQueue } from './trial-queue.js';
 
-describe('nodes with real processes, disks and cables keep what they have confirmed', function realNodes() {
+describe('nodes with real processes, disks and networks lose no confirmed data', function realNodes() {
   // Every wait of a trial has its own limit.
   this.timeout(0);
   const plan = readPlan(process.env);

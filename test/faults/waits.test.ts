@@ -4,7 +4,7 @@ import { longestWaitMs, recoveryMs, slowdown, type Write } from './waits.js';
 const confirmed = (fromMs: number, untilMs: number): Write => ({ fromMs, untilMs, isConfirmed: true });
 const failed = (fromMs: number, untilMs: number): Write => ({ fromMs, untilMs, isConfirmed: false });
 
-describe('the times of the fault tests', () => {
+describe('the timings of the fault tests', () => {
   const writes = [
     confirmed(0, 5000),
     failed(6000, 6010),
@@ -18,7 +18,7 @@ describe('the times of the fault tests', () => {
     assert.equal(longestWaitMs(writes, 1000), 4000);
   });
 
-  it('compare the median write during a fault with that before it', () => {
+  it('compare the median write latency during a fault with that before it', () => {
     const slowed = [
       confirmed(0, 10),
       confirmed(100, 130),
@@ -34,7 +34,7 @@ describe('the times of the fault tests', () => {
     assert.equal(recoveryMs(writes, 8500), 510);
   });
 
-  it('end a recovery with a later write that was held up', () => {
+  it('end a recovery with a later write that was delayed', () => {
     assert.equal(recoveryMs([...writes, confirmed(10_000, 13_000), confirmed(13_100, 13_110)], 8500), 4500);
   });
 });

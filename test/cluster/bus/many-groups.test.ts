@@ -6,7 +6,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const sent = numbers(250);
 
-describe('events of a program for groups of another node', () => {
+describe('events published to groups on another node', () => {
   let cluster: SimCluster;
   let got: unknown[];
 
@@ -30,7 +30,7 @@ describe('events of a program for groups of another node', () => {
     await cluster.pass(200);
   }
 
-  it('are delivered over many turns if the groups are many, so that the node reads its links in between', async () => {
+  it('are delivered over several event loop turns if there are many groups, so that links are read in between', async () => {
     await start(200);
     const { bus, parts } = cluster.node('b');
     let [count, turnMax] = [0, 0];
@@ -43,7 +43,7 @@ describe('events of a program for groups of another node', () => {
     assert.deepEqual([got, turnMax], [sent, laneTurnDeliveriesMax / 200]);
   });
 
-  it('go on after their link was lost', async () => {
+  it('resume after their link was lost', async () => {
     await start(200);
     await publish(sent);
     for (const link of links()) link.close('protocol');
@@ -52,7 +52,7 @@ describe('events of a program for groups of another node', () => {
     assert.deepEqual(got, sent);
   });
 
-  it('all leave a publisher that stops', async () => {
+  it('are all sent before a publisher stops', async () => {
     await start(200);
     await publish(numbers(1000));
     await cluster.settle(cluster.node('a').stop());
@@ -77,7 +77,7 @@ describe('events of a program for groups of another node', () => {
     assert.deepEqual(got, sent);
   });
 
-  it('do not wait until the flood of another node has ended', async () => {
+  it('are not starved by a flood from another node', async () => {
     await start(200);
     await cluster.settle(cluster.start('c'));
     slowDown(1);
@@ -90,7 +90,7 @@ describe('events of a program for groups of another node', () => {
   });
 
   for (const groupCount of [4, 16]) {
-    it(`arrive in a burst that is longer than the window, for ${groupCount} groups`, async () => {
+    it(`arrive in a burst that exceeds the window, for ${groupCount} groups`, async () => {
       await start(groupCount);
       for (let turn = 0; turn < 5; turn += 1) {
         for (const value of numbers(4000)) cluster.node('a').bus.publish('/x', value);

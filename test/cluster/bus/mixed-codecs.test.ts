@@ -35,7 +35,7 @@ describe('bus/codecs of several builds', () => {
     await cluster.stop();
   });
 
-  it('sends msgpackr again to a node that restarts with an older build', async () => {
+  it('falls back to msgpackr for a node that restarts with an older build', async () => {
     let isOld = false;
     const cluster = new TestCluster(2, {
       links: { capabilitiesOf: (name) => (name === 'b' && isOld ? [] : [shapesCapability]) },

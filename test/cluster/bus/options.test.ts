@@ -3,7 +3,7 @@ import type { NodeBusOptions } from '../../../src/cluster/bus/options.js';
 import { createNode } from '../../../src/node/create-node.js';
 
 describe('options of the bus', () => {
-  it('are accepted when they are right', () => {
+  it('are accepted when they are valid', () => {
     const options: NodeBusOptions = {
       checkValues: true,
       codec: 'json',

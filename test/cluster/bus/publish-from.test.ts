@@ -33,7 +33,7 @@ describe('bus/publish-from an Observable', () => {
     assert.deepEqual([source.observed, unhandled], [false, []]);
   });
 
-  it('rejects and closes the source at a value that is not data', async () => {
+  it('rejects and closes the source on a value that is not serializable', async () => {
     const { bus, sim } = createBus();
     bus.subscribe('/t', () => undefined);
     const source = new Subject<unknown>();
@@ -44,7 +44,7 @@ describe('bus/publish-from an Observable', () => {
     assert.deepEqual([source.observed, unhandled], [false, []]);
   });
 
-  it('rejects when the bus stops while values wait, and stops whole', async () => {
+  it('rejects when the bus stops while values are queued, and the bus stops completely', async () => {
     const { bus, sim } = createBus();
     const options = { overflow: 'block', queueMax: 1, concurrencyMax: 1 } as const;
     bus.subscribe('/t', () => new Promise(() => undefined), options);
@@ -57,7 +57,7 @@ describe('bus/publish-from an Observable', () => {
     assert.deepEqual([source.observed, bus.subscriptions()], [false, []]);
   });
 
-  it('rejects when a value that waited is refused, and goes on handling events', async () => {
+  it('rejects when a queued value is refused, and the bus continues to handle events', async () => {
     const { bus, sim } = createBus();
     const doors: (() => void)[] = [];
     const handler = (): Promise<void> => new Promise((resolve) => doors.push(resolve));
@@ -72,7 +72,7 @@ describe('bus/publish-from an Observable', () => {
     assert.deepEqual([source.observed, subscription.stats.handled, subscription.stats.failed], [false, 2, 0]);
   });
 
-  it('closes a source that sent too much inside subscribe', async () => {
+  it('closes a source that overflows the queue synchronously in subscribe', async () => {
     const { bus, sim } = createBus();
     const options = { overflow: 'block', queueMax: 1, concurrencyMax: 1 } as const;
     bus.subscribe('/t', () => new Promise(() => undefined), options);
@@ -84,7 +84,7 @@ describe('bus/publish-from an Observable', () => {
 });
 
 describe('bus/publish-from a credit source', () => {
-  it('asks for no more than there is capacity for and a few ahead, and publishes all in order', async () => {
+  it('requests only the free capacity plus a small prefetch, and publishes everything in order', async () => {
     const { bus, sim } = createBus();
     const got: unknown[] = [];
     const doors: (() => void)[] = [];
@@ -109,7 +109,7 @@ describe('bus/publish-from a credit source', () => {
     assert.equal(source.isAborted(), false);
   });
 
-  it('asks for no more than a slow subscription of another node has capacity for', async () => {
+  it('requests no more than a slow remote subscription has capacity for', async () => {
     const cluster = new TestCluster(1, { ownLaneEventsMax: 32 });
     await cluster.add('a', 'b');
     const got: unknown[] = [];
@@ -136,7 +136,7 @@ describe('bus/publish-from a credit source', () => {
     await cluster.stop();
   });
 
-  it('rejects with what the source failed with, after what it sent before', async () => {
+  it('rejects with the error of the source, after publishing its earlier values', async () => {
     const { bus, sim } = createBus();
     const got: unknown[] = [];
     bus.subscribe('/t', ({ value }) => void got.push(value));
@@ -169,7 +169,7 @@ describe('bus/publish-from a credit source', () => {
     assert.equal(signal?.aborted, true);
   });
 
-  it('lets go of the source when the bus stops', async () => {
+  it('aborts the source when the bus stops', async () => {
     const { bus, sim } = createBus();
     let request: CreditRequest<number> | undefined;
     const report = bus.publishFrom(

@@ -24,7 +24,7 @@ describe('bus/publish-options', () => {
   };
 
   for (const [name, [options, code]] of Object.entries(refused)) {
-    it(`refuses ${name} in every way to publish and to ask, and keeps the link`, async () => {
+    it(`rejects ${name} in every publish and request method, and keeps the link`, async () => {
       const cluster = await listening();
       const { bus, got } = cluster;
       assert.throws(() => bus.publish('/t', 1, options), { code });
@@ -46,7 +46,7 @@ describe('bus/publish-options', () => {
     });
   }
 
-  it('refuses waits without an end, and levels that there are not', async () => {
+  it('rejects unbounded timeouts and unknown confirmation levels', async () => {
     const cluster = await listening();
     const code = 'invalid-options';
     const { bus } = cluster;
@@ -60,7 +60,7 @@ describe('bus/publish-options', () => {
     await cluster.stop();
   });
 
-  it('says what was expected where something else than options, a topic or a source is given', async () => {
+  it('reports the expected type for invalid options, topics and sources', async () => {
     const cluster = await listening();
     const { bus } = cluster;
     const given = (value: unknown): never => value as never;
@@ -99,7 +99,7 @@ describe('bus/publish-options', () => {
     await cluster.stop();
   });
 
-  it('shows hooks a topic in its normal form, however the caller writes it', async () => {
+  it('passes the normalized topic to hooks, however the caller writes it', async () => {
     const allow = ({ topic }: { topic: string }) => !topic.startsWith('/admin/');
     const cluster = new TestCluster(1, { hooks: { allow } });
     await cluster.add('a');
@@ -113,7 +113,7 @@ describe('bus/publish-options', () => {
     await cluster.stop();
   });
 
-  it('takes options at their bounds, and other nodes read them', async () => {
+  it('accepts options at their limits, and other nodes can decode them', async () => {
     const cluster = await listening();
     const { bus, got } = cluster;
     const atBounds: readonly PublishOptions[] = [
@@ -130,7 +130,7 @@ describe('bus/publish-options', () => {
     await cluster.stop();
   });
 
-  it('checks what a hook made of the options', async () => {
+  it('validates options that a hook has modified', async () => {
     const onPublish = (draft: { topic: string; value: unknown }) => ({ ...draft, options: { ttlMs: Infinity } });
     const cluster = new TestCluster(1, { hooks: { onPublish } });
     await cluster.add('a');

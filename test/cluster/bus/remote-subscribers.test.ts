@@ -7,8 +7,8 @@ class Order {
   readonly lines = Promise.resolve([]);
 }
 
-describe('a publisher and the subscriptions of its node', () => {
-  it('do not notice a subscription of another node, although the value cannot be sent there', async () => {
+describe('a publisher and its local subscriptions', () => {
+  it('are unaffected by a remote subscription to which the value cannot be sent', async () => {
     const cluster = new TestCluster();
     await cluster.add('shop', 'other');
     const bus = cluster.bus('shop');
@@ -48,7 +48,7 @@ describe('a publisher and the subscriptions of its node', () => {
     await cluster.stop();
   });
 
-  it('get an answer of their node to a request that cannot be sent to others', async () => {
+  it('get a local reply to a request that cannot be sent to other nodes', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const responder = cluster.bus('b').respond('/q', () => 'b');
@@ -61,8 +61,8 @@ describe('a publisher and the subscriptions of its node', () => {
   });
 });
 
-describe('a group whose members are all out of reach', () => {
-  it('counts as dropped, and holds up a source that can wait', async () => {
+describe('a group whose members are all unreachable', () => {
+  it('counts events as dropped, and pauses a source that supports backpressure', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const got: unknown[] = [];

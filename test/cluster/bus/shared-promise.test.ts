@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-describe('events whose handlers return one promise', () => {
-  it('end each by itself, in order, and free their places', async () => {
+describe('events whose handlers return the same promise', () => {
+  it('complete individually and in order, and release their capacity', async () => {
     const cluster = new SimCluster(1, ['a']);
     const { bus } = await cluster.settle(cluster.start('a'));
     const ends: ((isGood: boolean) => void)[] = [];
@@ -26,7 +26,7 @@ describe('events whose handlers return one promise', () => {
     assert.deepEqual({ handled, failed, queued }, { handled: 4, failed: 3, queued: 0 });
   });
 
-  it('end also if the promise is of a subclass, and an event comes while the others end', async () => {
+  it('also complete if the promise is a subclass instance and an event arrives during completion', async () => {
     const cluster = new SimCluster(1, ['a']);
     const { bus } = await cluster.settle(cluster.start('a'));
     class Write extends Promise<void> {}

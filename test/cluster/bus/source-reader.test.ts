@@ -8,8 +8,8 @@ import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { TestCluster } from './three-nodes.js';
 
-describe('a source that publishFrom was given', () => {
-  it('lets timers run, although it always has a value and nobody listens', async () => {
+describe('a source passed to publishFrom', () => {
+  it('does not starve timers when it always has a value and there are no subscribers', async () => {
     const bus = createLocalBus({ logger: false });
     let given = 0;
     async function* numbers(): AsyncGenerator<number> {
@@ -24,7 +24,7 @@ describe('a source that publishFrom was given', () => {
     await assert.rejects(report, { code: 'stopped' });
   });
 
-  it('is closed when the options are wrong or the bus has stopped, although nobody read it', async () => {
+  it('is closed unread when the options are invalid or the bus has stopped', async () => {
     const { bus, sim } = createBus();
     const { source, isClosed } = silentSource();
     await assert.rejects(sim.settle(bus.publishFrom('/t', source, { ttlMs: -1 }), 10), { code: 'invalid-options' });
@@ -35,7 +35,7 @@ describe('a source that publishFrom was given', () => {
     assert.equal(stream.destroyed, true);
   });
 
-  it('is closed, and the promise rejects, at once when the bus stops while the source is silent', async () => {
+  it('is closed immediately, and the promise rejects, when the bus stops while the source is idle', async () => {
     const { bus, sim } = createBus();
     const stream = new Readable({ objectMode: true, read: () => undefined });
     const { source, isClosed } = silentSource();
@@ -49,7 +49,7 @@ describe('a source that publishFrom was given', () => {
     assert.deepEqual([stream.destroyed, isClosed()], [true, true]);
   });
 
-  it('may fail before anybody reads it', async () => {
+  it('may fail before its first read', async () => {
     const { bus, sim } = createBus();
     const full = { overflow: 'block', queueMax: 1, concurrencyMax: 1 } as const;
     bus.subscribe('/t', () => new Promise(() => undefined), full);
@@ -60,7 +60,7 @@ describe('a source that publishFrom was given', () => {
     await assert.rejects(sim.settle(report, 10), /there is no such file/);
   });
 
-  it('waits for a subscription of this node, when it is told to', async () => {
+  it('waits for a local subscription if configured to', async () => {
     const { bus, sim } = createBus();
     const got: unknown[] = [];
     let asked = 0;
@@ -90,7 +90,7 @@ describe('a source that publishFrom was given', () => {
     );
   });
 
-  it('waits for a subscription of another node, and again when that has ended', async () => {
+  it('waits for a remote subscription, and waits again after it ends', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const got: unknown[] = [];
@@ -117,8 +117,8 @@ describe('a source that publishFrom was given', () => {
   });
 });
 
-describe('a source that a responder returned', () => {
-  it('is closed at once when the requester has what it needs, also while the source is silent', async () => {
+describe('a source returned by a responder', () => {
+  it('is closed immediately when the requester is done, even while the source is idle', async () => {
     const { bus, sim } = createBus();
     const stream = new Readable({ objectMode: true, read: () => undefined });
     const responder = bus.respond('/t', () => stream);
@@ -130,7 +130,7 @@ describe('a source that a responder returned', () => {
     assert.deepEqual([stream.destroyed, responder.stats.handled], [true, 1]);
   });
 
-  it('may fail: the requester learns why', async () => {
+  it('passes its error to the requester', async () => {
     const { bus, sim } = createBus();
     bus.respond('/t', () => {
       const stream = new Readable({ read: () => undefined });

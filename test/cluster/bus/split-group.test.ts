@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-describe('a group in a split network', () => {
+describe('a group in a partitioned network', () => {
   it('has a member for the same key on each side', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c', 'd']);
     await cluster.startAll();

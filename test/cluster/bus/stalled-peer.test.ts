@@ -6,7 +6,7 @@ const events = 2500;
 const windowEventsMax = 500;
 
 describe('bus/stalled-peer', function stalledPeer() {
-  it('disturbs a healthy peer by less than half at the 99th percentile, on the simulated clock @slow', async () => {
+  it('raises the p99 latency of a healthy peer by at most 50%, on the simulated clock @slow', async () => {
     const calm = await publishBeside('nothing');
     const stalled = await publishBeside('stall');
     assert.deepEqual([calm.healthy.length, stalled.healthy.length], [events, events]);

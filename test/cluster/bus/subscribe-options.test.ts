@@ -34,7 +34,7 @@ describe('bus/subscribe-options', () => {
     'a list with a number': [[['/a', 5], () => undefined], 'invalid-topic'],
   };
   for (const [what, [args, code]] of Object.entries(wrong)) {
-    it(`refuse ${what} when it is subscribed, and nothing stays behind`, () => {
+    it(`reject ${what} on subscribe, and leave no subscription behind`, () => {
       const simulator = new Simulator({ seed: 1 });
       const bus = createLocalBus({ clock: simulator, random: simulator.random, name: 'n1' });
       assert.throws(() => bus.subscribe(...(args as Parameters<EventBus['subscribe']>)), { code });
@@ -43,7 +43,7 @@ describe('bus/subscribe-options', () => {
     });
   }
 
-  it('name the strategies of a group by their old names too', () => {
+  it('accept the legacy names of group strategies', () => {
     const simulator = new Simulator({ seed: 1 });
     const bus = createLocalBus({ clock: simulator, random: simulator.random, name: 'n1' });
     for (const [old, current] of Object.entries(deprecatedGroupStrategies)) {
@@ -83,7 +83,7 @@ describe('bus/subscribe-options', () => {
     );
   });
 
-  it('hold for an Observable alike, for those that are subscribed and for those to come', () => {
+  it('also apply to an Observable, for current and future subscribers', () => {
     const simulator = new Simulator({ seed: 1 });
     const bus = createLocalBus({ clock: simulator, random: simulator.random, name: 'n1' });
     const observable = bus.observe('/a/{id}', { only: { capture: 'id', values: new Set(['1']) } });
@@ -96,7 +96,7 @@ describe('bus/subscribe-options', () => {
     assert.throws(() => bus.observe('/a').update([]), { code: 'invalid-topic' });
   });
 
-  it('of ready are checked', async () => {
+  it('of ready() are validated', async () => {
     const simulator = new Simulator({ seed: 1 });
     const bus = createLocalBus({ clock: simulator, random: simulator.random, name: 'n1' });
     const subscription = bus.subscribe('/a', () => undefined);

@@ -8,7 +8,7 @@ import type { EventHandler, SubscribeOptions } from '../../../src/cluster/bus/ap
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('bus/subscriber', () => {
-  it('reports capacity, idleness and progress when a gate opens and its handler returns at once', () => {
+  it('reports capacity, idleness and progress when a gate opens and its handler returns synchronously', () => {
     const subscriber = createSubscriber(() => undefined, { overflow: 'block', queueMax: 1, concurrencyMax: 1 });
     const log: string[] = [];
     subscriber.state.onProgress = () => void log.push('progress');
@@ -22,7 +22,7 @@ describe('bus/subscriber', () => {
     assert.deepEqual(log.slice(0, 3), ['room', 'idle', 'progress']);
   });
 
-  it('handles one event at a time, in order, when a handler that returns at once offers the next from the queue', () => {
+  it('handles queued events one at a time and in order when a synchronous handler offers the next one', () => {
     const log: string[] = [];
     const handler: EventHandler = ({ value }) => {
       log.push(`begin ${String(value)}`);
@@ -41,7 +41,7 @@ describe('bus/subscriber', () => {
     assert.deepEqual([subscriber.inFlight, subscriber.handled], [0, 4]);
   });
 
-  it('is idle after its last handler has thrown or stopped it, from the queue', () => {
+  it('is idle after the handler of its last queued event throws or stops it', () => {
     for (const fails of [true, false]) {
       const subscriber = createSubscriber(
         () => {
@@ -59,7 +59,7 @@ describe('bus/subscriber', () => {
     }
   });
 
-  it('is idle once it was stopped with nothing under way, whatever waited', () => {
+  it('is idle once stopped with nothing in flight, even if events were queued', () => {
     const subscriber = createSubscriber(() => undefined, {});
     subscriber.offer(createEvent(), new Barrier());
     let isIdle = false;
@@ -68,7 +68,7 @@ describe('bus/subscriber', () => {
     assert.deepEqual([isIdle, subscriber.dropped], [true, 1]);
   });
 
-  it('drops and counts what a peer sends beyond every place, and settles its gate', () => {
+  it('drops and counts events that a peer sends beyond its capacity, and settles their gate', () => {
     const options = { overflow: 'block', queueMax: 1, concurrencyMax: 1 } as const;
     const subscriber = createSubscriber(() => new Promise(() => undefined), options);
     const placesMax = 100_000;

@@ -8,8 +8,8 @@ import {
 import { after, type Clock } from '../../../src/base/clock.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-describe('the turns of tenants', () => {
-  it('let waiting senders go on in their order while there is capacity, and hold no other tenant', async () => {
+describe('the time slices of tenants', () => {
+  it('resume waiting senders in order while there is capacity, and block no other tenant', async () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     const order: string[] = [];
@@ -26,7 +26,7 @@ describe('the turns of tenants', () => {
     assert.deepEqual([order, turns.isUsedUp('acme')], [['a', 'c'], false]);
   });
 
-  it('go to accepted work and to senders in turns, and work does not wait for other nodes', async () => {
+  it('alternate between accepted work and senders, and work does not wait for other nodes', async () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     const order: string[] = [];
@@ -44,7 +44,7 @@ describe('the turns of tenants', () => {
     assert.deepEqual(order, ['w1', 'w2', 's1', 'w3', 's2', 'w4', 'w5']);
   });
 
-  it('spread the work of timers, which takes no turn from other work and waits for none', async () => {
+  it('spread out timer callbacks, which neither displace other work nor wait for it', async () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     const order: string[] = [];
@@ -60,7 +60,7 @@ describe('the turns of tenants', () => {
     assert.deepEqual(order, ['work', ...times(50), 'work', ...times(10), 'work']);
   });
 
-  it('end with their time too, and a long one is not followed by a second one in the same turn', () => {
+  it('also end when their time is up, and a long one is the last in its event loop turn', () => {
     const simulator = new Simulator({ seed: 1 });
     const runs: (() => void)[] = [];
     let spentMs = 0;
@@ -87,7 +87,7 @@ describe('the turns of tenants', () => {
     assert.deepEqual(doneByTurn, [1, 2, 2, 3]);
   });
 
-  it('give a turn after the wait for a silent node, also if senders that never wait add deliveries just then', async () => {
+  it('are granted after the wait for a silent node, even if non-waiting senders add deliveries just then', async () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     let hasPassed = false;
@@ -100,7 +100,7 @@ describe('the turns of tenants', () => {
     assert.deepEqual([hasPassed, turns.isUsedUp('acme')], [true, false]);
   });
 
-  it('give one turn each second while the senders are held, and all turns again afterwards', async () => {
+  it('are limited to one per second while senders are paused, and unlimited again afterwards', async () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     let passedCount = 0;

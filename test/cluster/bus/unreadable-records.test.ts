@@ -15,8 +15,8 @@ import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { TestCluster } from './three-nodes.js';
 
-describe('bus, what receivers cannot read', () => {
-  it('carries values whose keys are alike as UTF-8, however often they come', async () => {
+describe('bus, with records that receivers cannot decode', () => {
+  it('repeatedly delivers values whose keys collide in UTF-8', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const got: unknown[] = [];
@@ -32,7 +32,7 @@ describe('bus, what receivers cannot read', () => {
     await cluster.stop();
   });
 
-  it('delivers an event that is for more groups of one node than a pattern has alternatives', async () => {
+  it('delivers an event to more groups on one node than a pattern may have alternatives', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     let handled = 0;
@@ -55,7 +55,7 @@ describe('bus, what receivers cannot read', () => {
   });
 
   for (const row of ['e /broken', 'r /broken', 'b lane', 'h 7']) {
-    it(`reports the subscription "${row}" that it cannot read, and keeps the link`, async () => {
+    it(`reports the undecodable subscription "${row}", and keeps the link`, async () => {
       const reports: unknown[] = [];
       const cluster = new TestCluster(1, {
         logger: { ...silentLogger, warn: (_text, fields) => reports.push(fields) },
@@ -103,7 +103,7 @@ describe('bus, what receivers cannot read', () => {
     nothing: () => undefined,
   };
   for (const [name, write] of Object.entries(unreadable)) {
-    it(`passes over an event with ${name}, tells the gap and keeps the link`, async () => {
+    it(`skips an event with ${name}, reports the gap and keeps the link`, async () => {
       const { cluster, got, gaps, lane } = await fedByHand();
       const body = new ByteWriter();
       write(body);
@@ -121,7 +121,7 @@ describe('bus, what receivers cannot read', () => {
     });
   }
 
-  it('passes over a definition and a topic that cannot be read, and takes the events that need neither', async () => {
+  it('skips an undecodable definition and topic, and delivers the events that need neither', async () => {
     const { cluster, got, gaps, lane } = await fedByHand();
     const definition = (index: number) => {
       const body = new ByteWriter();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { introduce, LinkWorld } from './link-world.js';
 
 describe('a direct link, as the registry uses it', () => {
-  it('is read in reserved time at both ends, and the link of two members is not', async () => {
+  it('is read in reserved time on both sides, unlike a link between members', async () => {
     const world = new LinkWorld();
     const [a, b] = [await world.add('a'), await world.add('b')];
     introduce(a, b);

@@ -26,7 +26,7 @@ function open(scheduler: ClientScheduler, login: string, onBytes?: () => void) {
 describe('the intake of a link', () => {
   const flood = toFrames(Array(2000).fill(1));
 
-  it('passes all bytes in order, however they are cut, although their buffer is used again @slow', () => {
+  it('passes on all bytes in order, however they are chunked, although their buffer is reused @slow', () => {
     const lengths = fc.array(fc.constantFrom(0, 1, 6, 6, 6, 6, 257), { minLength: 300, maxLength: 400 });
     const property = fc.property(lengths, fc.integer({ min: 1, max: 20_000 }), (all, chunkBytes) => {
       const clock = new Simulator({ seed: 1 });
@@ -44,7 +44,7 @@ describe('the intake of a link', () => {
     fc.assert(property, fuzzRuns(10));
   });
 
-  it('serves another login before the many links of one have had their turn', () => {
+  it('serves another login before all the links of a busy one have been served', () => {
     const clock = new Simulator({ seed: 1 });
     const scheduler = new ClientScheduler(clock);
     const order: string[] = [];
@@ -55,7 +55,7 @@ describe('the intake of a link', () => {
     assert.equal(order.indexOf('one'), 1);
   });
 
-  it('gives no second time slice to a turn in which a step was long', () => {
+  it('grants no second time slice in an event loop turn that had a long step', () => {
     const clock = new SpentClock();
     let steps = 0;
     const { side, intake } = open(new ClientScheduler(clock), 'a', () => clock.spend((steps += 1) === 1 ? 50 : 1));
@@ -66,7 +66,7 @@ describe('the intake of a link', () => {
     assert.equal(side.got.length, flood.length);
   });
 
-  it('reports the end of its connection after the frames that wait', () => {
+  it('reports the end of its connection after the queued frames', () => {
     const clock = new Simulator({ seed: 1 });
     const { side, intake } = open(new ClientScheduler(clock), 'a');
     let bytesAtEnd = 0;

@@ -83,7 +83,7 @@ async function withNode(options: GivenLinkOptions = {}) {
 }
 
 describe('a node that is dialed', () => {
-  it('proves its key only after the dialer, who has one try', async () => {
+  it('proves its key only after the dialer, which gets one attempt', async () => {
     const { greet, node } = await withNode();
     const stranger = await greet(true);
     assert.deepEqual([decodeHello(stranger.answer)?.kind, splitProof(stranger.answer)], ['challenge', undefined]);
@@ -97,7 +97,7 @@ describe('a node that is dialed', () => {
     assert.deepEqual([member.isProved(await member.show(key)), node.events], [true, ['up b@1']]);
   });
 
-  it('proves it first to an earlier release, unless that is switched off', async () => {
+  it('proves its key first to an earlier release, unless that is disabled', async () => {
     const usual = await withNode();
     const old = await usual.greet(false);
     assert.ok(old.isProved(old.answer));
@@ -108,7 +108,7 @@ describe('a node that is dialed', () => {
     assert.equal(strict.world.warnings.length, 1);
   });
 
-  it('refuses the key that an account has lost between the challenge and the proof', async () => {
+  it('rejects a key that was removed from its account between the challenge and the proof', async () => {
     const keys = new Map([['hall', otherKey]]);
     const { greet, node } = await withNode({ accountKey: (account) => keys.get(account) });
     const open = () => greet(true, 'hall', 'guest');
@@ -120,7 +120,7 @@ describe('a node that is dialed', () => {
     assert.deepEqual([bytesToText(await deleted.show(emptyBytes)), node.events], ['wrong-key', []]);
   });
 
-  it('holds back an address after 20 wrong keys, but not a member that it knows there', async () => {
+  it('blocks an address after 20 wrong keys, but not a known member at that address', async () => {
     const { greet } = await withNode();
     await (await greet(true)).show(key, 'question');
     for (let count = 0; count < 20; count += 1) await (await greet(true, `n${count}`)).show(otherKey);
@@ -163,7 +163,7 @@ describe('a node that dials', () => {
   }
 
   for (const dialerFirst of [true, false]) {
-    it(`believes a node of ${dialerFirst ? 'this' : 'an earlier'} release only with its proof`, async () => {
+    it(`trusts a node of ${dialerFirst ? 'this' : 'an earlier'} release only with a valid proof`, async () => {
       assert.deepEqual(await dial({ dialerFirst, key }), ['welcome']);
       assert.deepEqual(await dial({ dialerFirst, key: otherKey }), ['wrong-key']);
       assert.deepEqual(await dial({ dialerFirst, key, lastEpoch: 7 }), ['stale', 7]);

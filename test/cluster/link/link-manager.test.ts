@@ -25,7 +25,7 @@ const keyA = textToBytes('a key of thirty-two bytes, first');
 const keyB = textToBytes('a key of thirty-two bytes, other');
 
 describe('link manager', () => {
-  it('makes one link for each pair of members', async () => {
+  it('opens one link for each pair of members', async () => {
     const world = new LinkWorld();
     const nodes: LinkNode[] = [];
     for (const name of ['a', 'b', 'c', 'd']) nodes.push(await world.add(name));
@@ -65,7 +65,7 @@ describe('link manager', () => {
     await world.stop();
   });
 
-  it('keeps one link when both nodes dial at once, for any delays', async () => {
+  it('keeps one link when both nodes dial concurrently, for any delays', async () => {
     let raced = 0;
     for (let seed = 1; seed <= 24; seed += 1) {
       const simulator = new Simulator({ seed });
@@ -95,7 +95,7 @@ describe('link manager', () => {
     assert.ok(raced > 5, `${raced} of 24 runs had two dials`);
   });
 
-  it('dials a lost peer again, and less often while it is away', async () => {
+  it('redials a lost peer, and backs off while it is unreachable', async () => {
     const world = new LinkWorld();
     const left = await world.add('a');
     const right = await world.add('b');
@@ -150,7 +150,7 @@ describe('link manager', () => {
     assert.ok(same.length < 3, `${same.length} waits are the same for two seeds`);
   });
 
-  it('links only nodes with the cluster key, and accepts the old and the new key while it is changed', async () => {
+  it('links only nodes with the cluster key, and accepts the old and the new key during rotation', async () => {
     const world = new LinkWorld();
     const left = await world.add('a', { keys: [keyA] });
     const right = await world.add('b', { keys: [keyB] });
@@ -168,7 +168,7 @@ describe('link manager', () => {
     await world.stop();
   });
 
-  it('replaces the link of an older epoch at once', async () => {
+  it('replaces the link of an older epoch immediately', async () => {
     const world = new LinkWorld();
     const left = await world.add('a');
     const right = await world.add('b');
@@ -187,7 +187,7 @@ describe('link manager', () => {
     await world.stop();
   });
 
-  it('replaces a link when the peer has lost its end', async () => {
+  it('replaces a link that is half-open', async () => {
     const simulator = new Simulator({ seed: 3 });
     const network = new SimNetwork(simulator);
     const left = await simNode(network, 'a', '10.0.0.1');
@@ -263,7 +263,7 @@ describe('link manager', () => {
     await world.stop();
   });
 
-  it('links to every member, also to more than linksMax, and says so once', async () => {
+  it('links to every member, even beyond linksMax, and warns once', async () => {
     const world = new LinkWorld();
     const hub = await world.add('hub', { linksMax: 5 });
     for (let count = 0; count < 20; count += 1) introduce(hub, await world.add(`n${count}`));
@@ -274,7 +274,7 @@ describe('link manager', () => {
     await world.stop();
   });
 
-  it('reports a living member that cannot be reached, once a minute', async () => {
+  it('reports a live member that is unreachable, once a minute', async () => {
     const world = new LinkWorld();
     const [left, right] = [await world.add('a'), await world.add('b')];
     left.connections.isCut = true;
@@ -289,7 +289,7 @@ describe('link manager', () => {
     await world.stop();
   });
 
-  it('reports a node with another key', async () => {
+  it('reports a node with a different key', async () => {
     const world = new LinkWorld();
     introduce(await world.add('a', { keys: [keyA] }), await world.add('b', { keys: [keyB] }));
     await world.run(20_000);
@@ -313,7 +313,7 @@ describe('link manager', () => {
     await world.stop();
   });
 
-  it('exchanges with a node without a link over a short-lived connection', async () => {
+  it('uses a short-lived connection for an exchange with a node that has no link', async () => {
     const world = new LinkWorld();
     const left = await world.add('a', { keys: [keyA] });
     const right = await world.add('b', { keys: [keyA] });
@@ -381,7 +381,7 @@ describe('liveness of a link', () => {
     return { simulator, network, left, right };
   }
 
-  it('takes one KEEPALIVE and one answer in a period, and one timer for all links of a node', async () => {
+  it('needs one KEEPALIVE and one response per period, and one timer for all links of a node', async () => {
     const world = new LinkWorld();
     const asked: string[] = [];
     const names = ['a', 'b', 'c', 'd', 'e'];
@@ -417,7 +417,7 @@ describe('liveness of a link', () => {
     await world.stop();
   });
 
-  it('ends as silent when no byte came for the lifetime, and not before', async () => {
+  it('ends as silent when no byte has arrived within the lifetime, and not before', async () => {
     const { simulator, network, left } = await pair(1);
     await simulator.runAsync(10_000);
     const start = simulator.now();
@@ -442,7 +442,7 @@ describe('liveness of a link', () => {
     }
   });
 
-  it('survives such a block with and without bytes that came meanwhile', async () => {
+  it('survives a blocked event loop whether or not bytes arrived meanwhile', async () => {
     for (const [phase, keepAliveMs] of [
       ['timer', 1000],
       ['io', 1000],
@@ -474,7 +474,7 @@ describe('connections before hello', () => {
     await world.stop();
   });
 
-  it('are no fault when they only connect and close, as the checks of a load balancer do', async () => {
+  it('cause no warning when they only connect and close, like the health checks of a load balancer', async () => {
     const { world, node, dial } = await withRawClients();
     for (const end of ['end', 'destroy'] as const) (await dial()).connection[end]();
     await world.run(20_000);
@@ -483,7 +483,7 @@ describe('connections before hello', () => {
     await world.stop();
   });
 
-  it('are limited in number, and the oldest silent one gives way', async () => {
+  it('are limited in number, and the oldest silent one is evicted', async () => {
     const { world, node, dial } = await withRawClients({ pendingHellosMax: 3 });
     const all = [await dial(), await dial(), await dial(), await dial()];
     await world.run(100);
@@ -496,7 +496,7 @@ describe('connections before hello', () => {
     await world.stop();
   });
 
-  it('are closed for invalid bytes, with an answer only where the protocol demands one', async () => {
+  it('are closed for invalid bytes, with a response only where the protocol requires one', async () => {
     const { world, node, dial } = await withRawClients();
     for (const garbage of [
       [0],
@@ -625,7 +625,7 @@ describe('RSocket clients', () => {
     await world.stop();
   });
 
-  it('wait for the hook without losing what they sent', async () => {
+  it('wait for the hook without losing the data they sent', async () => {
     const names: string[] = [];
     const { world, node, dial } = await withRawClients({
       authenticate: (client) =>
@@ -651,7 +651,7 @@ describe('RSocket clients', () => {
     await world.stop();
   });
 
-  it('lose the one with the most unread answers when too much waits for all', async () => {
+  it('are closed by largest backlog first when their unread responses exceed the shared limit', async () => {
     const [names, length] = [['large', 'small'], 4_000_000];
     const unread = new UnreadBytes(2.5 * length);
     const { world, node, dial } = await withRawClients({ authenticate: async () => names.shift() }, unread);
@@ -676,7 +676,7 @@ describe('RSocket clients', () => {
     await world.stop();
   });
 
-  it('count their unread answers until the connection is closed, also after they have ended the link', async () => {
+  it('have their unread responses counted until the connection closes, even after they end the link', async () => {
     const unread = new UnreadBytes(Infinity);
     const { world, node, dial } = await withRawClients({ authenticate: async () => 'reader' }, unread);
     node.links.serve('rpc', ({ stream }) => {
@@ -730,7 +730,7 @@ describe('RSocket clients', () => {
     });
   }
 
-  it('get the answers that they wait for after they sent CONNECTION_CLOSE', async () => {
+  it('receive their pending responses after sending CONNECTION_CLOSE', async () => {
     const { world, node, dial } = await withRawClients({ authenticate: () => Promise.resolve('browser-1') });
     let call: Stream | undefined;
     node.links.serve('rpc', (incoming) => {
@@ -750,7 +750,7 @@ describe('RSocket clients', () => {
     await world.stop();
   });
 
-  it('are refused when the hook says no or fails', async () => {
+  it('are refused when the hook denies them or fails', async () => {
     const hooks: readonly (() => Promise<string | undefined>)[] = [
       () => Promise.resolve(undefined),
       () => Promise.resolve(''),

@@ -49,7 +49,7 @@ describe('a relay', () => {
     assert.ok(c.metrics.sum('scalebus_link_relayed_bytes_total') > 10_000_000);
   });
 
-  it('is left when only the node with the larger name can dial again', async () => {
+  it('is replaced by a direct link even if only the node with the larger name can dial again', async () => {
     const { world, a, b } = await startCut();
     assert.notEqual(b.links.watch.findRelay('a'), undefined);
     b.connections.isCut = false;
@@ -60,7 +60,7 @@ describe('a relay', () => {
     );
   });
 
-  it('is no node of an earlier release', async () => {
+  it('is never a node of an earlier release', async () => {
     const { a, c } = await startCut(['c']);
     assert.equal(a.links.findLink('b'), undefined);
     assert.equal(c.metrics.sum('scalebus_link_dropped_frames_total'), 0);
@@ -80,7 +80,7 @@ describe('a relay', () => {
     ]);
   });
 
-  it('refuses connections above its limit, and takes new ones when others have ended', async () => {
+  it('refuses connections above its limit, and accepts new ones when others have ended', async () => {
     const { world, a, b } = await startCut();
     b.links.accept = () => undefined;
     const link = must(a.links.findLink('c'), 'a link');
@@ -96,7 +96,7 @@ describe('a relay', () => {
     assert.equal(later.fault, undefined);
   });
 
-  it('slows a writer down whose bytes the other end does not read', async () => {
+  it('applies backpressure to a writer whose peer does not read', async () => {
     const { world, a, b, c } = await startCut();
     b.links.accept = (connection) => connection.pause();
     const connection = new StreamConnection(world.simulator, 'b');

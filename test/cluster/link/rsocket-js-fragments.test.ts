@@ -42,8 +42,8 @@ async function connect(options: Partial<EngineOptions> = {}) {
   return { client, engine, taken, items, run, ask };
 }
 
-describe('the engine rsocket-js', () => {
-  it('refuses a request above the limit of its peer, and takes later ones', async () => {
+describe('the rsocket-js engine', () => {
+  it('refuses a request above the limit of its peer, and accepts later ones', async () => {
     const { ask, taken, engine } = await connect();
     for (let count = 0; count < 4; count += 1) {
       assert.match(ask({ data: pattern(900_000) })[0].heard.join(), /too-large/);
@@ -70,7 +70,7 @@ describe('the engine rsocket-js', () => {
     assert.equal(engine.streamCount, 0);
   });
 
-  it('refuses an answer above the limit', async () => {
+  it('refuses a response above the limit', async () => {
     const { client, run, engine } = await connect();
     client.accept = (stream) => {
       stream.nextAndComplete(emptyBytes, pattern(300_000));

@@ -7,10 +7,10 @@ const names = ['hub', 'pi'];
 const echo = defineService('echo', { version: '1.0.0', methods: { echo: call<string, string>() } });
 const byList = { nodes: names.map((name) => ({ name, address: `${name}:7700` })) };
 
-describe('a node that restarts with an earlier clock', function earlierClock() {
+describe('a node that restarts with its clock set back', function earlierClock() {
   this.timeout(120_000);
 
-  it('serves and hears events again in a cluster by a fixed list', async () => {
+  it('serves calls and receives events again in a cluster with a static member list', async () => {
     const cluster = new SimCluster(1, names);
     await cluster.settle(cluster.start('hub', byList), 20_000);
     await assertServes(cluster, byList, 5000);
@@ -24,7 +24,7 @@ describe('a node that restarts with an earlier clock', function earlierClock() {
     await assertServes(cluster, byList, 5000);
   });
 
-  it('does so with gossip, also if it met the others only after its start', async () => {
+  it('rejoins with gossip, even if it reaches the others only after its start', async () => {
     const cluster = new SimCluster(2, names);
     await cluster.settle(cluster.start('hub'), 20_000);
     await assertServes(cluster, {}, 5000);
@@ -37,7 +37,7 @@ describe('a node that restarts with an earlier clock', function earlierClock() {
     await assertKnown(cluster, 30_000);
   });
 
-  it('does so with gossip after the others have forgotten it @slow', async () => {
+  it('rejoins with gossip after the others have forgotten it @slow', async () => {
     const cluster = new SimCluster(3, names);
     await cluster.settle(cluster.start('hub'), 20_000);
     await assertServes(cluster, {}, 5000);

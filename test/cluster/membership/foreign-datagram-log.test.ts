@@ -22,7 +22,7 @@ describe('a node that another one cannot join', () => {
     assert.ok(lines.length >= 6 && lines.length <= 8, String(lines.length));
   });
 
-  it('takes another label for a mistake only if it is alone', async () => {
+  it('warns of a different label only if it has no peers', async () => {
     const { sim, lines } = logged(2);
     await sim.startMany(2);
     await sim.start('n3', { label: 'another' });
@@ -36,7 +36,7 @@ describe('a node that another one cannot join', () => {
     assert.deepEqual(reasons(lines), ['no seed has answered', 'another label']);
   });
 
-  it('does not warn of another label if it has its own, and guesses its seeds', async () => {
+  it('does not warn of a different label if it has its own label and guessed seeds', async () => {
     const { sim, lines } = logged(2);
     await sim.start('n1', { label: 'shop', hasGuessedSeeds: true });
     await sim.start('n2', { label: 'blog', hasGuessedSeeds: true });

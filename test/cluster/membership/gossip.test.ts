@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { spreadBytesMax } from '../../../src/base/limits.js';
 import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
-describe('what users gossip', function suite() {
+describe('user gossip', function suite() {
   // Simulated time is cheap; a busy computer takes longer for it.
   this.timeout(120_000);
 
-  it('reaches other members once at most, and nearly all of them, on a network that loses and repeats @slow', async () => {
+  it('reaches nearly all members, at most once each, on a network that drops and duplicates packets @slow', async () => {
     const sim = new SimMembers({ seed: 90 });
     sim.network.faults.setEverywhere({ lossPercent: 10, duplicatePercent: 20 });
     const members = await sim.startMany(20);
@@ -50,7 +50,7 @@ describe('what users gossip', function suite() {
     assert.deepEqual(got, ['n2 n4 1,2 true']);
   });
 
-  it('is bounded: too much at once, or too long, is refused and the membership goes on', async () => {
+  it('is bounded: large bursts and oversized messages are refused, and membership is unaffected', async () => {
     const sim = new SimMembers({ seed: 92 });
     await sim.startMany(3);
     const { gossip } = sim.get('n1');

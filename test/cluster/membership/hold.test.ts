@@ -7,7 +7,7 @@ import { PacketWriter } from '../../../src/cluster/membership/machine/packet.js'
 import type { DatagramSocket } from '../../../src/io/transport/datagrams.js';
 import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
-describe('a cluster of swim memberships holds', () => {
+describe('a SWIM cluster stays stable', () => {
   it('when three hundred nodes join within a second @slow', async function storm() {
     this.timeout(120_000);
     const sim = new SimMembers({ seed: 80 });
@@ -26,7 +26,7 @@ describe('a cluster of swim memberships holds', () => {
     );
   });
 
-  it('beside a node that joins and fails repeatedly: removes no other, and keeps it once it stays @slow', async function flapping() {
+  it('with a flapping node: removes no other member, and keeps the node once it stays up @slow', async function flapping() {
     this.timeout(120_000);
     const sim = new SimMembers({ seed: 81 });
     await sim.startMany(8);
@@ -63,7 +63,7 @@ describe('a cluster of swim memberships holds', () => {
     assert.equal(later.swim.phase, 'up');
   });
 
-  it('against a member that lies: loses no member, however many names it invents @slow', async function lies() {
+  it('with a member that lies: loses no member, however many names it invents @slow', async function lies() {
     this.timeout(120_000);
     const sim = new SimMembers({ seed: 83 });
     await sim.startMany(8);
@@ -99,7 +99,7 @@ describe('a cluster of swim memberships holds', () => {
     ['ten minutes', 600_000],
     ['twenty-five hours, beyond every tombstone', 90_000_000],
   ] as const) {
-    it(`through a split of ${duration}: one view within fifteen seconds, without a restart @slow`, async function split() {
+    it(`through a partition of ${duration}: converges within fifteen seconds, without a restart @slow`, async function split() {
       this.timeout(120_000);
       // Slower probes change nothing about who is remembered, and make a day of simulation short.
       const isLong = durationMs > 3_600_000;
@@ -132,7 +132,7 @@ describe('a cluster of swim memberships holds', () => {
     await sim.until(() => sim.agree(), 'the others to agree', 20_000);
   });
 
-  it('through an upgrade of one node after the other, from wire version 1 to 1 and 2, to 2 alone', async function upgrade() {
+  it('through a rolling upgrade from wire version 1, to 1 and 2, to 2 only', async function upgrade() {
     this.timeout(120_000);
     const sim = new SimMembers({ seed: 86 });
     const names = ['n1', 'n2', 'n3', 'n4', 'n5'];

@@ -5,7 +5,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 const names = ['a', 'b', 'c'];
 const nodes = names.map((name) => ({ name, address: `${name}:7700` }));
 
-describe('a living member of a list of nodes', function () {
+describe('a live member of a static node list', function () {
   this.timeout(60_000);
   let cluster: SimCluster;
   let failed: string[];
@@ -22,7 +22,7 @@ describe('a living member of a list of nodes', function () {
     }
   });
 
-  it('does not fail for a pause of 5.5 s, whenever it begins', async () => {
+  it('is not declared failed after a pause of 5.5 s, whenever it begins', async () => {
     for (let round = 0; round < 8; round += 1) {
       cluster.network.machine('b').loop.pause(5500);
       await cluster.pass(10_250);
@@ -30,7 +30,7 @@ describe('a living member of a list of nodes', function () {
     assert.deepEqual(failed, []);
   });
 
-  it('does not fail while the node that suspects it is blocked', async () => {
+  it('is not declared failed while the node that suspects it is blocked', async () => {
     cluster.network.machine('b').loop.pause(4500);
     await cluster.pass(3500);
     cluster.network.machine('a').loop.stall(4200, 'immediate');
@@ -38,7 +38,7 @@ describe('a living member of a list of nodes', function () {
     assert.deepEqual(failed, []);
   });
 
-  it('does not fail when a firewall ends and refuses its link to one node', async () => {
+  it('is not declared failed when a firewall resets and refuses its link to one node', async () => {
     cluster.network.faults.dialFate = (from, to) => (from === 'c' || to === 'c' ? 'open' : 'refuse');
     hostOf(cluster.node('a')).clusterParts.links.findLink('b')?.close('closed');
     await cluster.pass(10_000);

@@ -3,8 +3,8 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const names = ['n1', 'n2', 'n3', 'n4'];
 
-describe('behind a mesh that accepts connections for everybody and stays silent', () => {
-  it('a node that answers datagrams is never doubted, and a dead one is not found dead sooner for it', async function mesh() {
+describe('behind a service mesh that accepts every connection and stays silent', () => {
+  it('a node that responds to datagrams is never suspected, and a dead one is not declared failed early', async function mesh() {
     this.timeout(120_000);
     const cluster = new SimCluster(45, names);
     for (const name of names) cluster.network.faults.setDialFate(name, 'swallow');

@@ -52,7 +52,7 @@ async function measureRemovalMs(seed: number, hasNames: boolean, how: 'reset' | 
   return cluster.simulator.now() - failedMs;
 }
 
-describe('a node that advertises a host name, and has got a new address @slow', () => {
+describe('a node that advertises a host name and has a new address @slow', () => {
   for (const how of ['reset', 'silent'] as const) {
     it(`is removed as fast as one with an address, after a ${how} failure`, async () => {
       const sums = { names: 0, addresses: 0 };

@@ -3,8 +3,8 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const names = ['member-alpha', 'member-beta', 'member-gamma'];
 
-describe('whole nodes with a key', () => {
-  it('show no name, address or label to the network, and never take in a node with another key', async () => {
+describe('full nodes with a cluster key', () => {
+  it('expose no name, address or label on the network, and never admit a node with another key', async () => {
     const cluster = new SimCluster(41, names);
     const spy = await cluster.network.machine('spy').datagrams.bind({ host: 'spy', port: 7700 });
     const heard: string[] = [];

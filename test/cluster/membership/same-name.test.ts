@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-describe('two nodes with one name in a fixed list', function sameName() {
+describe('two nodes with the same name in a static list', function sameName() {
   this.timeout(120_000);
 
   it('are reported by the one that has lost its links', async () => {

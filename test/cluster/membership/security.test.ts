@@ -8,7 +8,7 @@ describe('a cluster with a key', function security() {
   // Simulated time is cheap; a busy computer takes longer for it.
   this.timeout(120_000);
 
-  it('comes together, and carries metadata of 64 KiB', async () => {
+  it('forms, and carries 64 KiB of metadata', async () => {
     const sim = new SimMembers({ seed: 30, membership: { keys: [key] } });
     await sim.startMany(6);
     sim.get('n2').updateMetadata(new Uint8Array(65_536).fill(5));
@@ -31,7 +31,7 @@ describe('a cluster with a key', function security() {
     assert.ok(counts['drop-unauthentic'] > 0 && counts['drop-plain'] > 0, 'drops are counted');
   });
 
-  it('changes its key while it runs without losing a member, and then refuses the old one', async () => {
+  it('rotates its key at runtime without losing a member, and then refuses the old one', async () => {
     const sim = new SimMembers({ seed: 32, membership: { keys: [key] } });
     const members = await sim.startMany(5);
     for (const step of ['install', 'use'] as const) {
@@ -54,7 +54,7 @@ describe('a cluster with a key', function security() {
     assert.equal(now.membership.members().length, 6);
   });
 
-  it('does not take again what was recorded', async () => {
+  it('rejects replayed datagrams', async () => {
     const sim = new SimMembers({ seed: 33, membership: { keys: [key] } });
     sim.network.faults.setEverywhere({ duplicatePercent: 50 });
     await sim.startMany(4);

@@ -41,7 +41,7 @@ describe('seeds', () => {
     ]);
   });
 
-  it('that cannot be looked up are left out, with the reason', async () => {
+  it('that cannot be resolved are skipped, and the reason is reported', async () => {
     const { addresses, fault } = await findSeeds({ source: 'gone:1, 10.0.0.1:1', defaultPort: 7, resolver });
     assert.deepEqual(addresses, ['10.0.0.1:1']);
     assert.match(String(fault), /no such host: gone/);
@@ -59,12 +59,12 @@ describe('seeds', () => {
     assert.match(String(fault), /no such host: gone/);
   });
 
-  it('that are none are refused at once', () => {
+  it('that are invalid are rejected synchronously', () => {
     assert.throws(() => checkSeeds(['host:99999']), { code: 'invalid-options' });
     assert.throws(() => checkSeeds('dns:'), { code: 'invalid-options' });
   });
 
-  it('are looked up by the machine', async () => {
+  it('are resolved with the real file system and resolver', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'seeds '));
     try {
       const path = join(folder, 'a list');

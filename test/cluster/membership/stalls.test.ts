@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../src/base/random.js';
 import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
-describe('a member that stands still', () => {
+describe('a stalled member', () => {
   for (const count of [2, 3, 5, 16]) {
-    it(`is not removed by any of ${count} nodes within five seconds, and back within half a second${count < 16 ? '' : ' @slow'}`, async function stall() {
+    it(`is not removed by any of ${count} nodes within five seconds, and recovers within half a second${count < 16 ? '' : ' @slow'}`, async function stall() {
       this.timeout(120_000);
       const figures: string[] = [];
       for (const seed of [1, 2, 3, 4]) {
@@ -30,7 +30,7 @@ describe('a member that stands still', () => {
     });
   }
 
-  it('for ten seconds makes only that node suspect, within four seconds, and ends within two seconds of waking @slow', async () => {
+  it('is the only suspect within four seconds of a ten-second stall, and recovers within two seconds @slow', async () => {
     for (const seed of [1, 2, 3, 4, 5, 6]) {
       const sim = new SimMembers({ seed: 60 + seed });
       await sim.startMany(5);
@@ -59,7 +59,7 @@ describe('a member that stands still', () => {
     }
   });
 
-  it('is suspect within four seconds right after everybody has stood still again and again @slow', async function often() {
+  it('is suspected within four seconds, even right after repeated stalls of all nodes @slow', async function often() {
     this.timeout(120_000);
     for (const seed of [1, 3, 5, 11, 18]) {
       const sim = new SimMembers({ seed: 700 + seed });
@@ -83,7 +83,7 @@ describe('a member that stands still', () => {
     }
   });
 
-  it('tells how late it was when it answers again', async () => {
+  it('reports its lag when it responds again', async () => {
     const sim = new SimMembers({ seed: 70 });
     await sim.startMany(3);
     await sim.run(2000);

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { localMembership } from '../../../src/cluster/membership/membership-options.js';
 import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
-describe('a simulated cluster of swim memberships', function cluster() {
+describe('a simulated SWIM cluster', function cluster() {
   // Simulated time is cheap; a busy computer takes longer for it.
   this.timeout(120_000);
 
-  it('is a cluster of one at once if it has no seeds', async () => {
+  it('forms a single-node cluster immediately if it has no seeds', async () => {
     const sim = new SimMembers({ seed: 1 });
     const { membership, started } = await sim.start('n1', { seeds: [] });
     await sim.simulator.settle(started, 10);
@@ -37,7 +37,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     ['a quiet network', {}],
     ['reordering and loss', { lossPercent: 10, delayMinMs: 1, delayMaxMs: 20 }],
   ] as const) {
-    it(`knows everyone who is up as soon as start has resolved, over ${how}`, async () => {
+    it(`knows every live member as soon as start resolves, over ${how}`, async () => {
       const sim = new SimMembers({ seed: 13 });
       sim.network.faults.setEverywhere(faults);
       for (let count = 1; count <= 30; count += 1) {
@@ -51,7 +51,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     });
   }
 
-  it('finds the first node quickly when two new nodes ask each other first', async () => {
+  it('finds the first node quickly when two new nodes contact each other first', async () => {
     const sim = new SimMembers({ seed: 14 });
     await sim.start('n1', { seeds: [] });
     const seeds = ['n1:7400', 'n2:7400', 'n3:7400'];
@@ -62,13 +62,13 @@ describe('a simulated cluster of swim memberships', function cluster() {
     await sim.until(isKnown, 'the lone one to be known', 50);
   });
 
-  it('waits as long as the local profile says if no seed answers', async () => {
+  it('waits for the join timeout of the local profile if no seed responds', async () => {
     const sim = new SimMembers({ seed: 15 });
     const { started } = await sim.start('n1', { ...localMembership(), seeds: ['n8:7400', 'n9:7400'] });
     await sim.simulator.settle(started, 300);
   });
 
-  it('shows only a silent node as suspect within seconds, then as failed', async () => {
+  it('marks only the silent node as suspect within seconds, then as failed', async () => {
     const sim = new SimMembers({ seed: 3 });
     await sim.startMany(8);
     await sim.run(3000);
@@ -123,7 +123,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     }
   });
 
-  it('draws an epoch above the last one known when its clock went back', async () => {
+  it('chooses an epoch above the last known one when its clock went back', async () => {
     const sim = new SimMembers({ seed: 6 });
     await sim.startMany(4);
     const before = sim.get('n4').self.epoch;
@@ -174,7 +174,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     sim.get('n8').watch.requireQuorum();
   });
 
-  it('suspects no other after its own event loop stood still, and is back at once', async () => {
+  it('suspects no other member after its own event loop stalled, and recovers immediately', async () => {
     const sim = new SimMembers({ seed: 10 });
     await sim.startMany(6);
     await sim.run(2000);
@@ -208,7 +208,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     await sim.until(() => membership.findMember('n2')?.metadata?.length === 65_536, 'its metadata');
   });
 
-  it('joins sixty-four nodes at once within two seconds @slow', async () => {
+  it('joins sixty-four nodes concurrently within two seconds @slow', async () => {
     const sim = new SimMembers({ seed: 12 });
     const from = sim.simulator.now();
     await sim.startMany(64);

@@ -4,10 +4,10 @@ import type { LogFields } from '../../../src/base/logger.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
-describe('what a program gives to the membership', function userCode() {
+describe('user input to the membership', function userCode() {
   this.timeout(120_000);
 
-  it('may be a listener that throws or rejects: others still get the message, and the fault is logged', async () => {
+  it('may be a listener that throws or rejects: others still get the message, and the error is logged', async () => {
     const { sim, lines } = logged(1);
     await sim.startMany(2);
     const got: string[] = [];
@@ -30,7 +30,7 @@ describe('what a program gives to the membership', function userCode() {
     assert.deepEqual(faults, ['Error: first', 'Error: second', 'Error: third']);
   });
 
-  it('may be bytes of another realm, and bytes that it changes later', async () => {
+  it('may be bytes from another realm, or bytes that are modified later', async () => {
     const sim = new SimMembers({ seed: 2 });
     const metadata = Uint8Array.of(1, 2, 3);
     await sim.startMany(2, { metadata });
@@ -47,7 +47,7 @@ describe('what a program gives to the membership', function userCode() {
     assert.deepEqual(got, [Uint8Array.of(4, 5)]);
   });
 
-  it('may be a look-up that never ends: the other seeds are asked all the same, and asked again', async () => {
+  it('may be a DNS lookup that hangs: the other seeds are still contacted and retried', async () => {
     let asked = 0;
     const resolver = {
       resolveHost: (host: string): Promise<string[]> => {
@@ -69,7 +69,7 @@ describe('what a program gives to the membership', function userCode() {
     assert.equal(asked, 1, 'a look-up that hangs is not started again');
   });
 
-  it('may be a function for seeds that returns or throws anything', async () => {
+  it('may be a seed function that returns or throws anything', async () => {
     const { sim, lines } = logged(4);
     const strange: unknown[] = [undefined, 7, [null], Object.create(null), () => Promise.reject(Object.create(null))];
     for (const [index, given] of strange.entries()) {

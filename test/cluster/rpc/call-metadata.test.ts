@@ -19,7 +19,7 @@ describe('call metadata', () => {
     { noNullPrototype: true },
   );
 
-  it('reads what it wrote, and knows the route afterwards', () => {
+  it('round-trips, and registers the route', () => {
     fc.assert(
       fc.property(head, fc.integer({ min: 1, max: 4096 }), (written, number) => {
         const writer = new ByteWriter();
@@ -90,7 +90,7 @@ describe('call metadata', () => {
     );
   });
 
-  it('reads the composite metadata that it wrote, known media types and others', () => {
+  it('round-trips composite metadata with well-known and custom media types', () => {
     const name = fc.stringMatching(/^[a-z][a-z.-]{0,30}$/);
     const headers = fc.dictionary(name, fc.string({ maxLength: 40 }), {
       maxKeys: 8,

@@ -13,13 +13,13 @@ describe('call scope', () => {
     Reflect.deleteProperty(globalThis, Symbol.for('opentelemetry.js.api.1'));
   });
 
-  it('adds nothing where no SDK has registered', () => {
+  it('adds nothing when no SDK is registered', () => {
     const scope = scopeOf();
     const headers = { tenant: 'a' };
     assert.equal(scope.inject(headers), headers);
   });
 
-  it('carries the active trace out, and into the handler on the other side', () => {
+  it('propagates the active trace to the remote handler', () => {
     register();
     const scope = scopeOf();
     const headers = context.with(ROOT_CONTEXT.setValue(traceKey, '00-abc-def-01'), () => scope.inject({ tenant: 'a' }));
@@ -52,7 +52,7 @@ describe('call scope', () => {
     assert.deepEqual(sent, { traceparent: '00-abc-def-01' });
   });
 
-  it('looks for an SDK once in each reading of the clock', () => {
+  it('checks for an SDK once per clock reading', () => {
     const turn = { reading: 7 };
     const scope = new CallScope({ tracing: true, inheritance: 'lazy' }, turn);
     const inject = (): unknown => context.with(ROOT_CONTEXT.setValue(traceKey, 'x'), () => scope.inject(undefined));

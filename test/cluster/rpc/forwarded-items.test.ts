@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { ForwardedItems } from '../../../src/cluster/rpc/forwarded-items.js';
 
 describe('forwarded items', () => {
-  it('are the items of the source, changed', async () => {
+  it('are the mapped items of the source', async () => {
     const seen: number[] = [];
     for await (const item of new ForwardedItems(new Numbers(3), { map: (one) => one * 2 })) seen.push(item);
     assert.deepEqual(seen, [2, 4, 6]);
@@ -15,7 +15,7 @@ describe('forwarded items', () => {
     assert.deepEqual([unread.isClosed, read.isClosed], [true, true]);
   });
 
-  it('end quietly where an error is the end that was asked for', async () => {
+  it('complete normally when an error is the result of a requested abort', async () => {
     const fail = (): never => {
       throw new Error('aborted');
     };

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { InputCopies } from '../../../src/cluster/rpc/input-copies.js';
 
 describe('copies of inputs', () => {
-  it('keep their bytes while others are released and used again', () => {
+  it('keep their bytes while others are released and reused', () => {
     const lengths = fc.constantFrom(0, 1, 100, 101, 1024, 1025, 2000, 2048, 16_384, 16_896, 16_897);
     fc.assert(
       fc.property(fc.array(fc.tuple(lengths, fc.boolean()), { maxLength: 60, size: 'max' }), (steps) => {
@@ -22,7 +22,7 @@ describe('copies of inputs', () => {
     );
   });
 
-  it('use the memory of released ones again, and keep about 2 MiB of it at most', () => {
+  it('reuse released memory, and pool at most about 2 MiB of it', () => {
     const copies = new InputCopies();
     const copyMany = (): Uint8Array[] => Array.from({ length: 200 }, () => copies.copy(new Uint8Array(16_384)));
     const first = new Set(copyMany());

@@ -11,7 +11,7 @@ const service = defineService('work', {
 });
 
 // Simulated timers carry no call, but an `await` does.
-describe('work that a handler begins', () => {
+describe('background work that a handler starts', () => {
   let cluster: SimCluster;
   let node: ClusterNode;
   let outcomes: string[];
@@ -38,11 +38,11 @@ describe('work that a handler begins', () => {
     assert.deepEqual(await run(askLate), ['deadline-exceeded']);
   });
 
-  it('has its own deadlines once the handler has answered', async () => {
+  it('has its own deadlines once the handler has responded', async () => {
     assert.deepEqual(await run(() => void askLate()), ['answered']);
   });
 
-  it('has its own deadlines once the handler has failed, also after its deadline', async () => {
+  it('has its own deadlines once the handler has failed, even after its deadline', async () => {
     const begin = async (): Promise<void> => {
       void askLate();
       await sleep(node.parts.clock, 1200);
@@ -51,7 +51,7 @@ describe('work that a handler begins', () => {
     assert.deepEqual(await run(begin), ['answered']);
   });
 
-  it('is still a part of the chain, so that an endless loop of calls ends', async () => {
+  it('still counts towards the call depth, so that an endless loop of calls ends', async () => {
     let count = 0;
     const beginAgain = async (): Promise<void> => {
       await sleep(node.parts.clock, 10);

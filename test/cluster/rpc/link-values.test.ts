@@ -59,7 +59,7 @@ describe('rpc/link values', () => {
     assert.ok(forms.has(0) && forms.has(3), [...forms].join());
   });
 
-  it('start again on each link: after lost links and restarts all answers are right', async () => {
+  it('are reset for each link, so that all responses are correct after lost links and restarts', async () => {
     await start(watched(createMsgpackCodec(), forms), 'b', 'c');
     const client = cluster.get('a').rpc.client(service, { select: 'random' });
     for (let index = 0; index < 120; index += 1) {
@@ -95,7 +95,7 @@ describe('rpc/link values', () => {
     assert.equal(asked, 2);
   });
 
-  it('use confirmed definitions only, and accept those that are sent again after a lost answer', () => {
+  it('use confirmed definitions only, and accept those that are resent after a lost response', () => {
     cluster = new MemoryRpc(simulator, simulator.random);
     const { link, opened } = fakeLink();
     const sender = linkCodec(link);
@@ -120,7 +120,7 @@ describe('rpc/link values', () => {
     assert.equal(sender.toSelfContained(alone), alone, 'a further attempt encodes nothing');
   });
 
-  it('let a value of an account be larger in a larger heap @slow', () => {
+  it('allow an account larger values in a larger heap @slow', () => {
     cluster = new MemoryRpc(simulator, simulator.random);
     const codec = createMsgpackCodec();
     const bytes = codec.encode(Array.from({ length: 600_000 }, () => []));

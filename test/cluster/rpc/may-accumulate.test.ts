@@ -19,7 +19,7 @@ console.log(kept.join());
 `;
 
 describe('operators that accumulate', () => {
-  it('are told from the others in a minified bundle', async () => {
+  it('are distinguished from the others in a minified bundle', async () => {
     const stdin = { contents: program, resolveDir: process.cwd() };
     const { outputFiles } = await build({ stdin, bundle: true, minify: true, platform: 'node', write: false });
     const output = execFileSync(process.execPath, { input: outputFiles[0]?.text ?? '', encoding: 'utf8' });

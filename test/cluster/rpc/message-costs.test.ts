@@ -26,7 +26,7 @@ async function countPromises(work: () => unknown): Promise<number> {
   return Math.round(promises / count);
 }
 
-describe('the work for a call or an event', () => {
+describe('the overhead of a call or an event', () => {
   let cluster: SimCluster;
   let one: ClusterNode;
   let two: ClusterNode;
@@ -37,13 +37,13 @@ describe('the work for a call or an event', () => {
     two = await cluster.settle(cluster.start('two'));
   });
 
-  it('is one promise to wait for the handler of an event', async () => {
+  it('is one promise to await an event handler', async () => {
     const results = repeat(() => Promise.resolve());
     one.bus.subscribe('/a', () => results.pop());
     assert.equal(await countPromises(() => repeat(() => one.bus.publish('/a', 1))), 1);
   });
 
-  it('is at most two promises to wait for the handler of a call', async () => {
+  it('is at most two promises to await a call handler', async () => {
     const result = Promise.resolve(1);
     one.rpc.register(service, { now: () => 1, later: () => result });
     const client = one.rpc.client(service);
@@ -52,7 +52,7 @@ describe('the work for a call or an event', () => {
     assert.ok(later - now <= 2, `${later} promises, and ${now} without a wait`);
   });
 
-  it('is no asynchronous resource to isolate what another node has sent', async () => {
+  it('includes no async resource per message from another node', async () => {
     let [handled, resources] = [0, 0];
     const handle = (): number => (handled += 1);
     one.rpc.register(service, { now: handle, later: handle });
@@ -69,7 +69,7 @@ describe('the work for a call or an event', () => {
     assert.ok(resources < count / 2, `${resources} resources`);
   });
 
-  it('does not keep the handler of a local call beyond its registration', async () => {
+  it('does not include retaining the handler of a local call beyond its registration', async () => {
     const client = one.rpc.client(service);
     for (const answer of [1, 2]) {
       const registration = one.rpc.register(service, { now: () => answer, later: () => answer });

@@ -21,7 +21,7 @@ const thermostat = defineService('thermostat', {
   },
 });
 
-describe('the calls of a node', () => {
+describe('the RPC of a node', () => {
   let simulator: Simulator;
   let cluster: MemoryRpc;
 
@@ -55,7 +55,7 @@ describe('the calls of a node', () => {
     assert.ok(watching);
   });
 
-  it('restarts node after node under load without one failed call @slow', async () => {
+  it('survives a rolling restart under load without a failed call @slow', async () => {
     const names = ['a', 'b', 'c'];
     for (const name of names) serve((await cluster.add(name)).rpc, name);
     const { rpc } = await cluster.add('caller');
@@ -109,7 +109,7 @@ describe('the calls of a node', () => {
     assert.deepEqual([rpc.inFlight, consumer.inFlight], [idle, idle]);
   });
 
-  it('carries deadline and depth over hops, and ends a loop', async () => {
+  it('propagates deadline and depth across hops, and ends a loop', async () => {
     const loop = defineService('loop', { version: '1.0.0', methods: { next: call<void, number>() } });
     const left: number[] = [];
     for (const name of ['a', 'b']) {
@@ -135,7 +135,7 @@ describe('the calls of a node', () => {
     );
   });
 
-  it('passes no headers on to the calls of a handler, unless the handler gives them', async () => {
+  it('does not propagate headers to the calls of a handler, unless the handler passes them', async () => {
     const chain = defineService('chain', {
       version: '1.0.0',
       methods: { outer: call<void, unknown>(), inner: call<void, unknown>() },
@@ -150,7 +150,7 @@ describe('the calls of a node', () => {
     assert.deepEqual(await simulator.settle(answer, 1000), [undefined, 'ada']);
   });
 
-  it('gives a call 10 seconds, a stream no limit, and sends the next call to the idle instance', async () => {
+  it('times out a call after 10 seconds but not a stream, and sends the next call to the idle instance', async () => {
     const slow = defineService('slow', { version: '1.0.0', methods: { ask: call<void, string>(), list: stream() } });
     for (const name of ['busy', 'idle']) {
       const never = new Promise<string>(() => undefined);
@@ -169,7 +169,7 @@ describe('the calls of a node', () => {
     listing.unsubscribe();
   });
 
-  it('serves two major versions under their own ids, and passes values on its own node without a copy', async () => {
+  it('serves two major versions under their own ids, and passes local values without copying', async () => {
     const { rpc } = await cluster.add('a');
     const value = {};
     const contracts = ['1', '2'].map((major) => {
@@ -184,7 +184,7 @@ describe('the calls of a node', () => {
     ]);
   });
 
-  it('sends all that an Observable has at once, as it sends an array', async () => {
+  it('sends all items that an Observable emits synchronously, as for an array', async () => {
     const rows = defineService('rows', { version: '1.0.0', methods: { all: stream<void, number>() } });
     (await cluster.add('a')).rpc.register(rows, { all: () => range(1, 10_000) });
     const { rpc } = await cluster.add('b');
@@ -260,7 +260,7 @@ describe('the calls of a node', () => {
     }
   });
 
-  it('wraps calls on both sides in order', async () => {
+  it('runs client and server interceptors in order', async () => {
     const log: string[] = [];
     const { rpc } = await cluster.add('a', {
       clientInterceptors: [(out, next) => [log.push(`client ${out.method}`), next(out)][1]],
@@ -289,7 +289,7 @@ describe('the calls of a node', () => {
     assert.deepEqual(told, ['added a', 'added b', 'removed b']);
   });
 
-  it('keeps the services of a restarted node when the end of its earlier run is reported late', async () => {
+  it('keeps the services of a restarted node when the end of its previous epoch is reported late', async () => {
     const { rpc, node } = await cluster.add('a');
     const { node: earlier, rpc: old } = await cluster.add('b');
     serve(old, 'b life 1');
@@ -318,7 +318,7 @@ describe('the calls of a node', () => {
     assert.deepEqual(told, ['added']);
   });
 
-  it('serves an RSocket client that is no node, by composite metadata and JSON', async () => {
+  it('serves an external RSocket client with composite metadata and JSON', async () => {
     const { rpc } = await cluster.add('a');
     serve(rpc, 'a');
     const client = cluster.hub.add('curl', 'stock');
@@ -342,7 +342,7 @@ describe('the calls of a node', () => {
     assert.deepEqual(answers, ['{"celsius":20,"at":"a"}']);
   });
 
-  it('knows the current call before the node has a client, and behind an await once it has one', async () => {
+  it('exposes the current call before the node has a client, and across an await once it has one', async () => {
     const { rpc } = await cluster.add('a');
     const caller = await cluster.add('b');
     const seen: (string | undefined)[] = [];
@@ -368,7 +368,7 @@ describe('the calls of a node', () => {
     assert.deepEqual([...seen, rpc.current()], ['now', 'late', undefined]);
   });
 
-  it('logs what a handler throws that has no caller to tell', async () => {
+  it('logs the error of a one-way handler, which has no caller to notify', async () => {
     const lines: unknown[] = [];
     const logger = { ...silentLogger, error: (text: string, fields?: LogFields) => lines.push([text, fields]) };
     cluster = new MemoryRpc(simulator, simulator.random, { logger });
@@ -386,7 +386,7 @@ describe('the calls of a node', () => {
     assert.deepEqual(lines, [[text, { service: 'notes', method: 'add', error, handlerStack: error.stack }]]);
   });
 
-  it('warns once of values that only calls inside the node can carry', async () => {
+  it('warns once of values that only local calls can carry', async () => {
     const lines: unknown[] = [];
     const logger = { ...silentLogger, warn: (_text: string, fields?: LogFields) => lines.push(fields) };
     cluster = new MemoryRpc(simulator, simulator.random, { logger, codec: createMsgpackCodec() });
@@ -420,7 +420,7 @@ describe('the calls of a node', () => {
     assert.equal((await simulator.settle(reading, 1000)).at, 'a');
   });
 
-  it('answers at once when the handler does, and waits for a thenable, a promise and an Observable', async () => {
+  it('responds immediately for a synchronous handler, and awaits a thenable, a promise and an Observable', async () => {
     const { rpc } = await cluster.add('a');
     const caller = await cluster.add('b');
     const many = defineService('many', {
@@ -435,7 +435,7 @@ describe('the calls of a node', () => {
     assert.deepEqual(rpc.inFlight, idle);
   });
 
-  it('runs a handler of its own node after the call, as another node would', async () => {
+  it('runs a local handler asynchronously, like a remote one', async () => {
     const { rpc } = await cluster.add('a');
     const order: string[] = [];
     const here = defineService('here', { version: '1.0.0', methods: { run: call<null, null>() } });

@@ -78,8 +78,8 @@ describe('plainData', () => {
   });
 });
 
-describe('a cached call with an instance', () => {
-  it('gives a handler of the same node only what the key has', async () => {
+describe('a cached call with an input that has toJSON', () => {
+  it('passes a local handler only the data that is in the cache key', async () => {
     const cluster = new SimCluster(1, ['one']);
     const cache = cacheCalls({ methods: ['rows/has'], ttlMs: 1000 });
     const { rpc } = await cluster.settle(cluster.start('one', { rpc: { clientInterceptors: [cache] } }));

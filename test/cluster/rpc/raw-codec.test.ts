@@ -19,7 +19,7 @@ describe('raw codec', () => {
     }
   });
 
-  it('gives each value of a chunk its own bytes, which stay when the chunk is used again', () => {
+  it('gives each value of a chunk its own bytes, which stay intact when the chunk is reused', () => {
     const codec = createRawCodec();
     const views = [new PayloadView(), new PayloadView()];
     const memory = new Uint8Array(20_000);

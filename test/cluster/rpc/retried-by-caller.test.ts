@@ -5,7 +5,7 @@ import { call, ClusterError, defineService, stream } from '../../../src/index.js
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('a call whose caller retries', () => {
-  it('is repeated only after the errors that the caller leaves to it', async () => {
+  it('is retried automatically only for errors that the caller does not retry itself', async () => {
     const methods = { ask: call({ idempotent: true }), read: stream<undefined, number>({ idempotent: true }) };
     const service = defineService('away', { version: '1.0.0', methods });
     const cluster = new SimCluster(1, ['one']);

@@ -12,7 +12,7 @@ const checked = defineService('checked', {
   methods: { echo: call<unknown, unknown>(), pass: call<unknown, unknown>() },
 });
 
-describe('calls with values of some KiB', () => {
+describe('calls with values of a few KiB', () => {
   let cluster: SimCluster;
   let echo: (value: unknown) => Promise<unknown>;
 
@@ -30,7 +30,7 @@ describe('calls with values of some KiB', () => {
   });
 
   for (const kind of Object.keys(mediumValues)) {
-    it(`keep their values between shorter and longer ones: ${kind}`, async () => {
+    it(`keep their values intact between shorter and longer ones: ${kind}`, async () => {
       const values = valuesOf(kind);
       const answers: unknown[] = [];
       for (let from = 0; from < values.length; from += 25) {
@@ -39,7 +39,7 @@ describe('calls with values of some KiB', () => {
       assert.deepEqual(answers, values);
     });
 
-    it(`keep the items of a stream, also those that wait behind a long one: ${kind}`, async () => {
+    it(`keep stream items intact, including those queued behind a long one: ${kind}`, async () => {
       const items: unknown[] = [];
       const read = async (): Promise<void> => {
         for await (const item of cluster.node('a').rpc.client(service).items(kind)) items.push(item);
@@ -67,7 +67,7 @@ describe('calls with values of some KiB', () => {
     assert.deepEqual(new Set(spares), new Set([0]));
   });
 
-  it('are encoded into the same memory again, on both sides', async () => {
+  it('reuse their encoding buffers, on both sides', async () => {
     const targets = new Set<ArrayBufferLike>();
     const original: unknown = Reflect.get(TextEncoder.prototype, 'encodeInto');
     assert.ok(typeof original === 'function');

@@ -92,7 +92,7 @@ describe('a trace with the OpenTelemetry SDK', () => {
     assert.ok(spans.some((span) => span.name === 'chain/items' && kindOf(span) === 'SERVER'));
   });
 
-  it('has a span at the caller for each read of a stream, in all three ways, as the parent of the handler’s span', async () => {
+  it('has a client span for each of the three ways to read a stream, as the parent of the handler’s span', async () => {
     const items = caller.client(chain).items();
     await inTrace(async () => {
       const taken: Seen[] = [];
@@ -115,7 +115,7 @@ describe('a trace with the OpenTelemetry SDK', () => {
   });
 
   for (const hasSpans of [true, false]) {
-    it(`has a stream in the trace of its caller and not of its reader, ${hasSpans ? 'with' : 'without'} spans`, async () => {
+    it(`attributes a stream to its caller and not to its reader, ${hasSpans ? 'with' : 'without'} spans`, async () => {
       const rpc = hasSpans ? caller : (await cluster.add('plain')).rpc;
       await simulator.runAsync(100);
       const client = rpc.client(chain);
@@ -145,7 +145,7 @@ describe('a trace with the OpenTelemetry SDK', () => {
     assert.equal(finished(), 2);
   });
 
-  it('says in the span of a stream why it failed', async () => {
+  it('records the error of a failed stream in its span', async () => {
     const client = caller.client(chain);
     const take = async (): Promise<void> => {
       for await (const item of client.broken()) assert.ok(item);
@@ -164,7 +164,7 @@ describe('a trace with the OpenTelemetry SDK', () => {
     );
   });
 
-  it('says on both sides why a call failed', async () => {
+  it('records the error of a failed call on both sides', async () => {
     await assert.rejects(inTrace(() => caller.client(chain).fail()));
     const failed = exporter.getFinishedSpans().filter((span) => span.name === 'chain/fail');
     const shown = failed.map((span) => [kindOf(span), span.status.code, span.attributes['error.type']]);
@@ -174,7 +174,7 @@ describe('a trace with the OpenTelemetry SDK', () => {
     ]);
   });
 
-  it('passes on 8 KiB of baggage beside the headers, and calls an earlier build without it', async () => {
+  it('propagates 8 KiB of baggage in addition to the headers, and omits it for an earlier build', async () => {
     await cluster.stop();
     const capabilitiesOf = (name: string): readonly string[] => (name === 'earlier' ? [] : [traceCapability]);
     cluster = new MemoryRpc(simulator, simulator.random, { links: { capabilitiesOf } });

@@ -4,7 +4,7 @@ import { type Clock, toMonotonicMs, toWallMs } from '../../../src/base/clock.js'
 import { TurnClock } from '../../../src/cluster/rpc/turn-clock.js';
 
 describe('turn clock', () => {
-  it('reads the clock once for what happens together', () => {
+  it('reads the clock once per synchronous run', () => {
     const { clock, turn } = countedClock();
     const first = turn.now();
     clock.atMs += 1;
@@ -12,7 +12,7 @@ describe('turn clock', () => {
     assert.equal(clock.readings, 2, 'one at the start, one for both');
   });
 
-  it('reads again in the next run of promise callbacks', async () => {
+  it('reads the clock again in the next microtask run', async () => {
     const { clock, turn } = countedClock();
     turn.now();
     clock.atMs += 500;
@@ -20,7 +20,7 @@ describe('turn clock', () => {
     assert.equal(turn.now(), clock.atMs);
   });
 
-  it('makes a new reading after a number of uses, so that none becomes too old', () => {
+  it('reads the clock again after a number of uses, so that no reading gets too stale', () => {
     const { clock, turn } = countedClock();
     turn.now();
     clock.atMs += 500;
@@ -42,7 +42,7 @@ describe('turn clock', () => {
     assert.equal(turn.reading, 2);
   });
 
-  it('says by how much a reading became too old during a long run', async () => {
+  it('reports how stale a reading became during a long run', async () => {
     const { clock, turn } = countedClock();
     const at = turn.now();
     clock.atMs += 150;
@@ -55,7 +55,7 @@ describe('turn clock', () => {
     assert.equal(turn.staleMs(later), 0, 'too little to matter');
   });
 
-  it('forgets old readings in their order', async () => {
+  it('forgets the oldest readings first', async () => {
     const { clock, turn } = countedClock();
     const first = turn.now();
     for (let count = 0; count < 1024; count += 1) {

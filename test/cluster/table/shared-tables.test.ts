@@ -7,7 +7,7 @@ import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.
 import { CountedMetrics } from '../../testing/counted-metrics.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-describe('table room', () => {
+describe('shared tables', () => {
   let clock: Simulator;
   let hub: MemoryLinks;
   const running: SharedTables[] = [];
@@ -23,7 +23,7 @@ describe('table room', () => {
     hub.stop();
   });
 
-  it('shows each node the rows of the others', async () => {
+  it('show each node the rows of the others', async () => {
     const [one, two, three] = [await add('one'), await add('two'), await add('three')];
     one.table.set('a', textToBytes('1'));
     two.table.set('b', textToBytes('2'));
@@ -36,7 +36,7 @@ describe('table room', () => {
     assert.deepEqual(rows(two, one), {});
   });
 
-  it('reports when every peer has a revision, and not before', async () => {
+  it('report when every peer has a revision, and not before', async () => {
     const one = await add('one');
     await add('two');
     await add('three');
@@ -53,7 +53,7 @@ describe('table room', () => {
     assert.equal(held, true);
   });
 
-  it('stops waiting for a peer that is gone', async () => {
+  it('stop waiting for a peer that is gone', async () => {
     const one = await add('one');
     await add('two');
     await clock.runAsync(50);
@@ -69,7 +69,7 @@ describe('table room', () => {
     assert.equal(held, true);
   });
 
-  it('comes back level after lost links and a restart', async () => {
+  it('converge after lost links and a restart', async () => {
     const one = await add('one');
     const two = await add('two');
     for (let round = 0; round < 20; round += 1) {
@@ -89,7 +89,7 @@ describe('table room', () => {
     assert.deepEqual(rows(two, one), {});
   });
 
-  it('waits for credit and catches up when it comes', async () => {
+  it('wait for credit and catch up when it arrives', async () => {
     const one = await add('one');
     const two = await add('two');
     await clock.runAsync(50);
@@ -102,7 +102,7 @@ describe('table room', () => {
     assert.equal(two.table.rowsOf(one.node.id).size, 5000);
   });
 
-  it('asks again when the peer was not ready', async () => {
+  it('retry when the peer was not ready', async () => {
     const lazy = hub.add('lazy');
     const one = await add('one');
     one.table.set('a', textToBytes('1'));

@@ -31,12 +31,12 @@ const listOpen = (sockets: readonly Socket[]): number[] =>
   sockets.flatMap(({ destroyed }, at) => (destroyed ? [] : at));
 const listFrom = (first: number): number[] => Array.from({ length: 1000 }, (_, at) => first + at);
 
-describe('the connections of a console without a login', () => {
-  it('are at most 1,000, and the oldest silent ones go first', () => {
+describe('unauthenticated console connections', () => {
+  it('are limited to 1,000, and the oldest silent ones are evicted first', () => {
     assert.deepEqual(listOpen(open().connectMany(1200, 0)), listFrom(200));
   });
 
-  it('give a place only to another address when all have begun a request', () => {
+  it('are evicted only for another address when all have started a request', () => {
     const { connect, connectMany } = open();
     const sockets = connectMany(1200, 1);
     assert.deepEqual(listOpen(sockets), listFrom(0));
@@ -51,7 +51,7 @@ describe('the connections of a console without a login', () => {
     assert.equal(listOpen([...known, ...connectMany(1200, 0)]).length, 2000);
   });
 
-  it('keep their place after an answer, and get no new one after they were closed', () => {
+  it('keep their eviction order after a response, and are not tracked again after they were closed', () => {
     const { server, connectMany } = open();
     const sockets = connectMany(1001, 0);
     for (const socket of sockets) {
@@ -63,8 +63,8 @@ describe('the connections of a console without a login', () => {
   });
 });
 
-describe('an idle connection of a console', () => {
-  it('outlasts the minute for which a load balancer keeps it, and then ends', () => {
+describe('an idle console connection', () => {
+  it('outlasts the one-minute idle timeout of a load balancer, and then ends', () => {
     const simulator = new Simulator({ seed: 1 });
     const { server, connect } = open([], simulator);
     const socket = connect('192.0.2.1', 1);
@@ -91,12 +91,12 @@ describe('an idle connection of a console', () => {
   });
 });
 
-describe('the connections of a named proxy without a login', () => {
+describe('unauthenticated connections from a trusted proxy', () => {
   const proxies = [must(findIpRange('192.0.2.1'), 'a range')];
   const headers = { 'x-forwarded-for': '198.51.100.7' };
 
   for (const isAnswered of [false, true]) {
-    it(`count for the client that sends a slow body, ${isAnswered ? 'after' : 'before'} the answer`, () => {
+    it(`count against the client that sends a slow body, ${isAnswered ? 'after' : 'before'} the response`, () => {
       const { server, connectMany } = open(proxies);
       const sockets = connectMany(1000, 1);
       for (const socket of sockets) {

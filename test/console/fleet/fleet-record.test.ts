@@ -10,7 +10,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const minuteMs = 60_000;
 
-describe('the record of the fleet @slow', function record() {
+describe('the recorded fleet history @slow', function record() {
   this.timeout(120_000);
   let cluster: SimCluster;
   const open = async (name: string, options: NodeOptions = {}): Promise<unknown> =>
@@ -34,7 +34,7 @@ describe('the record of the fleet @slow', function record() {
     cluster = new SimCluster(1, ['a', 'b', 'c', 'd', 'g', 'h']);
   });
 
-  it('shows a gap for a node that does not answer, keeps its past, and makes no jump when it restarts', async () => {
+  it('shows a gap for an unresponsive node, keeps its past data, and has no spike when it restarts', async () => {
     await open('a');
     await startGateway('g', 10);
     await startGateway('h', 5);
@@ -54,7 +54,7 @@ describe('the record of the fleet @slow', function record() {
     );
   });
 
-  it('survives a restart with a data folder, with a gap for the time between', async () => {
+  it('survives a restart with a data directory, with a gap for the downtime', async () => {
     await open('a', { data: '/data' });
     await startGateway('g', 10);
     await passMinutes(2);
@@ -68,7 +68,7 @@ describe('the record of the fleet @slow', function record() {
     assert.equal((third?.atMs ?? 0) - (second?.atMs ?? 0), 3 * minuteMs);
   });
 
-  it('loses at most ten minutes with a killed process', async () => {
+  it('loses at most ten minutes when the process is killed', async () => {
     await open('a', { data: '/data' });
     await passMinutes(12);
     const before = await day('a');
@@ -79,7 +79,7 @@ describe('the record of the fleet @slow', function record() {
     assert.deepEqual(after, before.slice(0, after.length));
   });
 
-  it('is kept by three consoles, and passes to one that restarts without a data folder', async () => {
+  it('is stored by three consoles, and is sent to one that restarts without a data directory', async () => {
     for (const name of ['a', 'b', 'c', 'd']) await open(name);
     await startGateway('g', 10);
     const invoke = mock.method(cluster.node('d').rpc, 'invoke');
@@ -94,7 +94,7 @@ describe('the record of the fleet @slow', function record() {
     assert.deepEqual((await day('a')).slice(0, 2), before);
   });
 
-  it('asks no node that has no share, and once for all viewers', async () => {
+  it('queries only nodes that contribute data, and shares one query between all viewers', async () => {
     await open('a');
     await cluster.settle(cluster.start('b'));
     const invoke = mock.method(cluster.node('a').rpc, 'invoke');

@@ -42,7 +42,7 @@ describe('a bridge file', function () {
     it(`refuses ${text}`, () => assert.rejects(read(text), { code: 'invalid-options', message }));
   }
 
-  it('names a webhook without the token in its path', async () => {
+  it('labels a webhook without the token in its path', async () => {
     const { servers, secrets } = await read(`server: https://t0/hooks/${'a1'.repeat(12)}?x=1`);
     assert.deepEqual([servers[0]?.label, secrets.describe(`no ${'a1'.repeat(12)}`)], ['https://t0/***', 'no ***']);
   });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { testToLine } from '../../../src/features/bridges/commands/bridge-lines.js';
 
-describe('the line of a tested server', () => {
-  it('stays one line without colours, whatever the server has answered', () => {
+describe('the output line of a tested server', () => {
+  it('stays one line without colours, whatever the server responded', () => {
     const result = { id: 'bridge/up', node: 'a', server: 'http://s', isReached: false, tookMs: 1 };
     assert.equal(
       testToLine({ ...result, note: 'no\n\u001B[32mreached' }),

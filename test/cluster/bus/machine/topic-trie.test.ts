@@ -9,7 +9,7 @@ interface Wanted {
 }
 
 describe('protocol/bus/topic-trie', () => {
-  it('answers exactly as the textbook matcher on a million random pairs @slow', () => {
+  it('agrees with the reference matcher on a million random pairs @slow', () => {
     const random = new SeededRandom(11);
     let pairs = 0;
     while (pairs < 1_000_000) {
@@ -31,7 +31,7 @@ describe('protocol/bus/topic-trie', () => {
     }
   });
 
-  it('stays exact while patterns come and go @slow', () => {
+  it('stays correct while patterns are added and removed @slow', () => {
     const random = new SeededRandom(5);
     const trie = createTrie();
     const held = new Map<Wanted, TopicPattern>();
@@ -56,7 +56,7 @@ describe('protocol/bus/topic-trie', () => {
     }
   });
 
-  it('finds one of thousands of children, and forgets it', () => {
+  it('finds one of thousands of children, and no longer after its removal', () => {
     const trie = createTrie();
     const names = Array.from({ length: 3000 }, (_, index) => `p${index}`);
     const held = names.map((id) => ({ id, pattern: parsePattern(`/device/${id}/*/report`)[0] ?? assert.fail() }));
@@ -83,7 +83,7 @@ describe('protocol/bus/topic-trie', () => {
     assert.deepEqual(idsOf(trie, '/a/x'), []);
   });
 
-  it('holds each value once however many of its patterns match', () => {
+  it('returns each value once however many of its patterns match', () => {
     const trie = createTrie();
     const value = { id: 'one' };
     for (const text of ['/a/b', '/a/*', '/**', '/a/**/b']) {
@@ -103,14 +103,14 @@ describe('protocol/bus/topic-trie', () => {
     assert.deepEqual(idsOf(trie, '/a/b'), []);
   });
 
-  it('gives the normal form of a topic and refuses a malformed one', () => {
+  it('normalizes a topic and rejects a malformed one', () => {
     const trie = createTrie();
     assert.equal(trie.find('a/b/').topic, '/a/b');
     assert.throws(() => trie.find('/a//b'), /empty segment/);
     assert.throws(() => trie.find('/a/*'), /wildcard/);
   });
 
-  it('does not give what a topic matched before its last subscription went and another came', () => {
+  it('returns no stale match after the last subscription of a topic is replaced', () => {
     const trie = createTrie();
     const [pattern] = parsePattern('/a/b');
     assert.ok(pattern);
@@ -147,7 +147,7 @@ describe('protocol/bus/topic-trie', () => {
     assert.ok(builtCount < 60, `${builtCount} matches were built in the last round`);
   });
 
-  it('makes the match of one value alone from it, where that does not depend on the topic', () => {
+  it('builds a single-value match from the value alone when it does not depend on the topic', () => {
     const trie = new TopicTrie<Wanted, string>(
       (values, topic) => `${values.map(({ id }) => id).join(' ')} on ${topic ?? 'many'}`,
       { buildOne: ({ id }) => (id === 'narrow' ? undefined : `${id} alone`) },
@@ -168,7 +168,7 @@ describe('protocol/bus/topic-trie', () => {
     assert.equal(match('/same/6'), 'same two on /same/6');
   });
 
-  it('agrees with the textbook matcher while patterns come and go', () => {
+  it('agrees with the reference matcher while patterns are added and removed', () => {
     const random = new SeededRandom(11);
     const trie = new TopicTrie<Wanted, readonly Wanted[]>((values) => values, { buildOne: (value) => [value] });
     const held: { readonly pattern: TopicPattern; readonly value: Wanted }[] = [];
@@ -192,7 +192,7 @@ describe('protocol/bus/topic-trie', () => {
     }
   });
 
-  it('finds for a broadcast what some topic of the pattern would reach', () => {
+  it('finds every pattern that overlaps the pattern of a broadcast', () => {
     const random = new SeededRandom(3);
     for (let round = 0; round < 300; round += 1) {
       const trie = createTrie();
@@ -208,7 +208,7 @@ describe('protocol/bus/topic-trie', () => {
 });
 
 describe('protocol/bus/pattern-overlap', () => {
-  it('agrees with trying every short topic', () => {
+  it('agrees with a brute-force check of all short topics', () => {
     const random = new SeededRandom(7);
     const topics = everyTopic(['a', 'b', 'c'], 6);
     for (let round = 0; round < 1500; round += 1) {

@@ -8,7 +8,7 @@ import { fuzzRuns } from '../../../fuzz-runs.js';
 const nothing = new Uint8Array(0);
 
 describe('assembly', () => {
-  it('joins fragments of any lengths into bytes that are the receiver’s own', () => {
+  it('joins fragments of any length into a buffer that the receiver owns', () => {
     fc.assert(
       fc.property(fc.nat(3000), fc.array(fc.nat(9000), { minLength: 1, maxLength: 20 }), (metadataBytes, lengths) => {
         const pool = new SlabPool(4096, 8);

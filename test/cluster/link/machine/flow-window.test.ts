@@ -9,13 +9,13 @@ const fragment = 64 * kiB;
 const at = toMonotonicMs;
 
 describe('flow window of long payloads', () => {
-  it('has no limit for a peer that does not answer probes', () => {
+  it('has no limit for a peer that does not respond to probes', () => {
     const flowWindow = new FlowWindow(windowBytes);
     for (let count = 0; count < 1000; count += 1) assert.equal(flowWindow.onWritten(at(0), fragment), 0);
     assert.ok(flowWindow.isOpen);
   });
 
-  it('stops after a short window while short frames are sent, and goes on with an answer', () => {
+  it('closes after a small window while short frames are sent, and reopens on a probe response', () => {
     const flowWindow = makeWindow();
     flowWindow.onShortFrame();
     const probes = fill(flowWindow, 0);
@@ -25,7 +25,7 @@ describe('flow window of long payloads', () => {
     assert.equal(fill(flowWindow, 1).length, 2);
   });
 
-  it('has a longer window some megabytes after the last short frame', () => {
+  it('grows a few megabytes after the last short frame', () => {
     const flowWindow = makeWindow();
     flowWindow.onShortFrame();
     let written = 0;
@@ -40,7 +40,7 @@ describe('flow window of long payloads', () => {
     assert.equal(flowWindow.windowBytes, windowBytes);
   });
 
-  it('ignores unknown, repeated and late answers', () => {
+  it('ignores unknown, duplicate and late probe responses', () => {
     const flowWindow = makeWindow();
     flowWindow.onShortFrame();
     const [first = 0] = fill(flowWindow, 0);
@@ -60,7 +60,7 @@ describe('flow window of long payloads', () => {
     assert.ok(near < 2 * windowBytes, `${near}`);
   });
 
-  it('is open when the peer has answered every probe', () => {
+  it('is open when the peer has responded to every probe', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ bytes: fc.integer({ min: 1, max: 262_144 }), isShort: fc.boolean() }), {

@@ -18,7 +18,7 @@ const bounds = { payloadMaxBytes: 300_000, assemblyMaxBytes: 500_000, streamsMax
 
 describe('long frames @slow', () => {
   for (const isServer of [true, false]) {
-    it(`never throw at a ${isServer ? 'server' : 'client'} (${frames / 2} frames, sim seed ${seed})`, () => {
+    it(`never make a ${isServer ? 'server' : 'client'} throw (${frames / 2} frames, sim seed ${seed})`, () => {
       const random = new SeededRandom(seed + (isServer ? 1000 : 0));
       const seen = new Set<string>();
       let side = newSide(isServer, random);

@@ -24,7 +24,7 @@ const bounds = {
 };
 
 describe('mutated frames', () => {
-  it(`never throw, never pass a bound, and are counted (${frames} frames, sim seed ${seed}) @slow`, () => {
+  it(`never throw, never exceed a limit, and are counted (${frames} frames, sim seed ${seed}) @slow`, () => {
     const random = new SeededRandom(seed);
     const seeds = loadSeeds();
     const feeder = new Feeder(random);

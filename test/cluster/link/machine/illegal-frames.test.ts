@@ -196,7 +196,7 @@ describe('illegal input to an rsocket connection', () => {
     });
   }
 
-  it('answers a KEEPALIVE of 1 KiB, and accepts any length that needs no answer', () => {
+  it('responds to a KEEPALIVE of 1 KiB, and accepts any length if no response is required', () => {
     const side = openServer();
     side.engine.receive(now, keepAlive(70_000, 0));
     side.engine.receive(now, keepAlive(1024));
@@ -224,7 +224,7 @@ describe('illegal input to an rsocket connection', () => {
     assert.equal(side.engine.counters.ignored, 1);
   });
 
-  it('ends a stream on both sides when more items come than requested', () => {
+  it('ends a stream on both sides when more items arrive than requested', () => {
     const side = openServer();
     const sink = new Recorder();
     side.accept = () => sink;
@@ -351,7 +351,7 @@ describe('illegal input to an rsocket connection', () => {
     assert.equal(side.engine.assemblyBytes, 1020);
   });
 
-  it('ends a stream with more bytes than announced, and cuts off what was not sent', () => {
+  it('ends a stream with more bytes than announced, and truncates a payload with fewer', () => {
     for (const [last, expected] of [
       [new Uint8Array(91), 'refused'],
       [new Uint8Array(40).fill(7), '60'],
@@ -374,7 +374,7 @@ describe('illegal input to an rsocket connection', () => {
     }
   });
 
-  it('tells the requester that the call ran when it refuses the answer', () => {
+  it('reports that the call ran when the requester rejects its response', () => {
     const body = new Uint8Array(600);
     const follows = rawFrame(1, frame.typePayload, frame.flagNext | frame.flagFollows, body);
     const metadata = rawFrame(1, frame.typePayload, frame.flagNext | frame.flagMetadata, [0, 0, 1, 7]);
@@ -430,7 +430,7 @@ describe('illegal input to an rsocket connection', () => {
     assert.equal(side.engine.assemblyBytes, 0);
   });
 
-  it('treats a response without COMPLETE as complete, and C with F as the end', () => {
+  it('treats a response without COMPLETE as complete, and COMPLETE with FOLLOWS as the end', () => {
     const client = new Side(true);
     client.engine.start(setup);
     const sinks = [new Recorder(), new Recorder()];
@@ -456,7 +456,7 @@ describe('illegal input to an rsocket connection', () => {
     );
   });
 
-  it('closes when a peer causes answers and does not read them', () => {
+  it('closes when a peer triggers responses and does not read them', () => {
     const side = openServer();
     const strict = new Side(false, { highWaterBytes: 1000, bufferedMaxBytes: 20_000 });
     strict.engine.receive(now, encodeSetup(setup));

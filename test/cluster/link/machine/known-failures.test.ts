@@ -32,7 +32,7 @@ describe('known failures of other engines', () => {
     assert.deepEqual(drop.setup, setup);
   });
 
-  it('closes after any first frame that is no SETUP', () => {
+  it('closes after any first frame other than SETUP', () => {
     for (let type = 0; type < 64; type += 1) {
       if (type === 1) continue;
       const side = new Side(false);
@@ -121,7 +121,7 @@ describe('known failures of other engines', () => {
     assert.deepEqual(sink.heard, ['fail 0x12345678 mine']);
   });
 
-  it('keeps the connection when a callback of the user throws', () => {
+  it('keeps the connection when a user callback throws', () => {
     const pair = new EnginePair();
     let far: Stream | undefined;
     pair.server.accept = (incoming) => {
@@ -155,7 +155,7 @@ describe('known failures of other engines', () => {
     assert.equal(pair.client.engine.streamCount + pair.server.engine.streamCount, 0);
   });
 
-  it('refuses a request on a closed connection at once', () => {
+  it('refuses a request on a closed connection synchronously', () => {
     const pair = new EnginePair();
     pair.run();
     pair.client.engine.ended('closed');
@@ -164,7 +164,7 @@ describe('known failures of other engines', () => {
   });
 
   for (const blockBytes of [100, 8192, 65_000]) {
-    it(`stays small in front of a reader that asks for all and does not read, by ${blockBytes} bytes`, () => {
+    it(`bounds its buffer for a reader that requests everything and does not read, in blocks of ${blockBytes} bytes`, () => {
       const pair = new EnginePair();
       let offered = 0;
       pair.server.accept = (incoming) => {

@@ -25,7 +25,7 @@ function holdingPair(): { pair: EnginePair; far: Stream[]; served: Recorder } {
 }
 
 describe('pending request', () => {
-  it('is counted like a stream until it is answered', () => {
+  it('is counted like a stream until its response arrives', () => {
     const { pair, far } = holdingPair();
     const sink = new Recorder();
     ask(pair, sink);
@@ -46,7 +46,7 @@ describe('pending request', () => {
     assert.equal(pair.open({ interaction: 'stream' }), 'full');
   });
 
-  it('is cancelled once, and ignores an answer that comes later', () => {
+  it('is cancelled once, and ignores a late response', () => {
     const { pair, far, served } = holdingPair();
     const sink = new Recorder();
     const asked = ask(pair, sink);
@@ -61,7 +61,7 @@ describe('pending request', () => {
     assert.equal(pair.client.engine.counters.late, 1);
   });
 
-  it('tells the peer when it is cancelled before the answer', () => {
+  it('notifies the peer when it is cancelled before the response', () => {
     const { pair, served } = holdingPair();
     ask(pair, new Recorder()).cancel();
     pair.run();
@@ -69,7 +69,7 @@ describe('pending request', () => {
     assert.equal(pair.client.engine.streamCount + pair.server.engine.streamCount, 0);
   });
 
-  it('cancels nothing after its answer, also if another request has its id', () => {
+  it('cancels nothing after its response, even if another request has its id', () => {
     const { pair, far, served } = holdingPair();
     const asked = ask(pair, new Recorder());
     must(far[0], 'a stream').next(text(''), text('pong'));
@@ -81,7 +81,7 @@ describe('pending request', () => {
     assert.equal(pair.client.engine.streamCount, 1);
   });
 
-  it('handles an error, an end without an answer, and an answer in fragments', () => {
+  it('handles an error, completion without a response, and a fragmented response', () => {
     const { pair, far } = holdingPair();
     const sinks = [new Recorder(), new Recorder(), new Recorder()];
     for (const sink of sinks) ask(pair, sink);
@@ -97,7 +97,7 @@ describe('pending request', () => {
     assert.equal(pair.client.engine.streamCount, 0);
   });
 
-  it('is cancelled between two fragments of its answer', () => {
+  it('is cancelled between two fragments of its response', () => {
     const { pair, far } = holdingPair();
     const sink = new Recorder();
     const asked = ask(pair, sink);
@@ -111,7 +111,7 @@ describe('pending request', () => {
     assert.deepEqual(sink.heard, []);
   });
 
-  it('ends alone when its owner throws', () => {
+  it('does not affect other requests when its owner throws', () => {
     const { pair, far } = holdingPair();
     const [bad, good] = [new Recorder(), new Recorder()];
     bad.onItem = () => {

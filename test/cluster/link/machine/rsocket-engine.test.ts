@@ -22,7 +22,7 @@ function stream(result: Stream | 'down' | 'full'): Stream {
 }
 
 describe('rsocket engine', () => {
-  it('answers a request once', () => {
+  it('responds to a request once', () => {
     const pair = new EnginePair();
     const calls: string[] = [];
     pair.server.accept = (incoming) => {
@@ -38,7 +38,7 @@ describe('rsocket engine', () => {
     assert.equal(pair.client.engine.streamCount + pair.server.engine.streamCount, 0);
   });
 
-  it('carries fire-and-forget without leaving a stream', () => {
+  it('carries fire-and-forget without leaking a stream', () => {
     const pair = new EnginePair();
     const got: string[] = [];
     pair.server.accept = (incoming) => {
@@ -224,7 +224,7 @@ describe('rsocket engine', () => {
     assert.ok(sameBytes(sink.items[1] ?? new Uint8Array(0), long));
   });
 
-  it('lets a short call wait behind a few fragments only, while others send 60 MiB @slow', () => {
+  it('delays a short call by only a few fragments while other streams send 60 MiB @slow', () => {
     const pair = new EnginePair();
     const { client } = pair;
     for (let index = 0; index < 4; index += 1) pair.open({ interaction: 'response', data: pattern(15 * 1024 * 1024) });
@@ -244,7 +244,7 @@ describe('rsocket engine', () => {
     assert.ok(carried > 50 * 200_000, 'the long ones go on meanwhile');
   });
 
-  it('carries any payloads, whatever the chunks of the connection @slow', () => {
+  it('carries any payload, however the connection chunks it @slow', () => {
     check(
       property(
         array(record({ metadata: nat(40_000), data: nat(90_000) }), { minLength: 1, maxLength: 6 }),
@@ -292,7 +292,7 @@ describe('rsocket engine', () => {
     );
   });
 
-  it('says which requests were not written when the link ends', () => {
+  it('reports which requests were not written when the link ends', () => {
     const pair = new EnginePair();
     const written = new Recorder();
     const unwritten = new Recorder();
@@ -333,7 +333,7 @@ describe('rsocket engine', () => {
     assert.deepEqual(ids, [0x7fff_fffd, 0x7fff_ffff, 1, 3]);
   });
 
-  it('skips the id of a long-lived stream when ids start again', () => {
+  it('skips the id of a long-lived stream when ids wrap around', () => {
     const pair = new EnginePair({ firstStreamId: 0x7fff_fffd }, {});
     stream(pair.open({ interaction: 'stream' }));
     const ids: number[] = [];
@@ -353,7 +353,7 @@ describe('rsocket engine', () => {
     assert.equal(again.client.engine.streamCount, 2);
   });
 
-  it('has credit 0 while too many bytes wait, and reports when that is over', () => {
+  it('has no credit while too many bytes are buffered, and signals when they have drained', () => {
     const pair = new EnginePair({ highWaterBytes: 100_000 });
     let far: Stream | undefined;
     const sink = new Recorder();
@@ -377,7 +377,7 @@ describe('rsocket engine', () => {
     assert.deepEqual(sink.heard, ['credit']);
   });
 
-  it('ends one stream alone when a callback throws', () => {
+  it('ends only the affected stream when a callback throws', () => {
     const pair = new EnginePair();
     pair.server.accept = (incoming) => {
       if (incoming.payload.dataLength === 1) throw new Error('acceptor');
@@ -403,7 +403,7 @@ describe('rsocket engine', () => {
     assert.equal(pair.server.engine.streamCount, 1);
   });
 
-  it('refuses requests as not executed if the handler says so', () => {
+  it('rejects requests as not executed after refuseRequests()', () => {
     const pair = new EnginePair();
     pair.server.engine.refuseRequests();
     const sink = new Recorder();
@@ -433,7 +433,7 @@ describe('rsocket engine', () => {
     assert.deepEqual(pair.client.told.slice(1), ['end peer 0x102 ']);
   });
 
-  it('ignores a SETUP error after the first answer', () => {
+  it('ignores a SETUP error after the first response', () => {
     const refused = new EnginePair();
     refused.client.engine.receive(now, errorFrame(connectionErrorCodes.rejectedSetup));
     assert.deepEqual(refused.client.told, ['end peer 0x3 ']);
@@ -449,7 +449,7 @@ describe('rsocket engine', () => {
     assert.equal(connected.client.engine.counters.ignored, 1);
   });
 
-  it('answers keep-alives and takes METADATA_PUSH', () => {
+  it('responds to keep-alives and accepts METADATA_PUSH', () => {
     const pair = new EnginePair();
     pair.run();
     pair.client.engine.keepAlive();

@@ -34,18 +34,18 @@ describe('send buffer', () => {
   };
   const times = (count: number, length: number): number[] => Array.from({ length: count }, () => length);
 
-  it('writes frames of some KiB at 16 KiB, and long ones when the slab is full', () => {
+  it('flushes frames of a few KiB at 16 KiB, and long ones when the slab is full', () => {
     assert.deepEqual(writes(...times(8, 8000)), [24_000, 24_000, 16_000]);
     assert.deepEqual(writes(...times(4, 16_896)), [50_688, 16_896]);
   });
 
-  it('writes short frames at 32,000 bytes, so that a thousand calls take a few writes', () => {
+  it('flushes short frames at 32,000 bytes, so that a thousand calls need only a few writes', () => {
     assert.deepEqual(writes(...times(64, 128)), [8192]);
     assert.deepEqual(writes(...times(1000, 128)), [32_000, 32_000, 32_000, 32_000]);
     assert.deepEqual(writes(...times(9, 4000)), [32_000, 4000]);
   });
 
-  it('decides by the next frame when lengths are mixed', () => {
+  it('lets the next frame determine the flush threshold when lengths are mixed', () => {
     assert.deepEqual(writes(...times(200, 100), 8000), [20_000, 8000]);
     assert.deepEqual(writes(8000, 8000, 8000, ...times(100, 100)), [32_000, 2000]);
     assert.deepEqual(writes(...times(200, 100), 16_896), [36_896]);

@@ -6,7 +6,7 @@ const names = Array.from({ length: 20 }, (_, index) => `member-${index}`);
 const larger = { count: 900, hash: 1 };
 
 describe('anti-entropy', () => {
-  it('asks for the rest by itself when the end of an answer overtook what came with it', () => {
+  it('requests the rest when the end marker of a response arrives before its records', () => {
     const bench = settled();
     bench.receive('member-1', [ack(larger)]);
     assert.equal(bench.partsOf('sync').length, 1);
@@ -17,7 +17,7 @@ describe('anti-entropy', () => {
     assert.equal(bench.partsOf('sync').length, 1);
   });
 
-  it('asks for the rest when a member that it asked by a host name answers from an IP address', () => {
+  it('requests the rest when a member addressed by host name responds from an IP address', () => {
     const bench = Bench.up(names);
     while (bench.partsOf('sync').length === 0 && bench.nowMs < 2000) bench.run(10);
     const name = bench.partsOf('sync').at(-1)?.to.replace(':1', '');
@@ -28,31 +28,31 @@ describe('anti-entropy', () => {
     assert.equal(bench.partsOf('sync').length, 1);
   });
 
-  it('is not held up by ends that overtake their answers', () => {
+  it('is not stalled by end markers that overtake their records', () => {
     const bench = settled();
     const asked = talk(bench, 20_000, () => larger, { update: true });
     assert.ok(asked >= 19, `${asked} pulls in 20 s`);
   });
 
-  it('asks about once a second while it is far behind, even without results', () => {
+  it('pulls about once a second while it is far behind, even without results', () => {
     const bench = settled();
     const asked = talk(bench, 20_000, () => larger, { update: false });
     assert.ok(asked >= 15 && asked <= 40, `${asked} pulls in 20 s`);
   });
 
-  it('asks less and less when the difference is small and nothing comes', () => {
+  it('backs off when the difference is small and no updates arrive', () => {
     const bench = settled();
     const asked = talk(bench, 60_000, () => ({ count: bench.machine.view.liveCount, hash: 1 }), { update: false });
     assert.ok(asked >= 6 && asked <= 12, `${asked} pulls in a minute`);
   });
 
-  it('asks less and less when it is behind because its table is full', () => {
+  it('backs off when it is behind because its table is full', () => {
     const bench = settled({ membersMax: 21 });
     const asked = talk(bench, 60_000, () => larger, { update: false });
     assert.ok(asked >= 6 && asked <= 12, `${asked} pulls in a minute`);
   });
 
-  it('answers with what members said, and with a doubt that is ahead of it apart', () => {
+  it('responds with the records that members announced, and sends a newer suspicion separately', () => {
     const bench = settled();
     const doubt = {
       kind: 'suspect',
@@ -84,7 +84,7 @@ describe('anti-entropy', () => {
     assert.equal(other.machine.view.findMember('member-3')?.status, 'suspect');
   });
 
-  it('forgets requests without results once a table agrees', () => {
+  it('resets its backoff once a table matches', () => {
     const bench = settled();
     talk(bench, 30_000, () => ({ count: bench.machine.view.liveCount, hash: 1 }), { update: false });
     bench.receive('member-1', [ack(ownDigest(bench))]);

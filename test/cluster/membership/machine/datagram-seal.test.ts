@@ -23,7 +23,7 @@ describe('sealed datagrams', () => {
     assert.deepEqual(right.open(now, left.seal(plain).slice()), plain);
   });
 
-  it('shows nothing of the datagram, and seals the same differently each time', () => {
+  it('hides the plaintext, and seals the same datagram differently each time', () => {
     const one = createSeal([oldKey]);
     const text = new TextEncoder().encode('member-name-in-clear');
     const first = one.seal(text).slice();
@@ -32,7 +32,7 @@ describe('sealed datagrams', () => {
     assert.notDeepEqual(first.subarray(-text.length), second.subarray(-text.length));
   });
 
-  it('refuses another key, another label, clear datagrams, and any bit that was changed', () => {
+  it('rejects another key, another label, plaintext datagrams, and any flipped bit', () => {
     const left = createSeal([oldKey]);
     const sealed = left.seal(plain).slice();
     assert.equal(createSeal([newKey]).open(now, sealed), 'unauthentic');
@@ -48,7 +48,7 @@ describe('sealed datagrams', () => {
     assert.deepEqual(right.open(now, sealed), plain);
   });
 
-  it('takes whatever comes, and opens none of it', () => {
+  it('rejects arbitrary bytes without throwing', () => {
     const right = createSeal([oldKey, newKey]);
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
@@ -58,7 +58,7 @@ describe('sealed datagrams', () => {
     );
   });
 
-  it('changes keys without a word lost: install, use, remove', () => {
+  it('rotates keys without losing a datagram: install, use, remove', () => {
     const [left, right] = [createSeal([oldKey]), createSeal([oldKey])];
     const talk = (): unknown[] => [
       right.open(now, left.seal(plain).slice()),
@@ -81,7 +81,7 @@ describe('sealed datagrams', () => {
     assert.throws(() => left.ring.remove(newKey), { code: 'invalid-options' });
   });
 
-  it('begins another session, under another key, when one has sealed as much as it may', () => {
+  it('starts a new session with a new key when a session reaches its seal limit', () => {
     const [left, right] = [createSeal([oldKey], { sealsMax: 3 }), createSeal([oldKey])];
     const sessions = new Set<string>();
     for (let count = 0; count < 9; count += 1) {
@@ -128,7 +128,7 @@ describe('sealed datagrams', () => {
 });
 
 describe('a replay window', () => {
-  it('takes each number once, in any order, and none that is older than it', () => {
+  it('accepts each number once, in any order, and none from before the window', () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 2000 }), { maxLength: 200 }), (numbers) => {
         const window = new ReplayWindow();

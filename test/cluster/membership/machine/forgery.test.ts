@@ -5,11 +5,11 @@ import { Bench, life } from './bench.js';
 const names = Array.from({ length: 20 }, (_, index) => `member-${index}`);
 
 /** Without a key anybody can say anything in a member's name. What that can cause is bounded, not impossible. */
-describe('forged datagrams in clear text', function forgery() {
+describe('forged plaintext datagrams', function forgery() {
   // Thousands of datagrams take a machine that is busy otherwise more than mocha's two seconds.
   this.timeout(120_000);
 
-  it('about thousands of unknown names make a node send no more than its rate limits allow, whatever is forged', () => {
+  it('about thousands of unknown names cannot make a node exceed its send rate limits', () => {
     const victimBytes: number[] = [];
     for (const forged of [500, 4000]) {
       const bench = Bench.up(names);
@@ -26,7 +26,7 @@ describe('forged datagrams in clear text', function forgery() {
     assert.ok(few > 0 && many < 3 * few, `${few} bytes for 500 names, ${many} for 4000`);
   });
 
-  it('about unknown names end at the size of the table', () => {
+  it('about unknown names cannot grow the member table beyond its limit', () => {
     const bench = Bench.up(names, { membersMax: 100 });
     for (let index = 0; index < 500; index += 1) bench.receive('member-1', [unknown(`x-${index}`, 'victim:1')]);
     assert.equal(bench.machine.view.liveCount, 100);

@@ -4,8 +4,8 @@ import { SeededRandom } from '../../../../src/base/random.js';
 import { GossipOrder } from '../../../../src/cluster/membership/machine/gossip-order.js';
 import { Bench } from './bench.js';
 
-describe('the order in which members are told', () => {
-  it('comes to each once before it comes to any twice, however many at once', () => {
+describe('the order of gossip targets', () => {
+  it('picks each member once before it picks any twice, for any fanout', () => {
     const shapes = fc.record({
       seed: fc.integer({ min: 1, max: 1e6 }),
       capacity: fc.integer({ min: 1, max: 70 }),
@@ -31,7 +31,7 @@ describe('the order in which members are told', () => {
     );
   });
 
-  it('takes in whom the table grew by', () => {
+  it('includes members that were added to the table', () => {
     const order = new GossipOrder(new SeededRandom(3));
     const picked: number[] = [];
     order.pick({ capacity: 4, count: 3 }, () => true, picked);
@@ -53,7 +53,7 @@ describe('the order in which members are told', () => {
     assert.ok(orders.size > 15, `${orders.size} orders`);
   });
 
-  it('lets one of five nodes tell the four others within two rounds', () => {
+  it('lets one of five nodes reach the other four within two rounds', () => {
     for (let seed = 1; seed <= 50; seed += 1) {
       const bench = Bench.up(['a', 'b', 'c', 'd'], { probePeriodMs: 600_000 }, seed);
       bench.run(3000);

@@ -10,7 +10,7 @@ describe('a member that advertises a host name', () => {
     return bench;
   }
 
-  it('gets updates with an answer in clear text, but only at an address of that name', () => {
+  it('gets updates piggybacked on a plaintext ack, but only at an address of that name', () => {
     const hasUpdates = ['10.0.0.1:1', '10.0.0.2:1'].map((from) => {
       const bench = createBench();
       const ping = bench.packet('a', [{ kind: 'ping', seq: 1, name: 'self', epoch: 5000 }]);
@@ -21,7 +21,7 @@ describe('a member that advertises a host name', () => {
     assert.deepEqual(hasUpdates, [true, false]);
   });
 
-  it('is found at the address that the look-up of a seed gives', () => {
+  it('is found at the address to which a seed resolves', () => {
     const { view } = createBench().machine;
     assert.deepEqual([view.isMemberAt('10.0.0.1:1'), view.isMemberAt('10.0.0.2:1')], [true, false]);
   });

@@ -5,7 +5,7 @@ import { Bench } from './bench.js';
 const others = ['a', 'b', 'c', 'd', 'e'];
 
 describe('local health', () => {
-  it('stays between none and the most', () => {
+  it('stays between zero and its maximum', () => {
     const health = new LocalHealth(8);
     health.change(-1);
     assert.equal(health.factor, 1);
@@ -15,7 +15,7 @@ describe('local health', () => {
     assert.equal(health.score, 7);
   });
 
-  it('takes one step for a stall that others may accuse us of, however long, and none for a shorter one', () => {
+  it('worsens by one for any stall long enough to cause suspicion, and ignores a shorter one', () => {
     const bench = Bench.up(others);
     bench.machine.slip(bench.now, 900);
     assert.equal(bench.machine.view.healthScore, 0);
@@ -24,20 +24,20 @@ describe('local health', () => {
     assert.equal(bench.machine.counts.stalled, 2);
   });
 
-  it('is well again after as many plain periods as it had steps, when every probe is answered', () => {
+  it('recovers by one per unscaled period when every probe is acknowledged', () => {
     const bench = atTop({});
     const wellMs = untilWell(bench);
     assert.ok(wellMs <= 8000, `${wellMs} ms`);
     assert.ok(wellMs > 6000, `${wellMs} ms: one step a period`);
   });
 
-  it('waits out the scaled period after each answer when that is asked for, as the paper does', () => {
+  it('waits for the whole scaled period after each ack if configured, as in the paper', () => {
     const bench = atTop({ healthScalesAnswered: true });
     const wellMs = untilWell(bench);
     assert.ok(wellMs > 40_000 && wellMs <= 45_000, `${wellMs} ms`);
   });
 
-  it('still gives an answer the scaled time', () => {
+  it('still scales the timeout for an ack', () => {
     const bench = atTop({});
     bench.clear();
     const from = bench.nowMs;

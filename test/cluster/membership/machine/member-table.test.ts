@@ -11,7 +11,7 @@ import { life } from './bench.js';
 const now = toMonotonicMs(0);
 
 describe('the ring', () => {
-  it('gives each member one follower, and closes over all that live', () => {
+  it('gives each member one successor, and forms a cycle of all live members', () => {
     const table = new MemberTable(new MemberCatalogue());
     const slots = Array.from({ length: 40 }, (_, index) => table.put(life(`n${index}`), 0));
     const rings = new Map(slots.map((slot) => [slot, new Ring(table)]));
@@ -32,14 +32,14 @@ describe('the ring', () => {
     );
   });
 
-  it('has no follower for a member that is alone', () => {
+  it('has no successor for a single member', () => {
     const table = new MemberTable(new MemberCatalogue());
     assert.equal(new Ring(table).follower(table.put(life('a'), 0)), -1);
   });
 });
 
 describe('the member table', () => {
-  it('has the same digest for the same members, whatever way they came', () => {
+  it('has the same digest for the same members, however they were added', () => {
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
     const step = fc.record({
       name: fc.constantFrom(...names),
@@ -85,7 +85,7 @@ describe('the member table', () => {
     assert.equal(catalogue.capacity, 1);
   });
 
-  it('shares a catalogue without sharing beliefs', () => {
+  it('shares a catalogue without sharing member states', () => {
     const catalogue = new MemberCatalogue();
     const [left, right] = [new MemberTable(catalogue), new MemberTable(catalogue)];
     left.put(life('a'), 0);
@@ -112,7 +112,7 @@ describe('the probe order', () => {
     }
   });
 
-  it('visits every wanted slot once a round, and in another order each round', () => {
+  it('visits every eligible slot once per round, in a different order each round', () => {
     const order = new ProbeOrder(new SeededRandom(1));
     const rounds: string[] = [];
     const wanted = (slot: number): boolean => slot % 3 !== 0;
@@ -128,7 +128,7 @@ describe('the probe order', () => {
     assert.ok(new Set(rounds).size > 1);
   });
 
-  it('finds the only wanted slot of many, and nothing when none is wanted', () => {
+  it('finds the only eligible slot among many, and nothing when none is eligible', () => {
     const order = new ProbeOrder(new SeededRandom(2));
     assert.equal(
       order.next(5000, (slot) => slot === 4321),

@@ -18,7 +18,7 @@ const given = process.env['SWIM_MUTATIONS'];
 const mutationsMax = Number(given ?? 100_000);
 const sealedMax = Number(given ?? 20_000);
 
-describe('the swim wire', () => {
+describe('the SWIM wire format', () => {
   it('reads back what it wrote', () => {
     fc.assert(
       fc.property(anyMessage, (message) => {
@@ -27,7 +27,7 @@ describe('the swim wire', () => {
     );
   });
 
-  it('finds every truncated body malformed or shorter, and never throws', () => {
+  it('decodes every truncated body as malformed or shorter, and never throws', () => {
     fc.assert(
       fc.property(anyMessage, fc.nat(), (message, cut) => {
         const { kind, body } = split(partToBytes(message));
@@ -39,7 +39,7 @@ describe('the swim wire', () => {
     );
   });
 
-  it('skips bytes that a later build put behind the fields', () => {
+  it('skips trailing bytes that a later build appended to the fields', () => {
     fc.assert(
       fc.property(
         anyMessage.filter((message) => message.kind !== 'pad'),
@@ -53,7 +53,7 @@ describe('the swim wire', () => {
     );
   });
 
-  it('skips a kind that it does not know, and reads on behind it', () => {
+  it('skips an unknown kind and continues reading', () => {
     const writer = new PacketWriter('label', 1400);
     writer.begin(1, 'n1', 7);
     const strange = new ByteWriter();
@@ -94,7 +94,7 @@ describe('the swim wire', () => {
     assert.ok(bytes <= 90, `${bytes} bytes`);
   });
 
-  it(`takes ${mutationsMax} mutated datagrams without throwing @slow`, function () {
+  it(`handles ${mutationsMax} mutated datagrams without throwing @slow`, function () {
     this.timeout(600_000);
     const seed = Number(process.env['FUZZ_SEED'] ?? process.env['SIM_SEED'] ?? 1);
     const random = new SeededRandom(seed);
@@ -112,7 +112,7 @@ describe('the swim wire', () => {
     assert.ok(bench.machine.view.goneCount + bench.machine.view.liveCount <= 20_000);
   });
 
-  it(`with a key, is not moved by ${sealedMax} mutated datagrams, and answers none @slow`, function () {
+  it(`with a key, ignores ${sealedMax} mutated datagrams and responds to none @slow`, function () {
     this.timeout(600_000);
     const seed = Number(process.env['FUZZ_SEED'] ?? process.env['SIM_SEED'] ?? 1);
     const random = new SeededRandom(seed);

@@ -4,8 +4,8 @@ import { Bench, life } from './bench.js';
 
 const others = ['a', 'b', 'c', 'd', 'e'];
 
-describe('a later life of a live member', () => {
-  it('takes its place when it has answered where it is said to be, and not before', () => {
+describe('a later epoch of a live member', () => {
+  it('replaces the member only after it has responded at the claimed address', () => {
     const bench = Bench.up(others);
     bench.receive('a', [later('b', 200, 'moved:1')]);
     assert.deepEqual(bench.events, []);
@@ -16,7 +16,7 @@ describe('a later life of a live member', () => {
     assert.equal(bench.machine.view.findMember('b')?.address, 'moved:1');
   });
 
-  it('is ignored without an answer from its address, and dropped in the end', () => {
+  it('is ignored without a response from its address, and eventually dropped', () => {
     const bench = Bench.up(others);
     bench.receive('a', [later('b', 200, 'nowhere:1')]);
     bench.run(3000, () => answerMembers(bench));
@@ -27,7 +27,7 @@ describe('a later life of a live member', () => {
     assert.equal(bench.answered.filter(({ to }) => to === 'nowhere:1').length, 2);
   });
 
-  it('is not confirmed by the answer of another node', () => {
+  it('is not confirmed by a response from another node', () => {
     const bench = Bench.up(others);
     bench.receive('a', [later('b', 200, 'moved:1')]);
     const seq = bench.partsOf('ping')[0]?.seq ?? -1;
@@ -38,7 +38,7 @@ describe('a later life of a live member', () => {
     assert.equal(bench.machine.counts['claim-unproved'], 1);
   });
 
-  it('is asked at the old address too: a node that was restarted answers', () => {
+  it('is also probed at the old address, where a restarted node responds', () => {
     const bench = Bench.up(others);
     bench.receive('a', [later('b', 200, 'b:1')]);
     assert.deepEqual(bench.events, []);
@@ -48,7 +48,7 @@ describe('a later life of a live member', () => {
     assert.deepEqual(bench.events, ['failed b@100/0', 'joined b@200/0']);
   });
 
-  it('is ignored if it was forged: the node at the old address answers', () => {
+  it('is ignored as forged if the earlier epoch responds at the old address', () => {
     const bench = Bench.up(others);
     bench.receive('a', [later('b', 200, 'b:1')]);
     const seq = bench.partsOf('ping')[0]?.seq ?? -1;
@@ -66,7 +66,7 @@ describe('a later life of a live member', () => {
     assert.deepEqual(bench.events, ['failed c@100/0', 'joined c@200/0']);
   });
 
-  it('makes a node send two pings at most, however many are forged, to an address that was made up', () => {
+  it('causes at most two pings to a fake address, however many are forged', () => {
     const names = Array.from({ length: 200 }, (_, index) => `member-${index}`);
     const bench = Bench.up(names);
     let given = 0;

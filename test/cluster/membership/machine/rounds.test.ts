@@ -4,7 +4,7 @@ import { Bench, life } from './bench.js';
 const others = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j', 'k', 'l'];
 
 describe('gossip rounds', () => {
-  it('come each gossip period while updates are fresh, then each probe period', () => {
+  it('run every gossip period while updates are fresh, then every probe period', () => {
     const { rounds, tellings } = told(quiet({ gossipPeriodMs: 100, gossipFanout: 1 }), 10_000);
     // Eight tellings among thirteen, half of them fresh; some ride with probes.
     assert.equal(tellings, 8);
@@ -16,13 +16,13 @@ describe('gossip rounds', () => {
     );
   });
 
-  it('come as they did when all updates count as fresh', () => {
+  it('always run every gossip period when all updates count as fresh', () => {
     const { rounds, tellings } = told(quiet({ gossipPeriodMs: 100, gossipFanout: 1, freshShare: 1 }), 10_000);
     assert.equal(tellings, 8);
     assert.equal((rounds.at(-1) ?? 0) - (rounds[0] ?? 0), (rounds.length - 1) * 100);
   });
 
-  it('come at once again when something fresh comes', () => {
+  it('speed up again immediately when a fresh update arrives', () => {
     const bench = quiet({ gossipPeriodMs: 100, gossipFanout: 1 });
     told(bench, 500);
     bench.receive('b', [{ kind: 'alive', life: life('c'), incarnation: 2 }]);

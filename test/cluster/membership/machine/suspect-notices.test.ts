@@ -28,7 +28,7 @@ describe('the notices to a suspect', () => {
     return times;
   }
 
-  it('are sent ten times before the earliest verdict, however often it is accused', () => {
+  it('are sent ten times before the earliest suspicion timeout, however often it is accused', () => {
     accuse(1);
     assert.deepEqual(takeTimes(), [1600, 1800, 2000, 2200, 2400, 2600, 2800, 3000, 3200, 3400]);
     accuse(1);
@@ -41,7 +41,7 @@ describe('the notices to a suspect', () => {
     assert.deepEqual(takeTimes(), []);
   });
 
-  it('are postponed with the verdict by a stall', () => {
+  it('are postponed by a stall, like the suspicion timeout', () => {
     accuse(1);
     suspicions.slip(5000);
     assert.equal(takeTimes()[0], 6600);

@@ -8,7 +8,7 @@ import { Suspicions, suspicionMs, suspicionTimes } from '../../../../src/cluster
 
 const at = toMonotonicMs;
 
-describe('how long a suspicion lasts', () => {
+describe('the suspicion timeout', () => {
   it("follows Lifeguard's formula for the paper's figures", () => {
     const options = resolveSwimOptions({
       suspicionAlpha: 5,
@@ -41,7 +41,7 @@ describe('how long a suspicion lasts', () => {
     assert.equal(suspicionTimes(options, 5).confirmations, 3);
   });
 
-  it('counts each accuser once, and two that were refused bring it down to half a second', () => {
+  it('counts each accuser once, and drops to half a second after two refused connections', () => {
     const book = new Suspicions(resolveSwimOptions());
     const suspicion = book.start(at(0), { slot: 3, incarnation: 0 }, { members: 100 });
     assert.ok(book.confirm(suspicion, 'a', true));
@@ -56,7 +56,7 @@ describe('how long a suspicion lasts', () => {
     assert.deepEqual(book.takeDue(at(500)), [suspicion]);
   });
 
-  it('ends after one refusal only if there is no third member', () => {
+  it('is shortened by a single refused connection only if there is no third member', () => {
     const lengths = [2, 3].map((members) => {
       const book = new Suspicions(resolveSwimOptions());
       book.confirm(book.start(at(0), { slot: 1, incarnation: 0 }, { members }), 'a', true);
@@ -73,7 +73,7 @@ describe('how long a suspicion lasts', () => {
     assert.deepEqual(book.takeDue(at(7199)), []);
   });
 
-  it('gives back a silence that began before the suspicion from the suspicion on, and at most eight times the least', () => {
+  it('is extended only by silence since the suspicion began, and by at most eight times the minimum', () => {
     const book = new Suspicions(resolveSwimOptions());
     const suspicion = book.start(at(1000), { slot: 3, incarnation: 0 }, { members: 2 });
     book.extendBySilence(at(3000), 2900);
@@ -83,7 +83,7 @@ describe('how long a suspicion lasts', () => {
     assert.equal(book.nextAt, suspicion.dueAt);
   });
 
-  it('does not give the same time back twice when the loop stood still in silence', () => {
+  it('is not extended twice when the event loop stalls during a silence', () => {
     const book = new Suspicions(resolveSwimOptions());
     const suspicion = book.start(at(0), { slot: 3, incarnation: 0 }, { members: 2 });
     book.extendBySilence(at(60_000), 60_000);
@@ -91,7 +91,7 @@ describe('how long a suspicion lasts', () => {
     assert.equal(suspicion.dueAt, 60_000 + 4200);
   });
 
-  it('does not let a period be too short for a nack', () => {
+  it('rejects a probe period that is too short for a nack', () => {
     assert.throws(() => resolveSwimOptions({ pingTimeoutMs: 600 }), { code: 'invalid-options' });
     assert.throws(() => resolveSwimOptions({ probePeriodMs: Number.NaN }), { code: 'invalid-options' });
     assert.throws(() => resolveSwimOptions({ label: '' }), { code: 'invalid-options' });
@@ -99,7 +99,7 @@ describe('how long a suspicion lasts', () => {
 });
 
 describe('the adaptive ping timeout', () => {
-  it('is the fixed one until there are samples, then half as much again as the 99th percentile, within bounds', () => {
+  it('is the fixed value until there are samples, then 1.5 times the 99th percentile, within bounds', () => {
     const trips = new RoundTrips();
     assert.equal(trips.timeoutMs(50, 500), 500);
     for (let count = 0; count < 99; count += 1) trips.add(2);
@@ -112,7 +112,7 @@ describe('the adaptive ping timeout', () => {
   });
 });
 
-describe('updates', () => {
+describe('an update', () => {
   const target = (space: number) => {
     const packed: string[] = [];
     return {
@@ -129,7 +129,7 @@ describe('updates', () => {
   const freshness = { share: 0.5, least: 6 };
   const bytes = (mark: number, length = 100): Uint8Array => new Uint8Array(length).fill(mark);
 
-  it('is sent as often as the formula says', () => {
+  it('is transmitted as often as the formula specifies', () => {
     const update = new Dissemination(4, 100, freshness);
     update.add(1, bytes(1));
     let told = 0;
@@ -154,7 +154,7 @@ describe('updates', () => {
     assert.deepEqual(second.packed, ['5', '2', '3']);
   });
 
-  it('forgets what was said about the same subject before', () => {
+  it('replaces an earlier update about the same subject', () => {
     const update = new Dissemination(4, 100, freshness);
     update.add(1, bytes(1));
     update.add(1, bytes(2));
@@ -164,7 +164,7 @@ describe('updates', () => {
     assert.equal(update.size, 1);
   });
 
-  it('starts where what it replaces stood when it adds little, and no later than it may', () => {
+  it('that adds little inherits the transmission count of the one it replaces, up to a cap', () => {
     const tellingsOf = (earlier: number, toldMax: number): number => {
       const update = new Dissemination(4, 100, freshness);
       if (earlier >= 0) update.add(1, bytes(1));
@@ -181,7 +181,7 @@ describe('updates', () => {
     assert.equal(tellingsOf(9, 0), 12);
   });
 
-  it('is fresh for a share of its tellings, and for two rounds at least', () => {
+  it('is fresh for a fraction of its transmissions, and for at least two rounds', () => {
     const freshFor = (members: number): number => {
       const update = new Dissemination(4, 100, freshness);
       update.add(1, bytes(1));
@@ -192,7 +192,7 @@ describe('updates', () => {
     assert.deepEqual([9, 99, 999, 9999, 99_999].map(freshFor), [4, 6, 6, 8, 10]);
   });
 
-  it('is fresh while any of it is', () => {
+  it('keeps the queue fresh while it is fresh itself', () => {
     const update = new Dissemination(4, 100, freshness);
     assert.ok(!update.hasFresh);
     for (const mark of [1, 2]) update.add(mark, bytes(mark));
@@ -206,7 +206,7 @@ describe('updates', () => {
     assert.ok(update.hasFresh);
   });
 
-  it('that adds little is not fresh, but as long as what it replaces was', () => {
+  it('that adds little is fresh only as long as the one it replaces would have been', () => {
     const update = new Dissemination(4, 100, freshness);
     update.add(1, bytes(1), 6);
     assert.ok(!update.hasFresh);
@@ -221,7 +221,7 @@ describe('updates', () => {
     assert.ok(update.has(2));
   });
 
-  it('drops the most-sent update when too many wait, and counts it', () => {
+  it('is dropped and counted if it is the most-sent one when the queue overflows', () => {
     const update = new Dissemination(4, 3, freshness);
     update.add(1, bytes(1));
     update.pack(target(1400), 100);

@@ -10,7 +10,7 @@ describe('the SWIM state machine', function machine() {
   this.timeout(120_000);
 
   describe('probing', () => {
-    it('pings one member a period, each of them once a round', () => {
+    it('pings one member per period, and each member once per round', () => {
       const bench = Bench.up(others, { ringProbes: false });
       bench.run(5500, () => answerPings(bench));
       const pinged = bench.partsOf('ping').map((ping) => ping.name);
@@ -19,7 +19,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.events, []);
     });
 
-    it('pings its follower on the ring every second period, and meanwhile each of the others once a round', () => {
+    it('pings its ring successor every second period, and each other member once per round in between', () => {
       const bench = Bench.up(others);
       bench.run(20_500, () => answerPings(bench));
       const pinged = bench.partsOf('ping').map((ping) => ping.name);
@@ -29,7 +29,7 @@ describe('the SWIM state machine', function machine() {
       assert.equal(Math.max(ofTurn(0).size, ofTurn(1).size), 5);
     });
 
-    it('asks others and a stream after the timeout, and tells them to nack before the deadline', () => {
+    it('probes indirectly and over a stream after the timeout, and requests nacks before the deadline', () => {
       const bench = Bench.up(others, { dogpile: false });
       bench.run(1600);
       const asks = bench.partsOf('ask');
@@ -43,7 +43,7 @@ describe('the SWIM state machine', function machine() {
       assert.equal(bench.exchanged[0]?.parts[0]?.kind, 'ping');
     });
 
-    it('asks one other only about a member that is suspect already', () => {
+    it('uses only one indirect probe for a member that is already suspect', () => {
       const bench = Bench.up(others);
       bench.receive('b', [suspect('a', 'b')]);
       while (bench.partsOf('ask').length === 0) bench.run(20, () => answerPings(bench, ['a']));
@@ -55,7 +55,7 @@ describe('the SWIM state machine', function machine() {
       assert.equal(bench.exchanged.length, 1);
     });
 
-    it('takes an answer by a relay, or after the nack, for an answer', () => {
+    it('accepts an indirect ack, even after a nack', () => {
       const bench = Bench.up(others);
       while (bench.partsOf('ask').length === 0) bench.run(20);
       const ask = bench.partsOf('ask')[0];
@@ -67,7 +67,7 @@ describe('the SWIM state machine', function machine() {
       assert.equal(bench.machine.counts['probe-failed'], 0);
     });
 
-    it('suspects a silent member at the deadline, and stays healthy when every nack came', () => {
+    it('suspects a silent member at the deadline, and stays healthy when every nack arrived', () => {
       const bench = Bench.up(others);
       let seq = -1;
       bench.run(2000, () => {
@@ -84,14 +84,14 @@ describe('the SWIM state machine', function machine() {
       assert.equal(bench.machine.counts['nack-missed'], 0);
     });
 
-    it('doubts itself when nothing comes back at all', () => {
+    it('degrades its local health when it receives nothing at all', () => {
       const bench = Bench.up(others);
       bench.run(4000);
       assert.ok(bench.machine.view.healthScore >= 2);
       assert.ok(bench.machine.view.isDeaf);
     });
 
-    it('pings for others and passes on the answer, or a nack in the time they gave', () => {
+    it('pings on behalf of others and relays the ack, or sends a nack within their timeout', () => {
       const bench = Bench.up(others);
       const ask = { kind: 'ask', seq: 77, name: 'b', epoch: 100, address: 'b:1', nackMs: 200 } as const;
       bench.receive('a', [ask]);
@@ -117,7 +117,7 @@ describe('the SWIM state machine', function machine() {
       assert.equal(bench.machine.counts['drop-stranger'], 1);
     });
 
-    it('says who it is if another node is expected at its address', () => {
+    it('identifies itself if another node is expected at its address', () => {
       const bench = Bench.up(others);
       bench.receive('a', [{ kind: 'ping', seq: 5, name: 'self', epoch: 4000 }]);
       assert.deepEqual(bench.partsOf('ack'), []);
@@ -127,7 +127,7 @@ describe('the SWIM state machine', function machine() {
   });
 
   describe('suspicion', () => {
-    it('objects to an accusation with a higher incarnation, and doubts itself a little', () => {
+    it('refutes a suspicion with a higher incarnation, and slightly degrades its local health', () => {
       const bench = Bench.up(others);
       bench.receive('a', [suspect('self', 'a', { epoch: 5000 })]);
       bench.run(300);
@@ -151,7 +151,7 @@ describe('the SWIM state machine', function machine() {
       );
     });
 
-    it('tells a silent suspect ten times before it removes it', () => {
+    it('notifies a silent suspect ten times before removing it', () => {
       const bench = Bench.up(others, { streamPing: false });
       bench.receive('a', [{ kind: 'failed', ...claim('b'), from: 'a' }]);
       // Gossip has spent its transmissions by then.
@@ -174,7 +174,7 @@ describe('the SWIM state machine', function machine() {
       assert.ok(answer?.parts.some((part) => part.kind === 'suspect' && part.name === 'b'));
     });
 
-    it('does not believe a single node that a member failed, however many names it uses', () => {
+    it('does not trust a failure report from a single node, however many names it uses', () => {
       const bench = Bench.up(others, { streamPing: false });
       bench.receive('a', [{ kind: 'failed', ...claim('b'), from: 'a' }]);
       for (const from of ['x', 'y', 'z', 'c', 'd']) bench.receive('a', [suspect('b', from)]);
@@ -186,7 +186,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.events, ['suspect b@100/0', 'alive b@100/1']);
     });
 
-    it('ends a hastened suspicion after its least time', () => {
+    it('ends an accelerated suspicion after the minimum timeout', () => {
       const bench = Bench.up(others, { streamPing: false });
       bench.receive('a', [{ kind: 'failed', ...claim('b'), from: 'a' }]);
       bench.run(4100, () => answerPings(bench, ['b']));
@@ -195,13 +195,13 @@ describe('the SWIM state machine', function machine() {
       assert.ok(bench.events.includes('failed b@100/0'));
     });
 
-    it('accepts a failure report at once if configured', () => {
+    it('accepts a failure report immediately if configured', () => {
       const bench = Bench.up(others, { confirmDeath: false });
       bench.receive('a', [{ kind: 'failed', ...claim('b'), from: 'a' }]);
       assert.deepEqual(bench.events, ['failed b@100/0']);
     });
 
-    it('believes a leave from the member itself, or from two others', () => {
+    it('accepts a leave from the member itself, or from two others', () => {
       const bench = Bench.up(others);
       bench.receive('b', [{ kind: 'left', ...claim('b') }]);
       bench.receive('a', [{ kind: 'left', ...claim('c') }]);
@@ -211,7 +211,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.events, ['left b@100/0', 'left c@100/0']);
     });
 
-    it('does not let an old word bring a dead member back', () => {
+    it('does not let a stale message revive a dead member', () => {
       const bench = Bench.up(others, { confirmDeath: false });
       bench.receive('a', [{ kind: 'failed', ...claim('b', 1), from: 'a' }]);
       bench.receive('a', [{ kind: 'failed', ...claim('b', 10), from: 'a' }]);
@@ -222,7 +222,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.events, ['failed b@100/1', 'joined b@100/11']);
     });
 
-    it('removes at half a second what two observers saw refused, but not what one did', () => {
+    it('removes a member after half a second if two observers saw a refused connection, but not if one did', () => {
       const bench = Bench.up(others, { streamPing: false });
       bench.machine.report(bench.now, { node: { name: 'b', epoch: 100 }, address: 'b:1', kind: 'refused' }, bench.out);
       bench.run(2000, () => answerPings(bench, ['b']));
@@ -234,7 +234,7 @@ describe('the SWIM state machine', function machine() {
     });
 
     for (const first of ['refusal', 'verdict']) {
-      it(`removes at half a second what it saw refused and another member has removed, the ${first} first`, () => {
+      it(`removes a member after half a second given a refused connection and a removal by a peer, the ${first} first`, () => {
         const bench = Bench.up(others, { streamPing: false });
         const evidence = { node: { name: 'b', epoch: 100 }, address: 'b:1', kind: 'refused' } as const;
         const steps = [
@@ -254,7 +254,7 @@ describe('the SWIM state machine', function machine() {
       ['its own verdict follows at once', 600],
       ['the other refusal follows at once', undefined],
     ] as const) {
-      it(`tells the other observer of its refusal when ${when}`, () => {
+      it(`reports its refused connection to the other observer when ${when}`, () => {
         const bench = Bench.up(['b', 'c'], { streamPing: false });
         const hearOther = (): void => bench.receive('c', [suspect('b', 'c', { refused: true })]);
         if (heardMs !== undefined) hearOther();
@@ -271,7 +271,7 @@ describe('the SWIM state machine', function machine() {
       });
     }
 
-    it('extends suspicions while it hears nothing at all', () => {
+    it('extends suspicions while it receives nothing at all', () => {
       const bench = Bench.up(others, { streamPing: false, suspicionConfirmations: 0 });
       bench.run(11_000);
       assert.ok(bench.machine.counts['suspicion-held'] > 0);
@@ -313,8 +313,8 @@ describe('the SWIM state machine', function machine() {
     assert.ok(removedAfterMs(2) < 4500);
   });
 
-  describe('deafness', () => {
-    it('keeps suspicions to itself if it heard nothing at all, and ends them with the first datagram', () => {
+  describe('isolation', () => {
+    it('does not gossip suspicions while it receives nothing, and drops them on the first datagram', () => {
       const bench = Bench.up(others, { streamPing: false });
       bench.run(2500);
       assert.ok(bench.events.length > 0 && bench.events.every((event) => event.startsWith('suspect')));
@@ -331,7 +331,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.partsOf('suspect'), []);
     });
 
-    it('goes by what it sees when it stays cut off', () => {
+    it('eventually declares the others failed when it stays cut off', () => {
       const bench = Bench.up(others, { streamPing: false });
       bench.run(33_000);
       assert.ok(!bench.events.some((event) => event.startsWith('failed')));
@@ -339,7 +339,7 @@ describe('the SWIM state machine', function machine() {
       assert.equal(bench.events.filter((event) => event.startsWith('failed')).length, others.length);
     });
 
-    it('accuses as ever when a relay was heard', () => {
+    it('gossips suspicions normally after a nack from a relay', () => {
       const bench = Bench.up(others, { streamPing: false, ringProbes: false });
       bench.run(2500, () => answerPings(bench, ['b', 'c', 'd', 'e']));
       bench.receive('a', [{ kind: 'nack', seq: 0 }]);
@@ -359,7 +359,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.events, ['failed b@100/0', 'joined b@200/0']);
     });
 
-    it('asks what is known of its name before it comes up, with a question as long as any answer', () => {
+    it('looks up its own name before it comes up, with a request padded to the maximum response size', () => {
       const bench = new Bench();
       bench.machine.contact(['seed:1'], bench.out);
       const join = bench.partsOf('join')[0];
@@ -389,7 +389,7 @@ describe('the SWIM state machine', function machine() {
       }
     });
 
-    it('yields to a later epoch that answers, and overtakes a later epoch that is silent', () => {
+    it('yields to a later epoch that responds, and supersedes one that is silent', () => {
       for (const answers of [true, false]) {
         const bench = Bench.up(others);
         bench.receive('a', [{ kind: 'alive', life: life('self', 9000, 'other:1'), incarnation: 0 }]);
@@ -423,7 +423,7 @@ describe('the SWIM state machine', function machine() {
       return `${seen.join(', ')} ${bench.machine.view.tableHash}`;
     };
 
-    it('comes to the same in any order, and when everything comes twice @slow', () => {
+    it('is independent of order and of duplicates @slow', () => {
       fc.assert(
         fc.property(fc.array(step, { maxLength: 12 }), fc.infiniteStream(fc.nat()), (steps, keys) => {
           const keyed = steps.map((message) => ({ message, key: keys.next().value }));
@@ -434,7 +434,7 @@ describe('the SWIM state machine', function machine() {
       );
     });
 
-    it('never lets an incarnation shrink', () => {
+    it('never lets an incarnation decrease', () => {
       fc.assert(
         fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
           const bench = Bench.up(others);
@@ -452,7 +452,7 @@ describe('the SWIM state machine', function machine() {
   });
 
   describe('the digest', () => {
-    it('pulls only what differs, and brings both sides together', () => {
+    it('pulls only the differences, and makes both sides converge', () => {
       const left = Bench.up([...others, 'x', 'y'], {}, 1);
       const right = Bench.up([...others, 'z'], {}, 2);
       right.receive('self2', [{ kind: 'alive', life: life('self2'), incarnation: 0 }]);
@@ -472,7 +472,7 @@ describe('the SWIM state machine', function machine() {
       assert.equal(right.partsOf('sync-end').length, 1);
     });
 
-    it('asks, without a key, in a datagram that pays for the answer, and answers no more than is paid for', () => {
+    it('without a key, pads its requests and limits responses by request size, to prevent amplification', () => {
       const names = Array.from({ length: 400 }, (_, index) => `member-${index}`);
       const bench = Bench.up(names);
       const sync = { kind: 'sync', bits: 0, leaves: [1] } as const;
@@ -503,7 +503,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(kinds.slice(0, 3), ['ack', 'suspect', 'alive']);
     });
 
-    it('does not answer unknown senders', () => {
+    it('does not respond to unknown senders', () => {
       const bench = Bench.up(others);
       bench.receive('stranger', [{ kind: 'sync', bits: 0, leaves: [0] }]);
       assert.deepEqual(bench.sent, []);

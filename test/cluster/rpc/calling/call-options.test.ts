@@ -64,7 +64,7 @@ describe('the options of calls', () => {
   ];
 
   for (const [options, message] of wrongOptions) {
-    it(`refuses ${String(message)} before anything is sent, and nothing of it is left`, async () => {
+    it(`rejects ${String(message)} before anything is sent, and leaks nothing`, async () => {
       const before = ran;
       const client = caller.client(echo);
       for (const run of [
@@ -96,7 +96,7 @@ describe('the options of calls', () => {
     await assert.rejects(client.many(1).drain(1, undefined as never), /project: give a function/);
   });
 
-  it('refuses an input of a channel that is not a source of items, and says what to give', async () => {
+  it('rejects a channel input that is not a source of items, and says what is expected', async () => {
     const words = defineService('words', { version: '1.0.0', methods: { talk: channel() } });
     const { talk } = caller.client(words);
     for (const [input, message] of [
@@ -121,7 +121,7 @@ describe('the options of calls', () => {
     served.stop();
   });
 
-  it('ends a call in the usual way when its select function throws', async () => {
+  it('fails a call like any other error when its select function throws', async () => {
     const select = (): never => {
       throw new Error('nobody is good enough');
     };
@@ -134,7 +134,7 @@ describe('the options of calls', () => {
     assert.deepEqual(caller.inFlight, { made: 0, served: 0 });
   });
 
-  it('says that a call did not run when it had no time or was aborted before', async () => {
+  it('reports that a call did not run when it had no time left or was already aborted', async () => {
     const client = caller.client(echo);
     const before = ran;
     const late: unknown = await client.one(1, { timeoutMs: 0 }).catch((error: unknown) => error);
@@ -204,7 +204,7 @@ describe('the options of calls', () => {
     it(`refuses ${what}`, () => assert.throws(run, (error) => isRefusal(error, message)));
   }
 
-  it('rejects impossible waits and calls by name', async () => {
+  it('rejects invalid waits and invalid calls by name', async () => {
     const rejecting: readonly (readonly [Promise<unknown>, RegExp])[] = [
       [caller.whenAvailable(given('echo')), /contract: give what defineService returned/],
       [caller.whenAvailable(echo, given({ min: 2 })), /whenAvailable takes no option min/],

@@ -8,7 +8,7 @@ import { LiveList } from '../../../../src/base/collections/live-list.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('call queue', () => {
-  it('holds what a Set would, and is active as long as it holds something', () => {
+  it('behaves like a Set, and is active while it is not empty', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(7), { maxLength: 100 }), (steps) => {
         const { queue, active, wheel, call } = newQueue();
@@ -36,7 +36,7 @@ describe('call queue', () => {
     );
   });
 
-  it('calls each deadline in time, also when the first call of the queue has changed since the timer was set', () => {
+  it('fires each deadline on time, even if the head of the queue has changed since the timer was set', () => {
     const { simulator, queue, call } = newQueue();
     const first = call(1000);
     queue.add(first);

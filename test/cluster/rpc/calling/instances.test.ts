@@ -14,7 +14,7 @@ const v20 = defineService('clock', { version: '2.0.0', methods: { read } });
 const v21 = defineService('clock', { version: '2.1.0', methods: { read, newer: read } });
 const v3 = defineService('clock', { version: '3.0.0', methods: { read } });
 
-describe('instances that calls can reach', () => {
+describe('reachable service instances', () => {
   let simulator: Simulator;
   let cluster: MemoryRpc;
 
@@ -25,7 +25,7 @@ describe('instances that calls can reach', () => {
 
   afterEach(() => cluster.stop());
 
-  it('are listed and called by their node as they come and go, and keep the deadline of each call', async () => {
+  it('are listed and called by node name as they come and go, and each call keeps its deadline', async () => {
     const [server, { rpc }] = [(await cluster.add('server')).rpc, await cluster.add('caller')];
     const client = rpc.client(v20);
     const ask = (timeoutMs = 500): Promise<string> => client.read('', { node: 'server', timeoutMs });
@@ -67,7 +67,7 @@ describe('instances that calls can reach', () => {
     assert.equal(await simulator.settle(client.newer('UTC'), 1000), 'new UTC');
   });
 
-  it('get no call of a method that they lack, not even from their own node', async () => {
+  it('get no call of a method that they do not implement, not even from their own node', async () => {
     const { rpc } = await cluster.add('caller');
     for (const old of [rpc, (await cluster.add('old')).rpc]) old.register(v20, { read: () => 'old' });
     (await cluster.add('upgraded')).rpc.register(v21, { read: () => 'new', newer: () => 'new' });
@@ -77,7 +77,7 @@ describe('instances that calls can reach', () => {
     assert.deepEqual(new Set(await simulator.settle(Promise.all(calls), 1000)), new Set(['new']));
   });
 
-  it('are waited for until time is up, with the reason that a call gives', async () => {
+  it('are awaited until the timeout, which gives the same error message as a call', async () => {
     const { rpc } = await cluster.add('caller');
     const nobody = failureOf(rpc.whenAvailable(v3, { timeoutMs: 500 }));
     assert.equal((await nobody).code, 'deadline-exceeded');
@@ -89,7 +89,7 @@ describe('instances that calls can reach', () => {
     assert.equal((await failureOf(rpc.client(v3).read('x'))).message, error.message);
   });
 
-  it('are no longer waited for when the node stops, and nothing ran', async () => {
+  it('are no longer awaited when the node stops, and the error says that nothing ran', async () => {
     const { rpc } = await cluster.add('caller');
     const events: InstanceEvent['kind'][] = [];
     let isComplete = false;
@@ -104,7 +104,7 @@ describe('instances that calls can reach', () => {
     assert.deepEqual([late.code, mayHaveRun(late)], ['stopped', false]);
   });
 
-  it('are named when none is what a call asks for', async () => {
+  it('are mentioned in the error when none matches a call', async () => {
     const { rpc } = await cluster.add('caller');
     assert.match((await failureOf(rpc.client(v20).read('x', { node: 'nobody' }))).message, /no node serves clock/);
     for (const name of ['a', 'b']) {
@@ -125,7 +125,7 @@ describe('instances that calls can reach', () => {
     assert.match(none.message, /select chose none of 2 instances of clock/);
   });
 
-  it('are chosen by key under the old name of the strategy as well', async () => {
+  it('are also selected by key under the legacy name of the strategy', async () => {
     const { rpc } = await cluster.add('caller');
     for (const name of ['a', 'b', 'c']) (await cluster.add(name)).rpc.register(v20, { read: () => name });
     await simulator.runAsync(100);
@@ -140,7 +140,7 @@ describe('instances that calls can reach', () => {
     assert.equal(nodes.size, 3);
   });
 
-  it('are not kept for clients that a program has dropped @slow', async () => {
+  it('are not retained for clients that a program has dropped @slow', async () => {
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as () => void;
     const { rpc } = await cluster.add('caller');

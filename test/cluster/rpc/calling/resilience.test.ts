@@ -26,7 +26,7 @@ describe('calls at their limits', () => {
   });
   afterEach(() => cluster.stop());
 
-  it('leave out an instance with too many open calls, and fail as overloaded when it is the last', async () => {
+  it('skip an instance with too many calls in flight, and fail as overloaded when it is the last', async () => {
     const { rpc } = await cluster.add('caller', { inFlightMax: 2 });
     serve((await cluster.add('a')).rpc, 'a');
     await simulator.runAsync(50);
@@ -41,7 +41,7 @@ describe('calls at their limits', () => {
     assert.deepEqual(ran, ['hang a', 'hang a', 'now b']);
   });
 
-  it('say that a call may have run when its repetition finds no node', async () => {
+  it('report that a call may have run when its retry finds no node', async () => {
     serve((await cluster.add('a')).rpc, 'a');
     const { rpc } = await cluster.add('caller');
     await simulator.runAsync(50);
@@ -56,7 +56,7 @@ describe('calls at their limits', () => {
     assert.deepEqual([ran, error.code, mayHaveRun(error)], [['hang a'], 'link-lost', true]);
   });
 
-  it('are repeated at another node after a lost link only if they are idempotent', async () => {
+  it('are retried on another node after a lost link only if they are idempotent', async () => {
     serve((await cluster.add('a')).rpc, 'a');
     const client = (await cluster.add('caller')).rpc.client(counterService);
     await simulator.runAsync(50);
@@ -86,7 +86,7 @@ describe('calls at their limits', () => {
     );
   });
 
-  it('exclude the node that refused from the next attempt, however they select, calls and streams alike', async () => {
+  it('exclude the node that refused from the next attempt, for any strategy, including streams', async () => {
     const { rpc } = await cluster.add('caller', { breaker: { callsMin: 10_000 } });
     for (const name of ['a', 'b', 'c']) serve((await cluster.add(name)).rpc, name);
     await simulator.runAsync(50);
@@ -113,7 +113,7 @@ describe('calls at their limits', () => {
     }
   });
 
-  it('stop for a peer that does not answer, and try it again later', async () => {
+  it('open the circuit breaker for an unresponsive peer, and try it again later', async () => {
     const breaker = { callsMin: 4, failurePercent: 50, openMs: 2000 };
     const { rpc } = await cluster.add('caller', { breaker, retry: { attemptsMax: 1 } });
     serve((await cluster.add('a')).rpc, 'a');
@@ -132,7 +132,7 @@ describe('calls at their limits', () => {
     assert.equal(await settle(client.ask('now')), 'a', 'and it is closed again');
   });
 
-  it('does not open for errors of handlers', async () => {
+  it('do not open the circuit breaker for handler errors', async () => {
     const { rpc } = await cluster.add('caller', { breaker: { callsMin: 4 } });
     serve((await cluster.add('a')).rpc, 'a');
     await simulator.runAsync(50);
@@ -143,7 +143,7 @@ describe('calls at their limits', () => {
     assert.equal(await settle(client.ask('now')), 'a');
   });
 
-  it('add only their budget of retries to an overload', async () => {
+  it('add no more than their retry budget to an overload', async () => {
     const { rpc } = await cluster.add('caller');
     let refused = 0;
     const { rpc: server } = await cluster.add('a', {

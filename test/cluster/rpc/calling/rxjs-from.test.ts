@@ -31,7 +31,7 @@ for (const [place, isTraced] of [
 
     afterEach(() => cluster.stop());
 
-    it('is cancelled by unsubscribing while it is quiet', async () => {
+    it('is cancelled by unsubscribing while it is idle', async () => {
       const client = caller.client(doors);
       for (const states of [from(client.watch('a')), of('a').pipe(switchMap((door) => client.watch(door)))]) {
         const seen: string[] = [];

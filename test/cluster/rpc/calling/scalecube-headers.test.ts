@@ -18,7 +18,7 @@ describe('headers of ScaleCube', () => {
     fc.assert(property, { seed: 1 });
   });
 
-  it('are refused when they are cut, whatever number they announce', () => {
+  it('are rejected when truncated, whatever count they announce', () => {
     const bytes = binaryHeaders.write({ q: 'shop/twice', errorType: '500' }).fill(0xff, 0, 4);
     for (let end = 4; end < bytes.length; end += 1) {
       assert.throws(() => binaryHeaders.find(bytes.subarray(0, end), 'errorType'), RangeError);

@@ -13,7 +13,7 @@ const files = defineService('files', {
   methods: { get: stream<string>(), put: channel<unknown, number>() },
 });
 
-describe('sources that a program hands over', () => {
+describe('sources that a program provides', () => {
   let simulator: Simulator;
   let cluster: MemoryRpc;
   let server: NodeRpc;
@@ -51,7 +51,7 @@ describe('sources that a program hands over', () => {
     assert.match((await failureOf(uploading)).message, /ENOENT/);
   });
 
-  it('are closed when no call comes of them', async () => {
+  it('are closed when the call never starts', async () => {
     const client = caller.client(files);
     const unserved = openStream();
     assert.equal((await failureOf(client.put(unserved))).code, 'no-responders');
@@ -65,7 +65,7 @@ describe('sources that a program hands over', () => {
     assert.ok(cancelled.isClosed);
   });
 
-  it('are closed when the reader has left before it read', async () => {
+  it('are closed when the reader leaves before its first read', async () => {
     const given: Readable[] = [];
     server.register(files, {
       get: async () => {
@@ -89,7 +89,7 @@ describe('sources that a program hands over', () => {
     assert.ok(sent.destroyed);
   });
 
-  it('never look complete to a handler when they are not', async () => {
+  it('never appear complete to a handler when they are not', async () => {
     const seen: string[] = [];
     server.register(files, {
       get: () => [],
@@ -121,7 +121,7 @@ describe('sources that a program hands over', () => {
     assert.deepEqual(seen, ['cancelled after 2', 'deadline-exceeded after 1']);
   });
 
-  it('end for a handler that reads apart from what it returns', async () => {
+  it('end without an error for a handler that reads them in a detached task', async () => {
     const seen: string[] = [];
     server.register(files, {
       get: () => [],
@@ -145,7 +145,7 @@ describe('sources that a program hands over', () => {
     assert.deepEqual(seen, ['item', 'end']);
   });
 
-  it('may fail to begin', async () => {
+  it('may throw when iteration starts', async () => {
     server.register(files, {
       get: () => ({
         [Symbol.asyncIterator]: () => {

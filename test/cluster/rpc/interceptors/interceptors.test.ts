@@ -26,7 +26,7 @@ async function start(rpc: RpcOptions) {
 }
 
 describe('cacheCalls', () => {
-  it('shares one call, gives copies, and calls again after the time to live', async () => {
+  it('shares one call, returns copies, and calls again after the TTL', async () => {
     const cache = cacheCalls({ methods, ttlMs: 1000, now });
     const { client } = await start({ clientInterceptors: [cache] });
     const ask = (): Promise<unknown> => client.echo(Uint8Array.of(1));
@@ -61,7 +61,7 @@ describe('cacheCalls', () => {
     await first;
   });
 
-  it('stays within its memory, and drops an answer that was requested before clear()', async () => {
+  it('stays within its memory limit, and drops a response that was requested before clear()', async () => {
     const cache = cacheCalls({ methods, ttlMs: 60_000, bytesMax: 5000, now });
     const { client, echo } = await start({ clientInterceptors: [cache] });
     for (let input = 0; input < 100; input += 1) await echo(input);
@@ -79,7 +79,7 @@ describe('cacheCalls', () => {
 describe('limitCalls', () => {
   const by = ({ headers }: { headers: Readonly<Record<string, string>> }): string => headers['user'] ?? '';
 
-  it('accepts a burst for each key, and the next call at the time that the error names', async () => {
+  it('accepts a burst for each key, and the next call after the retryAfterMs of the error', async () => {
     const { client, echo } = await start({
       serverInterceptors: [limitCalls({ methods, perSecond: 1, burst: 2, by, now })],
     });
@@ -99,7 +99,7 @@ describe('limitCalls', () => {
     assert.equal(await echo(2, 'bob'), 2);
   });
 
-  it('gives further keys one shared limit, and forgets idle keys', async () => {
+  it('gives excess keys one shared limit, and evicts idle keys', async () => {
     const { echo } = await start({ serverInterceptors: [limitCalls({ methods, perSecond: 1, keysMax: 2, by, now })] });
     for (const round of [1, 2]) {
       for (const user of 'abc') await echo(1, `${user}${round}`);
@@ -110,7 +110,7 @@ describe('limitCalls', () => {
 });
 
 describe('fallbackCalls', () => {
-  it('answers during an outage, but not for errors of the handler or other methods', async () => {
+  it('responds during an outage, but not for handler errors or other methods', async () => {
     const { client, echo } = await start({
       clientInterceptors: [fallbackCalls({ methods, answer: (_error, { input }) => [input] })],
     });
@@ -122,8 +122,8 @@ describe('fallbackCalls', () => {
   });
 });
 
-describe('the ready interceptors', () => {
-  it('refuse wrong options', () => {
+describe('the built-in interceptors', () => {
+  it('reject invalid options', () => {
     assert.throws(() => cacheCalls({ methods: ['shop.echo'], ttlMs: 1 }), /shop\/price/);
     assert.throws(() => limitCalls({ methods, perSecond: 0 }), /perSecond/);
     assert.throws(() => fallbackCalls({ methods, answer: () => 1, codes: ['timeout' as 'gap'] }), /codes/);

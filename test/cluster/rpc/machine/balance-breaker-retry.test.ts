@@ -11,7 +11,7 @@ const at = toMonotonicMs;
 describe('breaker', () => {
   const options = { windowMs: 1000, callsMin: 4, failurePercent: 50, openMs: 500 };
 
-  it('opens at the share of failures and lets one call try later', () => {
+  it('opens at the failure threshold, and later allows one probe call', () => {
     const breaker = new Breaker(options);
     for (const failed of [false, true, true]) breaker.end(at(0), failed);
     assert.equal(breaker.state, 'closed');
@@ -25,7 +25,7 @@ describe('breaker', () => {
     assert.equal(breaker.state, 'closed');
   });
 
-  it('opens again when the trial call fails, and allows another one when its end is never reported', () => {
+  it('reopens when the probe call fails, and allows another one if its outcome is never reported', () => {
     const breaker = new Breaker(options);
     for (let call = 0; call < 4; call += 1) breaker.end(at(0), true);
     breaker.begin(at(500));
@@ -36,7 +36,7 @@ describe('breaker', () => {
     assert.equal(breaker.allows(at(1501)), true);
   });
 
-  it('forgets what is older than its window', () => {
+  it('forgets outcomes that are older than its window', () => {
     const breaker = new Breaker(options);
     for (let call = 0; call < 3; call += 1) breaker.end(at(0), true);
     breaker.end(at(1000), true);
@@ -48,7 +48,7 @@ describe('retry policy', () => {
   const policy = (): RetryPolicy => new RetryPolicy({ ...retryDefaults, budgetMax: 2 }, new SeededRandom(1));
   const failure = { code: 'link-lost', notExecuted: false, idempotent: false, attempt: 1 } as const;
 
-  it('never repeats work that may have run and is not idempotent', () => {
+  it('never retries work that may have run and is not idempotent', () => {
     assert.equal(policy().decide(failure), undefined);
     assert.notEqual(policy().decide({ ...failure, idempotent: true }), undefined);
     assert.notEqual(policy().decide({ ...failure, notExecuted: true }), undefined);
@@ -56,7 +56,7 @@ describe('retry policy', () => {
     assert.equal(policy().decide({ ...failure, code: 'deadline-exceeded', idempotent: true }), undefined);
   });
 
-  it('goes elsewhere at once after a refusal, and waits longer each time', () => {
+  it('retries elsewhere immediately after a refusal, then backs off', () => {
     const refused = { code: 'not-executed', notExecuted: true, idempotent: false } as const;
     assert.equal(policy().decide({ ...refused, attempt: 1 }), 0);
     const [second = 0, third = 0] = [2, 3].map((attempt) => policy().decide({ ...refused, attempt }));
@@ -64,7 +64,7 @@ describe('retry policy', () => {
     assert.equal(policy().decide({ ...refused, attempt: 4 }), undefined);
   });
 
-  it('chooses each delay at random between half and all of it, so that callers do not retry together', () => {
+  it('jitters each delay between half and all of it, so that callers do not retry together', () => {
     const again = { ...failure, idempotent: true, attempt: 2 };
     const delays: number[] = [];
     for (let seed = 1; seed <= 200; seed += 1) {
@@ -90,7 +90,7 @@ describe('balancer', () => {
   const three: Candidate[] = ['a', 'b', 'c'].map((node) => ({ node, isLocal: false, pending: 0, latencyMs: 0 }));
   const [first] = three as [Candidate];
 
-  it('distributes calls evenly, at random or in turn', () => {
+  it('distributes calls evenly, at random or round-robin', () => {
     for (const strategy of ['random', 'round-robin', 'least-pending'] as const) {
       const balancer = new Balancer(new SeededRandom(3));
       const counts = new Map<string, number>();
@@ -127,7 +127,7 @@ describe('balancer', () => {
     );
   });
 
-  it('follows latency up quickly and down slowly', () => {
+  it('tracks rising latency quickly and falling latency slowly', () => {
     assert.equal(moveLatency(0, 10), 10);
     assert.equal(moveLatency(10, 110), 40);
     assert.equal(moveLatency(40, 30), 39);

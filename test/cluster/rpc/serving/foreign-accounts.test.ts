@@ -86,13 +86,13 @@ describe('an RSocket client of another library', () => {
     return texts.join();
   }
 
-  it('is trusted like a guest if the hook gives only a name, also that of an account', async () => {
+  it('is trusted like a guest if the hook returns only a name, even that of an account', async () => {
     const link = await connect('viewer');
     assert.equal(await ask(link, 'shop/who'), '["viewer",{"scalebus-user":"root","order":"7"}]');
     assert.equal(await ask(link, 'scalebus.stream-access/list'), '[]');
   });
 
-  it('calls as its account, and neither the services nor with the headers of the system', async () => {
+  it('calls as its account, and can use neither system services nor system headers', async () => {
     const link = await connect({ account: 'java' });
     assert.equal(await ask(link, 'shop/who'), '["java",{"order":"7","scalebus-user":"java"}]');
     for (const tag of ['scalebus.stream-access/list', 'scalebus.edge/position', 'scalebus.absent/x']) {
@@ -100,7 +100,7 @@ describe('an RSocket client of another library', () => {
     }
   });
 
-  it('gets a heavy item that was encoded in slices, in its place', async () => {
+  it('receives a large item that was encoded in slices, in order', async () => {
     const items = [1, Array.from({ length: 30_000 }, () => ({})), 2];
     node.rpc.register(defineService('feed', { version: '1.0.0', methods: { all: streamMethod() } }), {
       all: () => items,
@@ -137,7 +137,7 @@ describe('an RSocket client of another library', () => {
     ['after', 100],
     ['before', 0],
   ] as const) {
-    it(`has a few hundred calls begun and ended in one turn, in order, if it sends them ${when} its login and closes`, async () => {
+    it(`has at most a few hundred calls started and aborted per turn, in order, if it sends them ${when} login and closes`, async () => {
       const { begun, aborted, inputs } = serveWaiting();
       const link = await connect({ account: 'java' }, loginMs);
       const sent = Array.from({ length: 1000 }, (_, at) => at);
@@ -150,7 +150,7 @@ describe('an RSocket client of another library', () => {
     });
   }
 
-  it('is refused for an account that is unknown or may call nothing, and above its connections', async () => {
+  it('is refused for an account that is unknown, may call nothing, or is at its connection limit', async () => {
     const links: Link[] = [];
     for (const account of ['nobody', 'viewer', '', 'java', 'java', 'few', 'few']) {
       links.push(await connect({ account }));
@@ -164,7 +164,7 @@ describe('an RSocket client of another library', () => {
     assert.equal((await connect({ account: 'few' })).up, true);
   });
 
-  it('has the rate of its account, also for the items of a channel', async () => {
+  it('is subject to the rate limit of its account, including for channel items', async () => {
     const [texts, stream] = open(await connect({ account: 'few' }), 'shop/echo', { interaction: 'channel' });
     for (const text of ['1', '2', '3']) {
       await cluster.pass(50);
@@ -174,7 +174,7 @@ describe('an RSocket client of another library', () => {
     assert.match(texts.join(), /^1,[^2].*messagesPerSecondMax/);
   });
 
-  it('has that rate also for channels that begin without an item', async () => {
+  it('is subject to that rate limit for channels that open without an item', async () => {
     const link = await connect({ account: 'few' });
     const answers = [1, 2, 3].map(() => open(link, 'shop/echo', { interaction: 'channel' })[0]);
     await cluster.pass(50);
@@ -184,7 +184,7 @@ describe('an RSocket client of another library', () => {
     );
   });
 
-  it('sends no value that is too long or has too many parts @slow', () => {
+  it('cannot send a value that is too long or has too many parts @slow', () => {
     const counted = new LinkAccounts(node.parts.access, usageOf(node)).openCall('java', 1);
     const take = (codec: Codec, data: Uint8Array): void => counted.check(PayloadView.of(emptyBytes, data), codec);
     const msgpack = createPlainMsgpackCodec();
@@ -199,14 +199,14 @@ describe('an RSocket client of another library', () => {
     assert.throws(() => take(msgpack, emptyMaps), { code: 'too-large' });
   });
 
-  it('sends longer bytes only to a raw method', async () => {
+  it('can send larger byte arrays only to a raw method', async () => {
     const link = await connect({ account: 'java' });
     const request = { dataType: 'application/octet-stream', data: new Uint8Array(1_100_000) };
     assert.equal(await ask(link, 'shop/size', request), '1100000');
     assert.match(await ask(link, 'shop/who', request), /"too-large"/);
   });
 
-  it('counts the headers of its open calls for the heap', async () => {
+  it('has the headers of its open calls counted by the heap guard', async () => {
     const openRequest = mock.method(usageOf(node), 'openRequest');
     const headers = Object.fromEntries(Array.from({ length: 7 }, (_, at) => [`h${at}`, 'x'.repeat(8000)]));
     open(await connect({ account: 'java' }), 'shop/echo', { interaction: 'channel', headers });
@@ -215,7 +215,7 @@ describe('an RSocket client of another library', () => {
     assert.ok(bytes >= 56_000, `${bytes} bytes`);
   });
 
-  it('gives back the memory of its calls, however they end', async () => {
+  it('releases the memory of its calls, however they end', async () => {
     const usage = usageOf(node);
     const openRequest = usage.openRequest.bind(usage);
     let held = 0;

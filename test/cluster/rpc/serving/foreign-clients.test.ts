@@ -16,7 +16,7 @@ const clock = defineService('clock', {
 });
 const msgpack = createPlainMsgpackCodec();
 
-describe('calls of RSocket clients that are no nodes', () => {
+describe('calls from external RSocket clients', () => {
   let simulator: Simulator;
   let cluster: MemoryRpc;
   let links: Links;
@@ -32,7 +32,7 @@ describe('calls of RSocket clients that are no nodes', () => {
 
   afterEach(() => cluster.stop());
 
-  it('are answered in the type that they name, under each of its names', async () => {
+  it('get a response in the media type that they specify, under each of its aliases', async () => {
     const input = { t: 1_734_550_000_000 };
     assert.equal(bytesToText(await ask('clock/at', undefined, jsonCodec.encode(input))), JSON.stringify(input));
     const types = ['application/msgpack', 'application/x-msgpack', 'Application/vnd.msgpack; v=1'];
@@ -45,7 +45,7 @@ describe('calls of RSocket clients that are no nodes', () => {
     assert.deepEqual([...(await ask('clock/raw', 'application/cbor', Uint8Array.of(1, 2)))], [1, 2]);
   });
 
-  it('are refused when they name a type that no codec has', async () => {
+  it('are refused when no codec supports their media type', async () => {
     for (const data of [emptyBytes, Uint8Array.of(0xa0)]) {
       await assert.rejects(ask('clock/at', 'application/cbor', data), {
         message: `${streamErrorCodes.invalid} data must be application/json or application/msgpack, not application/cbor`,

@@ -31,14 +31,14 @@ async function sendBurst(options: { timeoutMs?: number; signal?: AbortSignal } =
   return { cluster, client, registration, ran, outcomes };
 }
 
-describe('calls that come faster than their handler ends', () => {
-  it('are all answered, and let another method go first', async () => {
+describe('calls that arrive faster than their handler completes', () => {
+  it('all get a response, and do not block another method', async () => {
     const { cluster, client, outcomes } = await sendBurst();
     assert.ok((await cluster.settle(client.quick(0))) < 50);
     assert.deepEqual(await cluster.settle(outcomes), inputs);
   });
 
-  it('are refused without running when their time is nearly over', async () => {
+  it('are refused without running when their deadline is near', async () => {
     const { cluster, ran, outcomes } = await sendBurst({ timeoutMs: 3000 });
     const errors = (await cluster.settle(outcomes)).filter((one) => one instanceof ClusterError);
     assert.ok(ran.length >= 250 && ran.length <= 300, `${ran.length} ran`);
@@ -63,7 +63,7 @@ describe('calls that come faster than their handler ends', () => {
     assert.ok(errors.length > 0 && errors.every((error) => error.code === 'not-executed' && !mayHaveRun(error)));
   });
 
-  it('are answered before their node stops', async () => {
+  it('get a response before their node stops', async () => {
     const { cluster, outcomes } = await sendBurst();
     await cluster.settle(cluster.stop('server'));
     assert.deepEqual(await cluster.settle(outcomes), inputs);

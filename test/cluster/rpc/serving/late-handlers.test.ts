@@ -63,7 +63,7 @@ async function* fourItems(): AsyncGenerator<string> {
 
 describe('handlers for which no caller waits', () => {
   for (const place of ['a', 'b'] as const) {
-    it(`are limited by their inputs, and count until they end: from node ${place}`, async () => {
+    it(`are limited by input size, and count until they end: from node ${place}`, async () => {
       const { running, repeat, finish, ...nodes } = await start();
       const { rpc, bus } = nodes[place];
       const client = rpc.client(slow, { retry: { attempts: 1 } });
@@ -94,7 +94,7 @@ describe('handlers for which no caller waits', () => {
     assert.equal(running.length, 8);
   });
 
-  it('are limited together, however many logins there are', async () => {
+  it('share one limit, however many logins there are', async () => {
     const { a, running, repeat } = await start();
     const client = a.rpc.client(slow, { retry: { attempts: 1 } });
     let count = 0;
@@ -111,7 +111,7 @@ describe('handlers for which no caller waits', () => {
     assert.equal(running.length, 12);
   });
 
-  it('count no more when they can never end @slow', async () => {
+  it('no longer count once they are garbage collected @slow', async () => {
     const { a, running, repeat } = await start();
     const client = a.rpc.client(slow, { retry: { attempts: 1 } });
     const ask = (): Promise<unknown> => repeat((signal) => client.ask(long, { signal }), 1);
@@ -131,7 +131,7 @@ describe('handlers for which no caller waits', () => {
     assert.equal(running.length, 12);
   });
 
-  it('do not limit those while logins use up the capacity of all', async () => {
+  it('do not limit one-way calls while logins exhaust the shared capacity', async () => {
     const { a, b, running, repeat } = await start();
     let count = 0;
     const ask = (signal: AbortSignal): Promise<unknown> =>
@@ -142,7 +142,7 @@ describe('handlers for which no caller waits', () => {
     assert.equal(running.length, 7);
   });
 
-  it('leave a responder open for small requests, because its capacity is that of all logins', async () => {
+  it('leave a responder available for small requests, because it has the shared capacity of all logins', async () => {
     const { a, running, repeat } = await start();
     assert.equal(await repeat((signal) => a.bus.request('/slow', long, { signal }), 6), 'overloaded');
     const askOften = (signal: AbortSignal): Promise<unknown> =>

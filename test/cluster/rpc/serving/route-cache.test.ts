@@ -18,7 +18,7 @@ describe('route cache', () => {
     assert.equal(read(book, metadata({ number: 3, remainingMs: 9999 }))?.remainingMs, 9999);
   });
 
-  it('forgets cached calls when a route is defined again', () => {
+  it('invalidates cached calls when a route is redefined', () => {
     const book = new RouteCache(wireVersion);
     read(book, metadata({ number: 3, define: thermostat, remainingMs: 10 }));
     read(book, metadata({ number: 3, remainingMs: 10 }));
@@ -31,7 +31,7 @@ describe('route cache', () => {
     assert.equal(read(new RouteCache(wireVersion), metadata({ number: 1, remainingMs: 10 })), undefined);
   });
 
-  it('reads any bytes in any order as the plain reader does', () => {
+  it('agrees with the uncached reader for any bytes in any order', () => {
     const short = fc.uint8Array({ maxLength: 9 });
     const call = fc.record({ number: fc.nat(5000), remainingMs: fc.nat(70_000), isNamed: fc.boolean() });
     const written = call.map(({ number, remainingMs, isNamed }) =>

@@ -50,7 +50,7 @@ const hot: Order = { id: 'x', readings: [{ celsius: 20 }, { celsius: 99 }] };
 
 describe('schemas', () => {
   for (const [name, contract] of Object.entries(libraries)) {
-    it(`of ${name} check what goes in and what comes out, on the serving side, and list the paths`, async () => {
+    it(`of ${name} validate input and output on the server, and list the invalid paths`, async () => {
       const simulator = new Simulator({ seed: 5 });
       const cluster = new MemoryRpc(simulator, simulator.random);
       const { rpc: server } = await cluster.add('server');

@@ -14,8 +14,8 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 const service = defineService('s', { version: '1.0.0', methods: { get: call<null, number>({}) } });
 
 describe('a served call', () => {
-  describe('whose answer is the last item of an Observable', () => {
-    it('gets the last of several items, and an error for none', async () => {
+  describe('whose handler returns an Observable', () => {
+    it('responds with the last of several items, and fails if there is none', async () => {
       const pair = await servePair((index) =>
         index === 0
           ? new Observable<number>((subscriber) => {
@@ -29,7 +29,7 @@ describe('a served call', () => {
       await pair.stop();
     });
 
-    it('releases it at the deadline, when the caller cancels and when the link is lost', async () => {
+    it('unsubscribes at the deadline, when the caller cancels and when the link is lost', async () => {
       let open = 0;
       const pair = await servePair(
         () =>
@@ -63,7 +63,7 @@ describe('a served call', () => {
 
   describe('of a channel', () => {
     for (const inputWindow of [1, 4]) {
-      it(`takes a first item and all that it then allowed, in a window of ${inputWindow}`, () => {
+      it(`accepts a first item and all items for which it then gave credit, in a window of ${inputWindow}`, () => {
         let credit = 0;
         const port: AnswerPort = {
           caller: 'x',

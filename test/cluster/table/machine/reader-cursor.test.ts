@@ -5,7 +5,7 @@ import { tableLimits } from '../../../../src/cluster/table/machine/table-limits.
 import { ByteWriter } from '../../../../src/base/bytes.js';
 
 describe('the cursor of a reader', () => {
-  it('looks at few revisions for one chunk, also if later ones have replaced them', () => {
+  it('scans only a few revisions per chunk, even if later ones have replaced them', () => {
     const part = new OwnPart(tableLimits);
     const cursor = new ReaderCursor('t', part, tableLimits);
     for (let at = 0; at < 10_000; at += 1) part.set('a key of 16 sign', Uint8Array.of(at));

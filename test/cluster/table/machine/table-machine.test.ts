@@ -13,7 +13,7 @@ const wireVersion = 2;
 const link = 1;
 
 describe('table machine', () => {
-  it('brings a reader to the writer’s rows and learns that it holds them', () => {
+  it('replicates the writer’s rows to a reader and gets its acknowledgement', () => {
     const pair = new Pair();
     pair.writer.set('t', 'a', textToBytes('1'), pair.fromWriter);
     pair.connect();
@@ -25,7 +25,7 @@ describe('table machine', () => {
     assert.deepEqual(pair.changes, ['set a', 'set b']);
   });
 
-  it('holds the bytes of rows that say the same once', () => {
+  it('stores the bytes of identical rows once', () => {
     const pair = new Pair();
     pair.connect();
     for (const key of ['a', 'b', 'c']) pair.writer.set('t', key, textToBytes('same'), pair.fromWriter);
@@ -37,7 +37,7 @@ describe('table machine', () => {
     assert.notDeepEqual(rows?.get('c'), rows?.get('d'));
   });
 
-  it('sends a change once however many peers’ turns it takes', () => {
+  it('coalesces the changes of a row within one turn', () => {
     const pair = new Pair();
     pair.connect();
     pair.settle();
@@ -66,7 +66,7 @@ describe('table machine', () => {
     assert.equal(pair.rowMessages, before + 1);
   });
 
-  it('sends a snapshot when the log does not reach back, and drops what it does not bring', () => {
+  it('sends a snapshot when the log is too short, and drops rows that are not in it', () => {
     const pair = new Pair({ ...tableLimits, logMax: 4 });
     pair.connect();
     pair.writer.set('t', 'old', textToBytes('x'), pair.fromWriter);
@@ -95,7 +95,7 @@ describe('table machine', () => {
     assert.ok(pair.mostInOnePump <= tableLimits.chunksPerTurnMax);
   });
 
-  it('takes nothing of an epoch that a newer one replaced', () => {
+  it('accepts nothing from a superseded epoch', () => {
     const pair = new Pair();
     pair.connect();
     pair.writer.set('t', 'a', textToBytes('1'), pair.fromWriter);
@@ -106,7 +106,7 @@ describe('table machine', () => {
     assert.ok(pair.reader.counts.stale > 0);
   });
 
-  it('drops a part with its member and takes it again when the member comes back', () => {
+  it('drops the rows of a removed member, and fetches them again when it returns', () => {
     const pair = new Pair();
     pair.connect();
     pair.writer.set('t', 'a', textToBytes('1'), pair.fromWriter);
@@ -120,7 +120,7 @@ describe('table machine', () => {
     pair.check();
   });
 
-  it('keeps a part while a suspect’s link is down, and drops it when the node never was a member', () => {
+  it('keeps the rows of a suspect while its link is down, and drops them if the node never was a member', () => {
     const pair = new Pair();
     pair.connect();
     pair.writer.set('t', 'a', textToBytes('1'), pair.fromWriter);
@@ -133,7 +133,7 @@ describe('table machine', () => {
     assert.equal(pair.reader.findReplica('t', writerId), undefined);
   });
 
-  it('pulls when a digest says that rows are missing, once it has waited long enough', () => {
+  it('pulls after a delay when a digest shows that rows are missing', () => {
     const pair = new Pair();
     pair.connect();
     pair.settle();
@@ -149,7 +149,7 @@ describe('table machine', () => {
     assert.equal(pair.reader.counts.repairs, 1);
   });
 
-  it('refuses rows beyond its limits and changes nothing then', () => {
+  it('refuses rows beyond its limits without changing anything', () => {
     const pair = new Pair({ ...tableLimits, rowsMax: 2, valueBytesMax: 8 });
     const set = (key: string, text: string): void => pair.writer.set('t', key, textToBytes(text), pair.fromWriter);
     set('a', '1');

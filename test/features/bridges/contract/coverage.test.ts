@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { bridgeEnds } from '../../../../src/features/bridges/bridge-ends.js';
 
 describe('the contract suite of bridges', () => {
-  it('runs on every built-in end', () => {
+  it('runs on every built-in connector', () => {
     const named = ['..', '../../../servers']
       .map((folder) => join(import.meta.dirname, folder))
       .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)))

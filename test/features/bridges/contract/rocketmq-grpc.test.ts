@@ -2,7 +2,7 @@ import { EndRig } from '../ends/end-rig.js';
 import { FakeRocketmq } from '../ends/fake-rocketmq.js';
 import { checkContract } from './contract.js';
 
-describe('a bridge to a stand-in for the proxy of RocketMQ @slow', () => {
+describe('a bridge to a fake RocketMQ proxy @slow', () => {
   const rig = new EndRig();
   const topics = { first: 'readings', second: 'plain' };
 
