@@ -4,7 +4,7 @@ import { BridgeLab } from './bridge-lab.js';
 describe('the delivery of a bridge', function () {
   this.timeout(120_000);
 
-  it('gives up only the messages that cannot be delivered, and replays them with their ids', async () => {
+  it('dead-letters only the messages that cannot be delivered, and replays them with their ids', async () => {
     const lab = await new BridgeLab().open({ forwards: [{ from: '/plant/*', value: 'value.text' }] });
     const { cluster, node, targets } = lab;
     targets[0].judge = ({ topic }) => (topic === 'plant/secret' ? 0x99 : 0);
@@ -25,7 +25,7 @@ describe('the delivery of a bridge', function () {
     assert.equal((await lab.info()).counters.dropped.mapping, 3);
   });
 
-  it('keeps the order of a report in the cluster', async () => {
+  it('does not forward the internal order header of a report', async () => {
     const lab = await new BridgeLab().open();
     lab.node.bus.publish('/plant/a', 1, { headers: { site: 'north', 'scalebus-order': '1 1' } });
     await lab.time(() => lab.arrivals.length > 0);
@@ -33,7 +33,7 @@ describe('the delivery of a bridge', function () {
     assert.deepEqual([site, order], ['north', undefined]);
   });
 
-  it('lets only its key wait while a message is retried', async () => {
+  it('blocks only the key of a message that is being retried', async () => {
     const lab = await new BridgeLab().open({ retry: { attempts: 3, backoff: '1s' } });
     lab.targets[0].judge = ({ payload }) => (payload.toString() === '1' ? 0x97 : 0);
     lab.publish(1, 2);
@@ -46,7 +46,7 @@ describe('the delivery of a bridge', function () {
     assert.deepEqual([dropped.attempts, delivered], [1, 3]);
   });
 
-  it('waits alone when its password has expired, and shows it nowhere @slow', async () => {
+  it('blocks no other bridge when its password has expired, and never exposes the password @slow', async () => {
     const lab = await new BridgeLab().open();
     const { cluster, node } = lab;
     const link = { send: () => Promise.resolve([]), close: () => Promise.resolve() };
@@ -76,7 +76,7 @@ describe('the delivery of a bridge', function () {
     }
   });
 
-  it('acknowledges as its mode says', async () => {
+  it('acknowledges according to its ack mode', async () => {
     const lab = await new BridgeLab(['a', 'b']).open({ ack: 'received' });
     const { cluster, node, targets } = lab;
     const sendAll = (): Promise<unknown> =>
@@ -96,7 +96,7 @@ describe('the delivery of a bridge', function () {
     await assert.rejects(cluster.settle(sendAll()), { code: 'rejected' });
   });
 
-  it('takes messages from a node that does not run it', async () => {
+  it('accepts messages from a node that does not run it', async () => {
     const lab = await new BridgeLab().open();
     const { bridges } = await lab.cluster.settle(lab.cluster.start('b'));
     await lab.cluster.settle(bridges.send('up', '/alarm', 'fire'));
@@ -104,7 +104,7 @@ describe('the delivery of a bridge', function () {
     await lab.cluster.until(() => lab.texts.includes('fire'));
   });
 
-  it('keeps its queue and its pause over a power failure and a change of the server', async () => {
+  it('keeps its queue and its paused state across a power failure and a change of server', async () => {
     const lab = await new BridgeLab().open();
     const { cluster } = lab;
     await cluster.settle(lab.node.bridges.pause('up'));
@@ -120,7 +120,7 @@ describe('the delivery of a bridge', function () {
   });
 
   for (const whenFull of ['drop-oldest', 'refuse']) {
-    it(`counts what a full queue loses: ${whenFull} @slow`, async () => {
+    it(`counts the messages that a full queue drops: ${whenFull} @slow`, async () => {
       const lab = await new BridgeLab().open({ queue: { messages: 10, whenFull } });
       await lab.cluster.settle(lab.node.bridges.pause('up'));
       for (let count = 0; count < 30; count += 1) {
@@ -137,7 +137,7 @@ describe('the delivery of a bridge', function () {
     });
   }
 
-  it('waits for a batch, and keeps its rate', async () => {
+  it('waits for a batch to fill, and respects its rate limit', async () => {
     const lab = await new BridgeLab().open({ rate: 100, batch: { wait: '300ms' } });
     lab.publish(1);
     assert.equal(Math.round((await lab.time(() => lab.texts.length === 1)) / 100), 3);

@@ -53,7 +53,7 @@ describe('an edit of a bridge with a backlog', function () {
     });
   }
 
-  it('stores the same traits in each release, behind what earlier releases read', async () => {
+  it('stores the same route header in every release, with new fields after those that earlier releases read', async () => {
     const lab = await openPaused([hot, all]);
     lab.publish(1);
     await lab.cluster.pass(200);
@@ -66,7 +66,7 @@ describe('an edit of a bridge with a backlog', function () {
     assert.deepEqual(marks, ['event 1  kj92386sn8jrc9uiic5n,i4tlt86sn8iic5niic5n']);
   });
 
-  it('replays the backlog of a removed forward when it is back', async () => {
+  it('replays the backlog of a removed forward when it is added again', async () => {
     const lab = await openPaused([copy, all]);
     lab.publish(1);
     await resumeWith(lab, [all]);
@@ -83,7 +83,7 @@ describe('an edit of a bridge with a backlog', function () {
     assert.deepEqual(await resumeWith(lab, [{ remote_topic: 'other' }, { remote_topic: 'orders' }]), ['orders 1']);
   });
 
-  it('reads records of an earlier release by the file under which they came', async () => {
+  it('routes records of an earlier release by the configuration under which they were queued', async () => {
     const lab = await openPaused([all, copy]);
     await appendOld(lab, 1, 0);
     await appendOld(lab, 2, 1);
@@ -96,7 +96,7 @@ describe('an edit of a bridge with a backlog', function () {
     assert.deepEqual(arrived(lab), ['readings/0 1', 'copy/0 2', 'copy/0 3']);
   });
 
-  it('asks the condition for a record of an earlier release, whose file may have been another', async () => {
+  it('re-evaluates the condition for a record of an earlier release, whose configuration may have differed', async () => {
     const lab = await openPaused([hot, all]);
     await appendOld(lab, 20, 0);
     assert.deepEqual(await resumeWith(lab, [hot, all]), []);
@@ -113,7 +113,7 @@ describe('an edit of a bridge with a backlog', function () {
     assert.deepEqual(arrived(lab), ['readings/0 1']);
   });
 
-  it('does not show the mark of a record to the expressions of its forward', async () => {
+  it('hides the route header of a record from the expressions of its forward', async () => {
     const forwards = [{ ...all, value: 'headers' }];
     const lab = await openPaused(forwards);
     lab.publish(1);

@@ -8,7 +8,7 @@ describe('the failover of a bridge @slow', function () {
   this.timeout(120_000);
 
   for (const fault of targetFaults) {
-    it(`goes on in time and returns after its probes: ${fault}`, async () => {
+    it(`switches servers in time, and fails back after its probes succeed: ${fault}`, async () => {
       const lab = await new BridgeLab().open({ will: { topic: 'gone' } });
       const { cluster, arrivals, targets } = lab;
       lab.publish(20, 3);
@@ -35,7 +35,7 @@ describe('the failover of a bridge @slow', function () {
     });
   }
 
-  it('finishes what is in flight before it returns', async () => {
+  it('finishes in-flight messages before it fails back', async () => {
     const lab = await new BridgeLab().open();
     const { cluster, targets } = lab;
     targets[0].set('killed');
@@ -50,7 +50,7 @@ describe('the failover of a bridge @slow', function () {
     assert.deepEqual(lab.texts.map(Number), lab.published);
   });
 
-  it('pauses longer and longer, and drains the backlog of a day without a new message @slow', async () => {
+  it("backs off progressively, and drains a day's backlog without a new message @slow", async () => {
     const lab = await new BridgeLab().open({ backoff_max: '1h' });
     const { cluster, arrivals, targets } = lab;
     for (const target of targets) target.set('refuses');
@@ -67,7 +67,7 @@ describe('the failover of a bridge @slow', function () {
     assert.deepEqual(lab.texts.map(Number), lab.published);
   });
 
-  it('moves with its position when its node is killed, and counts what it repeats', async () => {
+  it('moves to another node with its position when its node is killed, and counts duplicates', async () => {
     const lab = await new BridgeLab(['a', 'b', 'c']).open({ queue: { copies: 2 } });
     const { cluster, targets } = lab;
     const leader = (await lab.info()).parts[0]?.node ?? '';
@@ -86,7 +86,7 @@ describe('the failover of a bridge @slow', function () {
   });
 
   for (const whenSplit of ['both', 'one']) {
-    it(`sends from ${whenSplit} of two halves`, async () => {
+    it(`sends from ${whenSplit} of the two sides of a partition`, async () => {
       const lab = new BridgeLab(['a', 'b', 'c']);
       const { cluster, arrivals } = lab;
       const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
@@ -107,7 +107,7 @@ describe('the failover of a bridge @slow', function () {
     });
   }
 
-  it('spreads its parts over the nodes, and empties the queues of parts that are removed', async () => {
+  it('spreads its parts over the nodes, and drains the queues of removed parts', async () => {
     const lab = await new BridgeLab(['a', 'b', 'c']).open({ parts: 3, rate: 10 });
     lab.publish(90, 30);
     await lab.apply({ parts: 1 });

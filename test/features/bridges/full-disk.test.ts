@@ -13,7 +13,7 @@ describe('a bridge on a full disk', function () {
       .flatMap(({ kind, subject }) => (subject.startsWith('bridge up') ? kind : []));
   }
 
-  it('says that it refuses messages, and goes on when there is space', async () => {
+  it('warns that it refuses messages, and resumes when there is space', async () => {
     const lab = await new BridgeLab().open();
     const { faults } = lab.cluster.disk('a');
     faults.totalBytes = 1;
@@ -28,7 +28,7 @@ describe('a bridge on a full disk', function () {
     assert.deepEqual(concerns(lab), []);
   });
 
-  it('says that it has no queue, and makes it when there is space', async () => {
+  it('warns that it has no queue, and creates it when there is space', async () => {
     const lab = await new BridgeLab().open();
     const { faults } = lab.cluster.disk('a');
     faults.totalBytes = 1;
@@ -42,7 +42,7 @@ describe('a bridge on a full disk', function () {
     await lab.cluster.until(() => lab.texts.length === 2);
   });
 
-  it('frees the space of what it has delivered, although it cannot store its position @slow', async () => {
+  it('frees the space of delivered messages, although it cannot store its position @slow', async () => {
     const lab = await new BridgeLab().open({ queue: { bytes: 0x80_0000, when_full: 'refuse' } });
     const { faults, names } = lab.cluster.disk('a');
     const { cluster, node, targets } = lab;
@@ -59,7 +59,7 @@ describe('a bridge on a full disk', function () {
     await cluster.settle(node.bridges.send('up', '/plant/1', 'last'));
   });
 
-  it('forwards what a rule with state has found meanwhile, when there is space', async () => {
+  it('forwards the pending outputs of a stateful rule when there is space again', async () => {
     const lab = await new BridgeLab().open();
     const rule = '{ name: pair, from: /in, window: 1s, aggregate: { samples: count }, to: /plant/pair }';
     await lab.cluster.settle(runRuleText(lab.node, rule));

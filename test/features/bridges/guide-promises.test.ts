@@ -32,7 +32,7 @@ describe('a bridge, as its guide says', () => {
     );
   });
 
-  it('leaves out the topics that where excludes, and keeps those of MQTT clients', async () => {
+  it('skips the topics that where excludes, and preserves the topics of MQTT clients', async () => {
     const where = '!topic.startsWith("/plant/debug/")';
     const lab = await new BridgeLab().open({
       forwards: [{ from: '/plant/**', where }, '/mqtt/a/**', { localTopic: 'b/#' }],
@@ -79,7 +79,7 @@ describe('a bridge, as its guide says', () => {
     );
   });
 
-  it('takes the message of a step, whose result is null', async () => {
+  it('accepts the message of a rule step, whose result is null', async () => {
     const lab = await new BridgeLab().open();
     const steps = '[{ name: n, bridge: up, select: 7 }, { to: /plant/a, select: [n] }]';
     await lab.cluster.settle(runRuleText(lab.node, `name: r\nfrom: /in\nsteps: ${steps}`));
@@ -114,7 +114,7 @@ describe('a bridge, as its guide says', () => {
     assert.deepEqual(topics, ['/mqtt/plant/x']);
   });
 
-  it('has a queue of 1 GiB on one disk, and stops while that node is away', async () => {
+  it('has a queue of 1 GiB on one disk, and stops while that node is down', async () => {
     const lab = await new BridgeLab(['a', 'b']).open();
     const { cluster } = lab;
     const { definition, home: leader } = await cluster.settle(
@@ -165,7 +165,7 @@ describe('a bridge, as its guide says', () => {
 describe('the scheme of a bridge', () => {
   const rig = new EndRig();
 
-  it('decides whether it begins with the handshake of TLS or with CONNECT', async () => {
+  it('determines whether it starts with a TLS handshake or with CONNECT', async () => {
     const firstBytes: unknown[] = [];
     const server = createServer((socket) =>
       socket.once('data', (bytes) => {

@@ -29,10 +29,10 @@ async function useOwnEnd(lab: BridgeLab, fields: Record<string, unknown>, take?:
   return batches;
 }
 
-describe('the limits of a bridge', function () {
+describe('a bridge at its limits', function () {
   this.timeout(120_000);
 
-  it('leaves a server that is slow to fail each batch', async () => {
+  it('fails over from a server that is slow to fail each batch', async () => {
     const lab = await new BridgeLab().open();
     const batches = await useOwnEnd(lab, {}, async (url) => {
       if (url === 'own://t1') return;
@@ -68,7 +68,7 @@ describe('the limits of a bridge', function () {
     );
   });
 
-  it('decodes and writes a long value in slices, and keeps its place among the others', async () => {
+  it('decodes and writes a long value in slices, and preserves message order', async () => {
     const lab = new BridgeLab();
     lab.cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 2 ** 28 });
     await lab.open();
@@ -109,7 +109,7 @@ describe('the limits of a bridge', function () {
       ['fields', { value: { n: 'size(json(value))' } }, json, '[]', ['{"n":0}', '{"n":2}', '{"n":0}']],
       ['bytes that travel unchanged', { decode: 'json' }, Buffer.from(` ${json}`), 1, ['1', ` ${json}`, '1']],
     ] as const) {
-      it(`parses it in pieces, and keeps its place: ${name}`, async () => {
+      it(`parses it in chunks, and preserves message order: ${name}`, async () => {
         const { payloads, parsedMax } = await send(forward, value, short);
         assert.deepEqual(payloads, expected);
         assert.ok(parsedMax < 100_000, `${parsedMax} characters at once`);
@@ -128,19 +128,19 @@ describe('the limits of a bridge', function () {
       });
     }
 
-    it('reads bytes that are no JSON as a text', async () => {
+    it('reads bytes that are not JSON as a string', async () => {
       const { payloads } = await send({ value: 'size(value)' }, Buffer.from('x'.repeat(600_000)), 'a');
       assert.deepEqual(payloads, ['1', '600000', '1']);
     });
 
-    it('makes a dead letter if the expression fails', async () => {
+    it('dead-letters the message if the expression fails', async () => {
       const { payloads, lab } = await send({ value: 'json(value).a' }, json, '{"a":1}');
       assert.deepEqual(payloads, ['1', '1']);
       assert.match((await lab.deadReasons()).join(), /^mapping: .*json\(value\)\.a/);
     });
   });
 
-  it('shows an end the payload of a long value that waits', async () => {
+  it('exposes the payload of a pending long value to the connector', async () => {
     const lab = await new BridgeLab().open();
     let findRetained: BridgeContext['findRetained'];
     lab.node.bridges.defineEnd('own', {
@@ -191,7 +191,7 @@ describe('the limits of a bridge', function () {
     }
   });
 
-  it('makes a dead letter of a message whose headers fill a record', async () => {
+  it('dead-letters a message whose headers fill a record', async () => {
     const lab = await new BridgeLab().open({ forwards: [{ value: 'value.missing' }] });
     const headers = Object.fromEntries(Array.from({ length: 8 }, (_, index) => [`h${index}`, 'x'.repeat(8176)]));
     await lab.cluster.settle(lab.node.bridges.send('up', '/a', {}, { headers }));

@@ -8,7 +8,7 @@ describe('a bridge whose publishing node fails', function () {
   this.timeout(120_000);
 
   for (const hasCopies of [false, true]) {
-    it(`claims no loss that it does not know of, ${hasCopies ? 'with' : 'without'} copies`, async () => {
+    it(`does not overstate what was lost, ${hasCopies ? 'with' : 'without'} replication`, async () => {
       const lab = await new BridgeLab(names).open({}, hasCopies ? withCopies(names) : {});
       const { cluster } = lab;
       cluster.node('a').bus.subscribe('/plant/**', () => undefined);

@@ -26,7 +26,7 @@ describe('the fields of a bridge', () => {
     }
   });
 
-  it('take a variable in a password and in an address, and hide its value', async () => {
+  it('accept a variable in a password and in an address, and redact its value', async () => {
     for (const login of ['server: tcp://t0\npassword: ${BRIDGE_OF_TEST}', 'server: tcp://me:${BRIDGE_OF_TEST}@t0']) {
       const file = await read(login);
       assert.equal((await open(file)).password, secret);
@@ -38,7 +38,7 @@ describe('the fields of a bridge', () => {
     assert.equal(hook.servers[0]?.label, 'http://t0/***');
   });
 
-  it('refuse an empty variable in a placeholder, and take it from { env }', async () => {
+  it('refuse an empty variable in a placeholder, and accept it from { env }', async () => {
     process.env['BRIDGE_OF_TEST'] = '';
     try {
       for (const login of ['server: tcp://t0\npassword: ${BRIDGE_OF_TEST}', 'server: tcp://me:${BRIDGE_OF_TEST}@t0']) {
@@ -56,7 +56,7 @@ describe('the fields of a bridge', () => {
     }
   });
 
-  it('of a program have no placeholders', async () => {
+  it('do not expand placeholders when set by a program', async () => {
     assert.equal(
       (await open(await read('server: tcp://t0\npassword: ${BRIDGE_OF_TEST}', false))).password,
       '${BRIDGE_OF_TEST}',

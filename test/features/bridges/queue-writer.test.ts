@@ -3,10 +3,10 @@ import { must } from '../../../src/base/assert.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { BridgeLab } from './bridge-lab.js';
 
-describe('the writer of the queue of a bridge @slow', function () {
+describe('the queue writer of a bridge @slow', function () {
   this.timeout(120_000);
 
-  it('leaves a silent leader that was deposed, and stores each message once and in order', async () => {
+  it('abandons an unresponsive deposed leader, and stores each message once and in order', async () => {
     const lab = new BridgeLab(['a', 'b', 'c']);
     const { cluster } = lab;
     const registry = new MemoryRegistry(cluster.network.machine('registry').clock);

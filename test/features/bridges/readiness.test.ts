@@ -48,7 +48,7 @@ describe('a bridge that cannot write', () => {
     });
   }
 
-  it('is not ready without its server although nothing waits, and is ready at a backup', async () => {
+  it('is not ready without its server even if nothing is queued, and is ready on a backup server', async () => {
     const lab = await new BridgeLab().open();
     for (const target of lab.targets) target.set('killed');
     await lab.cluster.pass(2000);

@@ -49,7 +49,7 @@ describe('a bridge that only some nodes run', function () {
   this.timeout(180_000);
 
   for (const copies of [2, 3] as const) {
-    it(`keeps an acknowledged report through the loss of its disk, with ${copies} copies @slow`, async () => {
+    it(`keeps an acknowledged report through the loss of its disk, with ${copies} replicas @slow`, async () => {
       await begin(copies, 'c');
       await report(1);
       cluster.kill('c', 'reset');
@@ -63,7 +63,7 @@ describe('a bridge that only some nodes run', function () {
     });
   }
 
-  it('goes on at its other node, although a third one takes the queue over first @slow', async () => {
+  it('resumes on its other node, even if a third node takes over the queue first @slow', async () => {
     await begin(3, 'c');
     await apply('b, c');
     await report(1);
@@ -71,7 +71,7 @@ describe('a bridge that only some nodes run', function () {
     assert.deepEqual(await receive(1), ['1 from b']);
   });
 
-  it('takes its own copies and its backlog to the node that is selected later @slow', async () => {
+  it('moves its own replicas and its backlog to a node that is selected later @slow', async () => {
     await begin(undefined, 'a', 'queue: { copies: 2 }');
     await cluster.settle(cluster.node('b').bridges.send('up', '/in/x', 1));
     const { copy } = await queue();
@@ -80,7 +80,7 @@ describe('a bridge that only some nodes run', function () {
     assert.deepEqual(await receive(1), [`1 from ${next}`]);
   });
 
-  it('gets its copies with replication, unless it asks for one @slow', async () => {
+  it('gets a replicated queue when replication is turned on, unless it sets copies: 1 @slow', async () => {
     await begin(undefined, 'c');
     assert.equal((await queue()).definition.copies, undefined);
     await cluster.settle(Promise.all(voters.map((name) => cluster.stop(name))));
@@ -93,7 +93,7 @@ describe('a bridge that only some nodes run', function () {
     assert.deepEqual([leader, definition.copies], ['c', 1]);
   });
 
-  it('keeps its queue on a full disk, because no other node could send it @slow', async () => {
+  it('does not move its queue off a full disk, because no other node could send it @slow', async () => {
     await begin(3, 'c');
     await report(1);
     const { faults, names } = cluster.disk('c');

@@ -35,7 +35,7 @@ function message(text: string): ReceivedMessage {
 describe('the subscriptions of a bridge', function () {
   this.timeout(120_000);
 
-  it('acknowledge after the handler, skip repetitions, and keep what fails', async () => {
+  it('acknowledge after the handler, skip duplicates, and dead-letter failed messages', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: "/in/{topic.split('/')[1]}", decode: 'json' }] });
     const { cluster, node } = lab;
     const stream = await cluster.settle(node.streams.define('in', { topics: ['/in/7'] }));
@@ -55,7 +55,7 @@ describe('the subscriptions of a bridge', function () {
     assert.equal((await lab.info()).received.published, 2);
   });
 
-  it('let no message name the account that pays for it', async () => {
+  it('do not let a message choose the account that is charged for it', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/in' }] });
     const got: unknown[] = [];
     lab.node.bus.subscribe('/in', ({ headers }) => void got.push(headers['mqtt-retain'], headers['mqtt-retainer']));
@@ -63,7 +63,7 @@ describe('the subscriptions of a bridge', function () {
     assert.deepEqual(got, ['1', undefined]);
   });
 
-  it('let no meta in, not even into a dead letter', async () => {
+  it('strip the meta header from incoming messages, even in a dead letter', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/in', decode: 'json' }] });
     const { cluster, node } = lab;
     const got: unknown[] = [];
@@ -77,14 +77,14 @@ describe('the subscriptions of a bridge', function () {
     assert.deepEqual(got, [undefined, 'anna', undefined, 'anna']);
   });
 
-  it('send no meta out', async () => {
+  it('strip the meta header from outgoing messages', async () => {
     const { lab, sent } = await openEcho({});
     hostOf(lab.node).bus.publish('/plant/1', 1, { headers: { [metaHeader]: '{"tenant":"acme"}', unit: 'bar' } });
     await lab.cluster.until(() => sent.length === 1);
     assert.deepEqual([sent[0]?.headers?.[metaHeader], sent[0]?.headers?.['unit']], [undefined, 'bar']);
   });
 
-  it('go on after messages that are too large for the dead letters @slow', async () => {
+  it('continue after messages that are too large for a dead letter @slow', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/in', decode: 'json' }] });
     const headers = Object.fromEntries(Array.from({ length: 10 }, (_, n) => [`h${n}`, 'x'.repeat(8000)]));
     await lab.cluster.settle(
@@ -101,7 +101,7 @@ describe('the subscriptions of a bridge', function () {
     [999, 0],
     [1000, 1],
   ] as const) {
-    it(`give ${warnings} warnings that the server may have dropped some after ${count} retained messages`, async () => {
+    it(`log ${warnings} warnings about possible drops at the server after ${count} retained messages`, async () => {
       const lab = new BridgeLab();
       lab.targets[0].retained = Array.from({ length: count }, (_, n) => `state/${n}`);
       await lab.open({ forwards: [], subscription: [{ remoteTopic: 'state/#', to: '/in' }] });
@@ -111,7 +111,7 @@ describe('the subscriptions of a bridge', function () {
     });
   }
 
-  it('wait for the start of their node', async () => {
+  it('wait until their node has started', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/in' }] });
     const { cluster, node } = lab;
     const seen: unknown[] = [];
@@ -123,7 +123,7 @@ describe('the subscriptions of a bridge', function () {
     assert.deepEqual(seen, [5]);
   });
 
-  it('neither take back what the bridge has sent, nor send back what it has received', async () => {
+  it('neither re-import what the bridge has sent, nor echo what it has received', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/plant/0' }] });
     lab.publish(1);
     await lab.cluster.settle(deliver([message('5')]));
@@ -137,7 +137,7 @@ describe('the subscriptions of a bridge', function () {
     ['by the hop count, if the topic changes', { from: '/plant/**', remoteTopic: '{messageId}' }, 3],
     ['by the hop count, if a forward may add to a message', { from: '/plant/**', where: 'true', value: 'value' }, 3],
   ] as const) {
-    it(`end a loop over several bridges ${title}`, async () => {
+    it(`break a loop across several bridges ${title}`, async () => {
       const { lab } = await openEcho({ hops_max: 3, forwards: [forward] });
       await lab.apply(
         { server: 'echo://t0', backup_server: [], forwards: [], subscription: [{ to: '/plant/0' }] },
@@ -166,7 +166,7 @@ describe('the subscriptions of a bridge', function () {
     });
   }
 
-  it('go back to their server if the subscription may add to a message', async () => {
+  it('send a message back to their server if the subscription may have transformed it', async () => {
     const lab = await new BridgeLab().open({ protoVer: 4, forwards: [{ localTopic: 'site/#' }] });
     lab.targets[0].retained = ['site/door'];
     const subscription = [{ remoteTopic: 'site/#', decode: 'json', where: 'value == 1', value: '"open"' }];
@@ -175,7 +175,7 @@ describe('the subscriptions of a bridge', function () {
     assert.deepEqual(lab.texts, ['open']);
   });
 
-  it('leave the server in use alone if the probes have the client id of the bridge', async () => {
+  it('do not probe the active server if the probes use the client id of the bridge', async () => {
     const ids = { clientId: 'plant', probeClientId: 'plant' };
     const lab = await new BridgeLab().open({ ...ids, subscription: [{ remoteTopic: 'cmd/#' }] });
     assert.equal(lab.targets[0].logins.length, 1);
@@ -185,7 +185,7 @@ describe('the subscriptions of a bridge', function () {
     ['a retained message', {}, { 'mqtt-retain': '1' }],
     ['a message that its forward retains', { retain: true }, {}],
   ] as const) {
-    it(`begin with a warning if ${title} of the same topic never leaves the queue`, async () => {
+    it(`start with a warning if ${title} on the same topic never leaves the queue`, async () => {
       const lab = new BridgeLab();
       const [target] = lab.targets;
       target.set('killed');

@@ -32,14 +32,14 @@ async function startDown(lab: BridgeLab, node: string): Promise<readonly string[
   return lab.targets[0].filters;
 }
 
-describe('an MQTT bridge beside another one with retained messages for its server', function () {
+describe('an MQTT bridge next to another one with queued retained messages for the same server', function () {
   this.timeout(120_000);
 
   for (const [title, node] of [
     ['the same node', 'a'],
     ['another node', 'b'],
   ] as const) {
-    it(`subscribes to their topics after they have left a queue on ${title}, and to others at once`, async () => {
+    it(`subscribes to their topics once they have left a queue on ${title}, and to others immediately`, async () => {
       const lab = await openWithBacklog([...new Set(['a', node])]);
       const filters = await startDown(lab, node);
       assert.deepEqual(filters, ['cmd/#']);
@@ -49,7 +49,7 @@ describe('an MQTT bridge beside another one with retained messages for its serve
     });
   }
 
-  it('still asks when the call that has started it is long over', async () => {
+  it('still queries that bridge after the deadline of the call that started it', async () => {
     const lab = await openWithBacklog(['a']);
     const { cluster, node, targets } = lab;
     const starter = defineService('starter', { version: '1.0.0', methods: { start: call<undefined>() } });
@@ -78,14 +78,14 @@ describe('an MQTT bridge beside another one with retained messages for its serve
     assert.deepEqual(lab.texts, ['new']);
   });
 
-  it('subscribes with a warning if that queue stands still', async () => {
+  it('subscribes with a warning if that queue is stalled', async () => {
     const lab = await openWithBacklog(['a']);
     const filters = await startDown(lab, 'a');
     assert.ok((await lab.time(() => filters.includes('site/#'))) > 19_000);
     assert.ok(lab.logged.some((line) => line.includes('retained messages still wait')));
   });
 
-  it('subscribes with a warning if the node of that queue is away', async () => {
+  it('subscribes with a warning if the node of that queue is down', async () => {
     const lab = await openWithBacklog(['a', 'b']);
     await lab.cluster.settle(lab.startOn('b', up));
     lab.cluster.kill('a', 'silent');

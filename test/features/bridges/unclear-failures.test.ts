@@ -59,7 +59,7 @@ describe('a batch that fails without a clear reason @slow', function () {
     });
   }
 
-  it('lets another device pass a lone bad message within 5 s, whenever it comes', async () => {
+  it('lets another device overtake a single bad message within 5 s, whenever it arrives', async () => {
     for (const pauseMs of [100, 8000, 40_000]) {
       const { lab, server, counts } = await open(({ value }) => value === 1);
       lab.publish(1, 2);
@@ -76,7 +76,7 @@ describe('a batch that fails without a clear reason @slow', function () {
     // The bridge takes the server for broken by now, so one pause between two connections may come first.
     [40_000, 11_000],
   ] as const) {
-    it(`lets a device pass that begins ${pauseMs} ms after 200 others have sent one bad message each`, async () => {
+    it(`does not block a device that starts ${pauseMs} ms after 200 others have sent one bad message each`, async () => {
       const { lab, server, counts } = await open(({ key }) => key !== '/plant/good');
       lab.publish(200, 200);
       await lab.cluster.pass(pauseMs);
@@ -90,7 +90,7 @@ describe('a batch that fails without a clear reason @slow', function () {
     });
   }
 
-  it('asks a server seldom that begins to refuse the messages of many devices, and gives up none', async () => {
+  it('backs off from a server that starts to refuse the messages of many devices, and drops none', async () => {
     const { lab, server, counts } = await open(({ value }) => Number(value) > 10);
     for (let round = 0; round < 60; round += 1) {
       lab.publish(10, 500);
@@ -109,7 +109,7 @@ describe('a batch that fails without a clear reason @slow', function () {
     assert.deepEqual(await counts(), [100, 0, 100]);
   });
 
-  it('makes no dead letter while the server refuses everything, and shows its words', async () => {
+  it("dead-letters nothing while the server refuses everything, and shows the server's error", async () => {
     const { lab, server, counts } = await open(() => true);
     lab.publish(1000, 20);
     for (let round = 0; round < 8; round += 1) {
@@ -126,7 +126,7 @@ describe('a batch that fails without a clear reason @slow', function () {
     assert.deepEqual(concernsOf(lab.node).list(), []);
   });
 
-  it('does not blame the messages of one forward because those of another pass', async () => {
+  it('does not blame the messages of one forward because those of another succeed', async () => {
     const forwards = ['/plant/0', '/plant/1'];
     const { lab, counts } = await open(({ route }) => route === 0, { forwards });
     for (let round = 0; round < 10; round += 1) {
@@ -136,13 +136,13 @@ describe('a batch that fails without a clear reason @slow', function () {
     assert.deepEqual(await counts(), [10, 10, 0]);
   });
 
-  it('goes to the backup server if all fail', async () => {
+  it('fails over to the backup server if all messages fail', async () => {
     const { lab, server } = await open((_, host) => host === 't0', { backup_server: 'own://t1' });
     lab.publish(100, 3);
     assert.ok((await lab.time(() => server.stored.length === 100)) < 5000);
   });
 
-  it('leaves a server alone for the time that it has asked for', async () => {
+  it('waits for the retry delay that the server has requested', async () => {
     const { lab, server } = await open(() => {
       throw new ClusterError('unavailable', 'busy', { details: { retryAfterMs: 20_000 } });
     });

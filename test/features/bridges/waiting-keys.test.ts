@@ -3,8 +3,8 @@ import type { BridgeEnd, BridgeFailure, BridgeMessage } from '../../../src/featu
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { BridgeLab } from './bridge-lab.js';
 
-describe('a bridge with many messages that wait among delivered ones', () => {
-  it('keeps its lease, and after a crash repeats only what it has not stored @slow', async () => {
+describe('a bridge with many blocked messages among delivered ones', () => {
+  it('keeps its lease, and after a crash resends only what it has not stored @slow', async () => {
     const lab = new BridgeLab(['a', 'b', 'c']);
     const { cluster } = lab;
     const got: number[] = [];

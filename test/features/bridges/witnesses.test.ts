@@ -7,14 +7,14 @@ const refusals = [
   ['a closed connection in MQTT 3.1.1', 4, 'close', /close[sd] the connection/],
 ] as const;
 
-describe('a refusal that needs a witness @slow', function () {
+describe('a refusal that counts only if other messages succeed @slow', function () {
   this.timeout(120_000);
 
   for (const [name, version, answer, words] of refusals) {
     const open = (): Promise<BridgeLab> =>
       new BridgeLab().open({ proto_ver: version, backup_server: [], retry: { attempts: 2 } });
 
-    it(`makes no dead letter while every message gets ${name}`, async () => {
+    it(`dead-letters nothing while every message gets ${name}`, async () => {
       const lab = await open();
       lab.targets[0].judge = () => answer;
       lab.publish(30, 3);
@@ -28,7 +28,7 @@ describe('a refusal that needs a witness @slow', function () {
       assert.deepEqual([healed.counters.delivered, healed.ready, healed.trouble], [30, true, undefined]);
     });
 
-    it(`gives up one message that gets ${name}, and other devices wait less than 5 s`, async () => {
+    it(`dead-letters a single message that gets ${name}, and delays other devices by less than 5 s`, async () => {
       for (const pauseMs of [0, 3000, 20_000]) {
         const lab = await open();
         lab.targets[0].judge = ({ payload }) => (payload.toString() === '1' ? answer : 0);
@@ -47,7 +47,7 @@ describe('a refusal that needs a witness @slow', function () {
     });
   }
 
-  it('gives the words of the server to a sender on any node whose message still waits', async () => {
+  it("reports the server's error to a sender on any node whose message is still queued", async () => {
     const lab = await new BridgeLab(['a', 'b']).open({ ack: 'delivered', ack_timeout: '2s' });
     const { cluster } = lab;
     lab.targets[0].judge = () => 0x87;
@@ -59,7 +59,7 @@ describe('a refusal that needs a witness @slow', function () {
     }
   });
 
-  it('leaves a message its attempts while all fail', async () => {
+  it('uses up no attempts of a message while all messages fail', async () => {
     const lab = await new BridgeLab().open({ backup_server: [], retry: { attempts: 4, backoff_max: '1s' } });
     lab.targets[0].judge = () => 0x97;
     lab.publish(10, 10);
@@ -74,7 +74,7 @@ describe('a refusal that needs a witness @slow', function () {
     assert.deepEqual([delivered, dropped.attempts], [10, 0]);
   });
 
-  it('finds two messages of one batch at which an MQTT 3.1.1 server closes the connection', async () => {
+  it('isolates two messages in one batch that make an MQTT 3.1.1 server close the connection', async () => {
     const lab = await new BridgeLab().open({ proto_ver: 4, backup_server: [] });
     lab.targets[0].judge = ({ payload }) => (['30', '41'].includes(payload.toString()) ? 'close' : 0);
     lab.publish(60);
@@ -86,7 +86,7 @@ describe('a refusal that needs a witness @slow', function () {
     assert.equal((await lab.deadReasons()).length, 2);
   });
 
-  it('lets other devices wait less than 5 s also for each further message that closes a connection of MQTT 3.1.1', async () => {
+  it('delays other devices by less than 5 s for each further message that closes an MQTT 3.1.1 connection', async () => {
     const lab = await new BridgeLab().open({ proto_ver: 4, backup_server: [] });
     lab.targets[0].judge = ({ payload }) => (payload.toString() === '0' ? 'close' : 0);
     for (let round = 0; round < 4; round += 1) {

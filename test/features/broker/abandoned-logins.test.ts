@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { connect, otherNode, startBrokers, total } from './cluster-fixture.js';
 
-describe('a login that its client has given up', () => {
-  it('does not end the next connection, although it reaches the slot later', async () => {
+describe('a login that its client has abandoned', () => {
+  it('does not close the next connection, even if it reaches the slot later', async () => {
     const brokers = await startBrokers();
     const { cluster } = brokers;
     const { owner } = brokers.placeOf('d');

@@ -55,25 +55,25 @@ async function countSeconds(
 }
 
 describe('the wait for the acknowledgement of an MQTT message', () => {
-  it('ends after 7 s without the majority, although the stream and the sessions could wait longer', async () => {
+  it('times out after 7 s without a majority, although the stream and the sessions could wait longer', async () => {
     const brokers = await startBrokers({}, withCopies(nodes));
     await brokers.cluster.settle(brokers.cluster.node('a').streams.define('all', { topics: ['/mqtt/t'] }));
     assert.equal(await countSeconds(brokers, await connectAlone(brokers)), 7);
   });
 
-  it('ends when the gateway gives up, although the sessions are away too', async () => {
+  it('ends when the gateway times out, even if the sessions are unreachable too', async () => {
     const brokers = await startSlow(nodes, { afterMs: 4000, outcome: 'retry' });
     assert.equal(await countSeconds(brokers, await connectAlone(brokers)), 4);
   });
 
-  it('ends after a minute, although each of its steps stays within its own time', async () => {
+  it('times out after a minute, even if each step stays within its own timeout', async () => {
     const brokers = await startSlow(['a'], { afterMs: 29_000, outcome: 'taken', isChecking: true });
     const client = await connect(brokers, 'a', { clientId: 'p', clean: true, keepalive: 0 });
     brokers.cluster.disk('a').hang();
     assert.equal(await countSeconds(brokers, client, { retain: true }), 60);
   });
 
-  it('has a whole minute for each message of a connection that always waits for one', async () => {
+  it('allows a full minute for each message of a connection that always has one pending', async () => {
     const brokers = await startSlow(['a'], { afterMs: 55_000, outcome: 'taken' });
     const client = await connect(brokers, 'a', { clientId: 'p', clean: true, keepalive: 0 });
     for (const payload of ['1', '2', '3']) {
@@ -84,7 +84,7 @@ describe('the wait for the acknowledgement of an MQTT message', () => {
     assert.deepEqual([client.state, client.acknowledged.size], ['connected', 3]);
   });
 
-  it('is longer if acknowledgeTimeout asks for that', async () => {
+  it('can be extended with acknowledgeTimeout', async () => {
     const brokers = await startSlow(['a'], { afterMs: 200_000, outcome: 'taken', acknowledgeTimeoutMs: 90_000 });
     const client = await connect(brokers, 'a', { clientId: 'p', clean: true, keepalive: 0 });
     assert.equal(await countSeconds(brokers, client), 90);

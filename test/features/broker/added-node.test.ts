@@ -4,7 +4,7 @@ import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-cl
 import { numbers } from './cluster-fixture.js';
 
 describe('MQTT clients, when a node is added', () => {
-  it('keep their connections, also if their sessions move', async () => {
+  it('keep their connections, even if their sessions move', async () => {
     const brokers = new SimBrokers(1, ['a', 'b'], { slots: 4 });
     const { cluster } = brokers;
     await brokers.start(['a']);

@@ -44,7 +44,7 @@ describe('enhanced authentication of a broker', () => {
     assert.deepEqual(await client.say({ cmd: 'pingreq' }), ['pingresp']);
   });
 
-  it('refuses wrong answers, faults of the program, and other packets', async () => {
+  it('refuses wrong responses, errors in the program, and other packets', async () => {
     for (const [text, method, answers] of [
       ['wrong', 'echo', ['connack 0x86']],
       ['fail', 'echo', []],

@@ -51,7 +51,7 @@ describe('the requests to other brokers', () => {
     assert.equal(counts.timers, 1);
   });
 
-  it('each end after five seconds without a reply', async () => {
+  it('each time out after five seconds without a response', async () => {
     const { sim, counts, ask, answerLast } = createPeers();
     const start = sim.now();
     const ends: Promise<number>[] = [];
@@ -65,7 +65,7 @@ describe('the requests to other brokers', () => {
   });
 
   for (const moment of ['before', 'after'] as const) {
-    it(`leave no timer when the last one, made ${moment} the stop, has its reply`, async () => {
+    it(`leave no timer when the last one, made ${moment} the stop, gets its response`, async () => {
       const { sim, counts, peers, ask, answerLast } = createPeers();
       if (moment === 'after') peers.stop();
       const asked = ask();
@@ -76,7 +76,7 @@ describe('the requests to other brokers', () => {
     });
   }
 
-  it('end without a reply also after the stop', async () => {
+  it('still time out after the stop', async () => {
     const { sim, peers, ask, answerLast } = createPeers();
     const asked = [ask(), ask()];
     peers.stop();

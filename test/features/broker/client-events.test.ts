@@ -12,7 +12,7 @@ function watchReasons(bus: Pick<EventBus, 'subscribe'>): readonly unknown[] {
   return reasons;
 }
 
-describe('the reason of the event offline', () => {
+describe('the reason of the offline event', () => {
   const causes: Record<string, (fixture: BrokerFixture) => Promise<unknown>> = {
     'another connection has its client id': (fixture) => fixture.connect('c').then(() => fixture.connect('c')),
     'it sent nothing for too long': async (fixture) => (await fixture.connect('c', { keepalive: 1 })).turn(2000),

@@ -9,7 +9,7 @@ describe('a client without an id', () => {
     return connack.reasonCode ?? connack.returnCode;
   };
 
-  it('is let in unless assignClientIds is false', async () => {
+  it('is admitted unless assignClientIds is false', async () => {
     assert.deepEqual([await answerOf(true, '', 4), await answerOf(true, '', 5)], [0, 0]);
     assert.deepEqual([await answerOf(false, '', 4), await answerOf(false, '', 5)], [2, 0x85]);
     assert.equal(await answerOf(false, 'named', 5), 0);

@@ -40,7 +40,7 @@ describe('what a broker drops or refuses', () => {
     );
   });
 
-  it('includes a direct message for an absent client, and a topic of a program that MQTT cannot have', async () => {
+  it("includes a direct message for an absent client, and a program's topic that is invalid in MQTT", async () => {
     const { brokers, lines } = await start({});
     await publish(brokers, 'a', '$p2p/absent', ['hello']);
     brokers.cluster.node('a').bus.publish('/mqtt/a%2Fb', 1);

@@ -10,7 +10,7 @@ function leaving({ cluster }: SimBrokers, topics: readonly string[]): readonly s
 }
 
 describe('brokers with many filters', () => {
-  it('get only the messages that their clients want @slow', async () => {
+  it('receive only the messages that their clients subscribe to @slow', async () => {
     const brokers = await startBrokers();
     const filters = numbers(100).flatMap((id) => [`car/${id}/command`, `car/${id}/set/#`]);
     const client = await connect(brokers, 'a', { clientId: 'me', clean: true, filters });
@@ -24,7 +24,7 @@ describe('brokers with many filters', () => {
     assert.deepEqual(leaving(brokers, wanted), ['car/99/set']);
   });
 
-  it('get more while the filters are too different to be told @slow', async () => {
+  it('receive extra messages while the filters are too diverse to advertise @slow', async () => {
     const brokers = await startBrokers();
     await connect(brokers, 'a', { clientId: 'other', clean: true, filters: ['car/stays'] });
     const filters = numbers(300).map((id) => `car/${id}/${id}/#`);
@@ -38,7 +38,7 @@ describe('brokers with many filters', () => {
     assert.deepEqual(leaving(brokers, topics), ['car/stays']);
   });
 
-  it('take filters with any character @slow', async () => {
+  it('accept filters with any character @slow', async () => {
     const brokers = await startBrokers();
     const levels = ['\u2028', '\u2029', ' ', '', '{}', '{a}', 'a,b', '**', '%41', '..', '\u{1F697}', '\uFEFF'];
     const topics = levels.flatMap((level) => numbers(4).map((id) => `car/${id}/${level}/${level}`));
@@ -50,7 +50,7 @@ describe('brokers with many filters', () => {
     assert.deepEqual(client.payloads, wanted);
   });
 
-  it('take filters whose pattern would be too long for the bus', async () => {
+  it('accept filters whose pattern would be too long for the bus', async () => {
     const brokers = await startBrokers();
     const [long, deep] = ['x'.repeat(1016), numbers(31).join('/')];
     const filters = ['*'.repeat(900), `${long}/#`, deep, 'short'];
@@ -61,9 +61,9 @@ describe('brokers with many filters', () => {
   });
 });
 
-describe('the event subscribed', () => {
+describe('the subscribed event', () => {
   for (const clean of [true, false]) {
-    it(`comes when other nodes can reach the subscription, with clean: ${clean}`, async () => {
+    it(`is published once other nodes can reach the subscription, with clean: ${clean}`, async () => {
       const brokers = await startBrokers();
       const { bus } = brokers.cluster.node('b');
       bus.subscribe('/mqtt-client/me/subscribed', () => {
@@ -86,7 +86,7 @@ describe('the event subscribed', () => {
     assert.deepEqual(client.payloads, ['1']);
   });
 
-  it('comes before offline if the client does not wait for its SUBACK', async () => {
+  it('precedes offline if the client does not wait for its SUBACK', async () => {
     const brokers = await startBrokers();
     const { cluster } = brokers;
     const { owner, copy } = brokers.placeOf('me');
@@ -124,7 +124,7 @@ describe('a resumed session', () => {
     assert.deepEqual(leaving(brokers, ['car/me/set']), []);
   });
 
-  it('does not wait long for a silent node, and gets its stored messages', async () => {
+  it('does not wait long for an unresponsive node, and gets its stored messages', async () => {
     const { brokers, client } = await leave();
     const { cluster } = brokers;
     await publish(brokers, 'a', 'car/me/set', ['stored']);
@@ -139,7 +139,7 @@ describe('a resumed session', () => {
 });
 
 describe('QoS 1 messages for other nodes', () => {
-  it('are acknowledged after their own nodes have them, and counted if these do not answer', async () => {
+  it('are acknowledged once their target nodes have them, and counted if those do not respond', async () => {
     const brokers = await startBrokers();
     const { cluster } = brokers;
     const near = await connect(brokers, 'b', { clientId: 'near', clean: true, filters: ['near', 'both'] });

@@ -79,7 +79,7 @@ describe('a will in a cluster @slow', function wills() {
 
   for (const qos of [0, 1] as const) {
     for (const how of ['a takeover', 'a broken connection'] as const) {
-      it(`comes before the next connection after ${how}, at QoS ${qos}`, async () => {
+      it(`is published before the next connection after ${how}, at QoS ${qos}`, async () => {
         const brokers = await startBrokers({ slots: 32 });
         const options = deviceOf(keyOf(brokers, 'a', 'plug', 'b'), keyOf(brokers, 'c', 'state/'), qos);
         const watcher = await connect(brokers, 'c', { clientId: 'watcher', clean: true, filters: ['state/#'] });
@@ -95,7 +95,7 @@ describe('a will in a cluster @slow', function wills() {
     }
   }
 
-  it('reaches a subscriber on a slow node first, also if nobody stores it', async () => {
+  it('reaches a subscriber on a slow node first, even if nobody stores it', async () => {
     const brokers = await startBrokers({ slots: 32 });
     const will = { topic: 'state', payload: 'offline', qos: 0, retain: false } as const;
     const options = { clientId: keyOf(brokers, 'a', 'plug', 'b'), clean: true, will };
@@ -108,7 +108,7 @@ describe('a will in a cluster @slow', function wills() {
   });
 
   for (const how of ['reset', 'silent'] as const) {
-    it(`comes before the next connection after the death of its node (${how})`, async () => {
+    it(`is published before the next connection after its node dies (${how})`, async () => {
       const brokers = await startBrokers({ slots: 32 });
       const all = numbers(20).map((number) => deviceOf(`plug${number}`, `state/${number}`));
       const watcher = await connect(brokers, 'c', { clientId: 'watcher', clean: true, filters: ['state/#'] });
@@ -149,7 +149,7 @@ describe('a will in a cluster @slow', function wills() {
     assert.deepEqual(got, ['offline', 'online']);
   });
 
-  it('of an earlier connection in the other half of a partition makes the device announce itself again', async () => {
+  it('from an earlier connection on the other side of a partition makes the device announce itself again', async () => {
     const brokers = await startBrokers({ slots: 32 });
     const options = deviceOf(keyOf(brokers, 'a', 'plug', 'b'), 'state/plug');
     await comeOnline(brokers, 'a', options);
@@ -175,7 +175,7 @@ describe('a will in a cluster @slow', function wills() {
   });
 
   for (const how of ['a takeover', 'a broken connection'] as const) {
-    it(`has its event offline before online at a subscriber behind a slow link, after ${how}`, async () => {
+    it(`has its offline event arrive before online at a subscriber behind a slow link, after ${how}`, async () => {
       const brokers = await startBrokers({ slots: 32 });
       const clientId = keyOf(brokers, 'a', 'plug', 'b');
       const events: unknown[] = [];
@@ -218,7 +218,7 @@ describe('a will in a cluster @slow', function wills() {
     assert.deepEqual([admitted, device.state], [[], 'away']);
   });
 
-  it('holds back no client for long because its old node is silent', async () => {
+  it('does not block its client for long when the old node is unresponsive', async () => {
     const brokers = await startBrokers({ slots: 32 });
     const client = await connect(brokers, 'c', { clientId: keyOf(brokers, 'a', 'plug', 'b') });
     brokers.cluster.kill('c', 'silent');
@@ -228,7 +228,7 @@ describe('a will in a cluster @slow', function wills() {
   });
 });
 
-describe('devices that connect again while their slots move @slow', function moves() {
+describe('devices that reconnect while their slots move @slow', function moves() {
   this.timeout(120_000);
 
   const changes = [
@@ -237,7 +237,7 @@ describe('devices that connect again while their slots move @slow', function mov
     ['dies', false],
   ] as const;
   for (const [at, [change, hasCopies]] of changes.entries()) {
-    it(`stay connected and end as online when a node ${change}${hasCopies ? ', with copies' : ''}`, async () => {
+    it(`stay connected and end up online when a node ${change}${hasCopies ? ', with copies' : ''}`, async () => {
       const brokers = new SimBrokers(at + 1, nodes, { slots: 16 }, hasCopies ? withCopies(nodes) : {});
       const { cluster } = brokers;
       const { simulator } = cluster;
@@ -282,7 +282,7 @@ describe('a retained value in a cluster that changes while a client subscribes @
 
   for (const clean of [true, false]) {
     for (const filter of ['the topic', 'a wildcard'] as const) {
-      it(`ends as the last value, for ${filter} with clean: ${clean}`, async () => {
+      it(`converges to the last value, for ${filter} with clean: ${clean}`, async () => {
         const brokers = await startBrokers({ slots: 32 });
         const { cluster } = brokers;
         const publisher = await connect(brokers, 'a', { clientId: 'publisher', clean: true });
@@ -315,7 +315,7 @@ describe('a retained value in a cluster that changes while a client subscribes @
 describe('a will whose program hangs', function hangs() {
   this.timeout(120_000);
 
-  it('does not keep its client out for ever @slow', async () => {
+  it('does not lock its client out forever @slow', async () => {
     const brokers = await startBrokers({ confirm: 'handled' });
     const { cluster } = brokers;
     const device = await connect(brokers, 'a', deviceOf('plug', 'state/plug'));

@@ -12,7 +12,7 @@ import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers
 describe('MQTT messages in a cluster', function routes() {
   this.timeout(120_000);
 
-  it('of a program are queued and retained once, also from a node without a broker', async () => {
+  it('from a program are queued and retained once, even from a node without a broker', async () => {
     const brokers = await startBrokers();
     const { cluster } = brokers;
     const client = await connect(brokers, 'a', { clientId: 'me', filters: ['t/#'] });
@@ -45,7 +45,7 @@ describe('MQTT messages in a cluster', function routes() {
     interest.stop();
   });
 
-  it('change the subscription on the bus only a few times in a turn, and miss nothing meanwhile', async () => {
+  it('change the bus subscription only a few times per turn, and miss nothing meanwhile', async () => {
     const [bus, clock] = [createLocalBus(), new Simulator({ seed: 1 })];
     const subscriptions: BusSubscription[] = [];
     const subscribe = bus.subscribe.bind(bus);
@@ -65,7 +65,7 @@ describe('MQTT messages in a cluster', function routes() {
     interest.stop();
   });
 
-  it('give up many filters over several turns, and keep one that is needed again', async () => {
+  it('remove many filters over several turns, and keep one that is needed again', async () => {
     const clock = new Simulator({ seed: 1 });
     const interest = new Interest({ bus: createLocalBus(), clock }, () => undefined);
     const filters = numbers(2000).map((id) => `car/${id}`);
@@ -119,7 +119,7 @@ describe('MQTT messages in a cluster', function routes() {
     });
   }
 
-  it('for one client reach only this client, wait for it, and name their true sender', async () => {
+  it('for one client reach only that client, are queued while it is offline, and name their true sender', async () => {
     const brokers = await startBrokers();
     const watcher = await connect(brokers, 'a', { clientId: 'watcher', clean: true, filters: ['#', '$p2p/#'] });
     const present = await connect(brokers, 'b', { clientId: 'present', clean: true });
@@ -135,7 +135,7 @@ describe('MQTT messages in a cluster', function routes() {
     assert.deepEqual(got, [[['$p2p/present/chat', 'sender']], [['home/p2p/absent', 'sender']], []]);
   });
 
-  it('of a program for one client reach only this client, and subscribers on the bus', async () => {
+  it('from a program for one client reach only that client and subscribers on the bus', async () => {
     const brokers = await startBrokers();
     const { cluster } = brokers;
     const watcher = await connect(brokers, 'a', { clientId: 'watcher', clean: true, filters: ['#', '$p2p/#'] });
@@ -149,7 +149,7 @@ describe('MQTT messages in a cluster', function routes() {
   });
 
   for (const clean of [true, false]) {
-    it(`for one ${clean ? 'clean' : 'persistent'} client need the rights of sender and receiver`, async () => {
+    it(`for one ${clean ? 'clean' : 'persistent'} client need the permissions of both sender and receiver`, async () => {
       const fixture = await new BrokerFixture({
         authenticate: () => ({
           kind: 'admitted',
@@ -184,7 +184,7 @@ describe('MQTT messages in a cluster', function routes() {
   });
 
   for (const isOwnerLater of [true, false]) {
-    it(`that both halves retained leave the later one, of the ${isOwnerLater ? 'old' : 'new'} owner @slow`, async () => {
+    it(`retained on both sides of a partition merge to the later one, from the ${isOwnerLater ? 'old' : 'new'} owner @slow`, async () => {
       const brokers = await startBrokers();
       const { owner } = brokers.placeOf('t');
       await cutOff(brokers, owner);

@@ -21,7 +21,7 @@ const will = { topic: 'will', payload: 'gone', qos: 1, retain: false } as const;
 describe('MQTT sessions in a cluster', function sessions() {
   this.timeout(120_000);
 
-  it('have one connection, and repeat on the next node what was in flight', async () => {
+  it('have one connection, and resend in-flight messages on the next node', async () => {
     const brokers = await startBrokers();
     const first = await connect(brokers, 'a', me);
     first.acknowledges = false;
@@ -37,7 +37,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.equal(repeated.length, 64);
   });
 
-  it('keep what was acknowledged just before their owner died, and while nobody knew it', async () => {
+  it('keep what was acknowledged just before their owner died, and before its failure was detected', async () => {
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', me);
     client.drop();
@@ -52,7 +52,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, otherNode(owner), client)).payloads, ['before', 'meanwhile']);
   });
 
-  it('end with their owner if there is one copy, and the client learns it', async () => {
+  it('are lost with their owner if there is one replica, and the client is informed', async () => {
     const brokers = await startBrokers({ sessionCopies: 1 });
     const { owner } = brokers.placeOf('me');
     const client = await connect(brokers, otherNode(owner), me);
@@ -61,7 +61,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.equal((await connect(brokers, otherNode(owner), client)).newSessionCount, 2);
   });
 
-  it('return with the data folder of their owner if there is one copy @slow', async () => {
+  it('are restored from the data directory of their owner if there is one replica @slow', async () => {
     const brokers = await startBrokers({ sessionCopies: 1 }, { data: '/data' });
     const client = await connect(brokers, 'a', me);
     client.drop();
@@ -83,7 +83,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'c', me)).payloads, ['kept']);
   });
 
-  it('count writes without a second copy, and survive a stop of all nodes @slow', async () => {
+  it('count writes without a second replica, and survive a stop of all nodes @slow', async () => {
     const brokers = await startBrokers({}, { data: '/data' });
     const { cluster } = brokers;
     const client = await connect(brokers, 'a', me);
@@ -98,7 +98,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'c', client)).payloads, ['two', 'one']);
   });
 
-  it('store a message once on each node, although 10,000 absent clients wait for it @slow', async () => {
+  it('store a message once on each node, even if 10,000 offline clients wait for it @slow', async () => {
     const brokers = await startBrokers({ slots: 32 }, { data: '/data' });
     const clients = numbers(10_000).map((clientId) => new SimMqttClient(brokers.cluster, { ...me, clientId }));
     while (clients.length > 0) {
@@ -128,7 +128,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.equal(total(brokers, 'droppedExpired'), 1);
   });
 
-  it('publish will and offline of a dead node once, with the id of the connection', async () => {
+  it('publish the will and the offline event once when their node dies, with the connection id', async () => {
     const brokers = await startBrokers();
     const { bus } = brokers.cluster.node('b');
     const events: string[] = [];
@@ -160,7 +160,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['both', 'left', 'right']);
   });
 
-  it('get the messages of a half that has neither of their copies, when the halves meet @slow', async () => {
+  it('get the messages from the side of a partition without their replicas, once it heals @slow', async () => {
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', me);
     client.drop();
@@ -191,7 +191,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     });
   }
 
-  it('leave a node that stops before its clients do, which go in steps and get another address', async () => {
+  it('move off a stopping node before its clients, which are disconnected in batches and redirected', async () => {
     const { brokers, clients, counters, stopped } = await beginStop();
     const { cluster } = brokers;
     assert.deepEqual([counters.sessions, counters.clients], [0, 70]);
@@ -202,11 +202,11 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual([total(brokers, 'sessionsAway'), total(brokers, 'clientsLost')], [120, 0]);
   });
 
-  it('have a scenario whose runs can be repeated @slow', async () => {
+  it('have a deterministic simulation scenario @slow', async () => {
     assert.deepEqual(await sessionsScenario.run(8), await sessionsScenario.run(8));
   });
 
-  it('have a checker that finds lost, repeated, overtaken and foreign messages', () => {
+  it('have a checker that finds lost, duplicated, reordered and misdelivered messages', () => {
     const sent = numbers(3).map((payload) => ({ payload, qos: 2, line: '', isPromised: true }) as const);
     assert.deepEqual(findDeliveryFaults('r', sent, ['1', '0', '0', 'x'], { isOnce: true, isOrdered: true }), [
       'r got x, which was not for it',

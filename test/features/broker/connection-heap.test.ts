@@ -31,8 +31,8 @@ async function setAliases(client: RawClient, length: number): Promise<void> {
   await client.turn();
 }
 
-describe('what a connection of a broker keeps in the heap', () => {
-  it('counts with its topic aliases, of which a new one replaces the old one', async () => {
+describe('the heap usage of a broker connection', () => {
+  it('includes its topic aliases, where a new one replaces the old one', async () => {
     const fixture = await start();
     const first = await fixture.connect('first', ann);
     const second = await fixture.connect('second', ann);
@@ -42,7 +42,7 @@ describe('what a connection of a broker keeps in the heap', () => {
     assert.deepEqual([second.take(), first.closed], [['disconnect 0x97'], false]);
   });
 
-  it('counts with the aliases that it gets, and gets no more of them without capacity', async () => {
+  it('includes the aliases that the broker assigns, which stop when there is no capacity', async () => {
     const fixture = await start({ readHeap: () => ({ liveBytes: 0, limitBytes: 50_000 }) });
     const reader = await subscribed(
       fixture,
@@ -56,7 +56,7 @@ describe('what a connection of a broker keeps in the heap', () => {
     assert.ok(reader.packets.length === 32 && aliases.length > 0 && aliases.length < 32, `${aliases.length} aliases`);
   });
 
-  it('counts with the texts of its CONNECT', async () => {
+  it('includes the strings of its CONNECT', async () => {
     const fixture = await start({ readHeap: () => ({ liveBytes: 0, limitBytes: 12_000 }) });
     const properties = { contentType: 'x'.repeat(3000) };
     const will = { topic: 'w', payload: Buffer.alloc(0), qos: 0, retain: false, properties } as const;
@@ -65,7 +65,7 @@ describe('what a connection of a broker keeps in the heap', () => {
   });
 
   for (const clean of [true, false]) {
-    it(`counts with the QoS 2 messages that a ${clean ? 'clean' : 'stored'} session does not release`, async () => {
+    it(`includes the QoS 2 messages that a ${clean ? 'clean' : 'stored'} session does not release`, async () => {
       const fixture = await start({ readHeap: () => ({ liveBytes: 0, limitBytes: 12_000 }), inFlightMax: 8 });
       const client = await fixture.connect('one', { ...ann, protocolVersion: 4, clean });
       for (let messageId = 1; messageId <= 200; messageId += 1) client.send({ ...message('a', '', 2), messageId });
@@ -84,8 +84,8 @@ describe('what a connection of a broker keeps in the heap', () => {
   });
 });
 
-describe('a broker whose heap is filled by something that it does not count', () => {
-  it('closes the largest login with a reason, keeps its stored sessions, and drops only heavy wills', async () => {
+describe('a broker whose heap is filled by memory that it does not track', () => {
+  it('disconnects the largest login with a reason, keeps its stored sessions, and drops only large wills', async () => {
     let collect: (reading: HeapReading) => void = () => undefined;
     const large = 1e8;
     const fixture = await start({

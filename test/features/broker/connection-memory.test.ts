@@ -29,15 +29,15 @@ async function isKept<Owner extends object>(
 }
 
 describe('a connected client of a broker', () => {
-  it('does not keep its place among the connections without a login', async () => {
+  it('does not retain its entry in the limit for unauthenticated connections', async () => {
     assert.equal(await isKept(StrangerLimit.prototype, 'enter', 'result'), false);
   });
 
-  it('does not keep what the opening of its session has needed', async () => {
+  it('does not retain the objects that were needed to open its session', async () => {
     assert.equal(await isKept(BrokerSessions.prototype, 'open', 'result'), false);
   });
 
-  it('does not keep the sender of its retained messages', async () => {
+  it('does not hold on to the sender of its retained messages', async () => {
     assert.equal(await isKept(RetainedSender.prototype, 'add', 'this'), false);
   });
 

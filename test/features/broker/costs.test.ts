@@ -70,7 +70,7 @@ async function connectMeters(cluster: SimCluster) {
 describe('the writes and syncs of three brokers', function () {
   this.timeout(180_000);
 
-  it('are shared by the reports of many devices, whose last values survive their node @slow', async () => {
+  it('are shared by the reports of many devices, whose latest values survive the loss of their node @slow', async () => {
     const { cluster } = await startPlant();
     const { report, readLevels } = await connectMeters(cluster);
     const costs = await count(cluster, () => report([2, 3, 4]));
@@ -117,7 +117,7 @@ describe('the writes and syncs of three brokers', function () {
     assert.deepEqual(isSynced, [false, true, false]);
   });
 
-  it('hold back the acknowledgement of a subscriber for at most 20 ms, at any phase of the tick', async () => {
+  it('delay the acknowledgement of a subscriber by at most 20 ms, at any phase of the tick', async () => {
     const brokers = await startBrokers({}, { data: 'data' });
     const { cluster } = brokers;
     const { owner, copy } = brokers.placeOf('reader');
@@ -134,10 +134,10 @@ describe('the writes and syncs of three brokers', function () {
   });
 });
 
-describe('the last values of acknowledged reports, in more slots than have their turn in a second', function () {
+describe('the latest values of acknowledged reports, in more slots than are flushed per second', function () {
   this.timeout(180_000);
 
-  it('cost few writes of records, are read at once, and survive their node @slow', async () => {
+  it('cost few record writes, are readable immediately, and survive the loss of their node @slow', async () => {
     const { cluster } = await startPlant(256);
     const { report, readLevels } = await connectMeters(cluster);
     // The records are in the state store. The stream and the backup of the values have logs of their own.
@@ -157,7 +157,7 @@ describe('the last values of acknowledged reports, in more slots than have their
     assert.deepEqual(await readLevels(), [6]);
   });
 
-  it('are read when their devices have moved, with or without a disconnect @slow', async () => {
+  it('are readable after their devices have moved, with or without a disconnect @slow', async () => {
     const { cluster } = await startPlant(128);
     const { clients, report, readLevels } = await connectMeters(cluster);
     await report([2]);
@@ -184,7 +184,7 @@ describe('the last values of acknowledged reports, in more slots than have their
     assert.deepEqual(await readLevels(), [2]);
   });
 
-  it('are on the disks when each slot has had its turn @slow', async () => {
+  it('are on disk once every slot has been flushed @slow', async () => {
     const brokers = await startPlant(128);
     const { report, readLevels } = await connectMeters(brokers.cluster);
     await report([2]);
@@ -194,7 +194,7 @@ describe('the last values of acknowledged reports, in more slots than have their
     assert.deepEqual(await readLevels(), [2]);
   });
 
-  it('are kept when all nodes stop at the same time @slow', async () => {
+  it('survive when all nodes stop at the same time @slow', async () => {
     const brokers = await startPlant(128);
     const { cluster } = brokers;
     const { report, readLevels } = await connectMeters(cluster);
@@ -204,7 +204,7 @@ describe('the last values of acknowledged reports, in more slots than have their
     assert.deepEqual(await readLevels(), [2]);
   });
 
-  it('are kept when their node is the last one to stop @slow', async () => {
+  it('survive when their node is the last one to stop @slow', async () => {
     const brokers = await startPlant(256);
     const { cluster } = brokers;
     const { report, readLevels } = await connectMeters(cluster);
@@ -214,7 +214,7 @@ describe('the last values of acknowledged reports, in more slots than have their
     assert.deepEqual(await readLevels(), [2]);
   });
 
-  it('are kept when their node dies unnoticed, and its backup stops at once @slow', async () => {
+  it('survive when their node dies undetected and its backup stops immediately @slow', async () => {
     // With these options, a silent node stays a member for longer than a stop takes.
     const brokers = await startPlant(256, { profile: wan(), drainMs: 100 });
     const { cluster } = brokers;
@@ -228,7 +228,7 @@ describe('the last values of acknowledged reports, in more slots than have their
   });
 
   for (const order of ['acb', 'cab']) {
-    it(`are kept when reports go on while the nodes stop in the order ${order} @slow`, async () => {
+    it(`survive when reports continue while the nodes stop in the order ${order} @slow`, async () => {
       const brokers = await startPlant(128);
       const { cluster } = brokers;
       const { clients } = await connectMeters(cluster);
@@ -263,7 +263,7 @@ describe('the last values of acknowledged reports, in more slots than have their
 
   for (const how of ['reset', 'silent'] as const) {
     for (const moves of [false, true]) {
-      it(`are read at each moment after their node has died (${how})${moves ? ', and they have moved' : ''} @slow`, async () => {
+      it(`stay readable at all times after their node has died (${how})${moves ? ', and they have moved' : ''} @slow`, async () => {
         const { cluster } = await startPlant(256);
         const { clients, report } = await connectMeters(cluster);
         await report([2]);
@@ -286,7 +286,7 @@ describe('the last values of acknowledged reports, in more slots than have their
     }
   }
 
-  it('are not read of a device that was removed after its node has died @slow', async () => {
+  it('are not returned for a device that was removed after its node died @slow', async () => {
     const { cluster } = await startPlant(256);
     const { clients, report } = await connectMeters(cluster);
     await report([2]);
@@ -300,7 +300,7 @@ describe('the last values of acknowledged reports, in more slots than have their
     assert.deepEqual([...new Set(levels)], [undefined]);
   });
 
-  it('do not hold back later values at QoS 0, which have no backup @slow', async () => {
+  it('do not delay later values at QoS 0, which have no backup @slow', async () => {
     const { cluster } = await startPlant(128);
     const { report, readLevels } = await connectMeters(cluster);
     await report([2]);

@@ -12,7 +12,7 @@ import { connect, nodes, numbers, otherNode, startBrokers, total } from './clust
 const stored = { clean: false, properties: { sessionExpiryInterval: 3600 } };
 
 describe('a delayed message', () => {
-  it('has seconds or a Unix time, and any topic', () => {
+  it('takes a delay in seconds or a Unix time, and any topic', () => {
     const nowMs = 1_800_000_000_000;
     const property = fc.property(fc.nat(42_949_669), fc.stringMatching(/^[a-z/$ ]{1,20}$/), (seconds, topic) => {
       for (const time of [seconds, nowMs / 1000 + seconds]) {
@@ -25,7 +25,7 @@ describe('a delayed message', () => {
     }
   });
 
-  it('comes at its time and in order, is retained only then, and expires from then on', async () => {
+  it('is published on time and in order, is retained only then, and expires from then on', async () => {
     const fixture = await new BrokerFixture().start();
     const reader = await subscribed(fixture, 'reader', { topic: 'a', qos: 0 });
     const writer = await fixture.connect('writer');
@@ -46,7 +46,7 @@ describe('a delayed message', () => {
     assert.deepEqual([reader.take(), delayed, delayedBytes, retained], [['publish a q0 late'], 0, 0, 1]);
   });
 
-  it('is as punctual when the broker has been at rest', async () => {
+  it('is also on time when the broker has been idle', async () => {
     const fixture = await new BrokerFixture().start();
     const reader = await subscribed(fixture, 'reader', { topic: 'a', qos: 0 });
     // One of these times is long before the next tick of a broker that rests.
@@ -58,7 +58,7 @@ describe('a delayed message', () => {
     }
   });
 
-  it('needs the right to its real topic', async () => {
+  it('needs permission for its target topic', async () => {
     const mayPublish = (topic: string): boolean => topic !== 'secret';
     const fixture = await new BrokerFixture({ authenticate: () => ({ kind: 'admitted', mayPublish }) }).start();
     const client = await fixture.connect('client');
@@ -80,7 +80,7 @@ describe('a delayed message', () => {
     assert.deepEqual(await client.say(message('$delayed/1/a', 'x', 2)), ['pubrec 1 0x0']);
   });
 
-  it('is kept once and never only acknowledged, if the answer of its slot is lost', () => {
+  it('is stored once, and never acknowledged without being stored, if the response of its slot is lost', () => {
     const commands = ['1', '2'].map((id) => {
       const envelope = toEnvelope(messageOf('a', id), startMs, id);
       return { kind: 'retain', message: messageToBytes(envelope, 0), job: undefined } as const;
@@ -94,7 +94,7 @@ describe('a delayed message', () => {
     assert.deepEqual([codesOf(apply(free, 'node', commands)), free.journal.host.counters.delayed], [[0, 0], 0]);
   });
 
-  it('counts for the quota of retained bytes until it is published', async () => {
+  it('counts toward the quota of retained bytes until it is published', async () => {
     const fixture = await new BrokerFixture({
       authenticate: () => ({ kind: 'admitted' }),
       quotas: { retainedBytesMax: 1500 },
@@ -108,7 +108,7 @@ describe('a delayed message', () => {
     assert.deepEqual(await ann.say(message('$delayed/1/a', 'x', 1)), ['puback 1 0x0']);
   });
 
-  it('at QoS 2 is kept once, also if its client sends it again on a new connection', async () => {
+  it('at QoS 2 is stored once, even if its client resends it on a new connection', async () => {
     const fixture = await new BrokerFixture().start();
     for (const dup of [false, true]) {
       const client = await fixture.connect('client', stored);

@@ -6,7 +6,7 @@ import { BrokerFixture, message, subscribed } from './broker-fixture.js';
 import { connectPacket } from './gateway/mqtt-fixture.js';
 
 describe('a client that hangs up before its CONNACK', () => {
-  it('loses no message and gets no will when it connects again', async () => {
+  it('loses no message and triggers no will when it reconnects', async () => {
     const login = new Pending<BrokerAdmission>();
     const fixture = await new BrokerFixture({
       authenticate: ({ clientId }) => (clientId === 'sensor' ? login.promise : { kind: 'admitted' }),

@@ -31,7 +31,7 @@ const countWrong = (audit: readonly unknown[]): number =>
 describe('wrong secrets at a broker', function suite() {
   this.timeout(60_000);
 
-  it('are limited for a device of JetLinks, whose user name changes, and its neighbours get in', async () => {
+  it('are rate-limited for a JetLinks device, whose user name changes, while its neighbours are admitted', async () => {
     const site = await Site.open();
     await site.deploy('{ kind: product, name: lamp, login: jetlinks }');
     const audit = await startBroker(site, { logins: [{ kind: 'jetlinks' }] });
@@ -48,7 +48,7 @@ describe('wrong secrets at a broker', function suite() {
     assert.equal(await logIn('l1', 'right'), true);
   });
 
-  it('close the connection of the right password without a refusal, so that its client retries', async () => {
+  it('make the correct password get a closed connection instead of a refusal, so that its client retries', async () => {
     const site = await Site.open();
     await site.deploy('{ kind: account, name: ann, key: the right password }');
     await startBroker(site, { logins: [{ kind: 'accounts' }] });
@@ -65,7 +65,7 @@ describe('wrong secrets at a broker', function suite() {
     assert.deepEqual(await answerTo('the right password'), []);
   });
 
-  it('are limited for a query that looks only at the client id', async () => {
+  it('are rate-limited for a query that uses only the client id', async () => {
     const site = await Site.open();
     let queries = 0;
     const database = async (): Promise<readonly unknown[]> => {
@@ -80,7 +80,7 @@ describe('wrong secrets at a broker', function suite() {
     assert.equal(queries, 20);
   });
 
-  it('under other names do not hold back the client id of an account', async () => {
+  it('under other names do not lock out the client id of an account', async () => {
     const key = 'the key of anna, long enough';
     const site = await Site.openWith({ accounts: { anna: { key, subscribe: ['/**'] } } });
     await startBroker(site, { logins: [{ kind: 'accounts' }] });
@@ -90,7 +90,7 @@ describe('wrong secrets at a broker', function suite() {
     assert.equal(await isAdmitted(site, 'c1', { username: 'anna', password: Buffer.from(key) }), true);
   });
 
-  it('leave no token of ThingsBoard in the log or the audit log, but the name of an account', async () => {
+  it('leave no ThingsBoard token in the log or the audit log, only the name of an account', async () => {
     const lines: unknown[] = [];
     const note = (...line: unknown[]): void => void lines.push(line);
     const logger = { debug: note, info: note, warn: note, error: note };

@@ -6,8 +6,8 @@ import type { HeldRequest } from '../../../src/features/broker/machine/slot/comm
 import { decode, encode } from '../../../src/features/broker/machine/slot/layout.js';
 import { requestLayout } from '../../../src/features/broker/machine/slot/peer-wire.js';
 
-describe('the holds of another broker', () => {
-  it('stop the owner of heavy queues first, and other owners later and rarely', () => {
+describe('the topics that another broker holds back', () => {
+  it('block the owner of large queues first, and other owners later and rarely', () => {
     let nowMs = 0;
     const clock = { now: () => nowMs } as HeldTopicsDeps['clock'];
     const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 1000 }) });
@@ -44,7 +44,7 @@ describe('the holds of another broker', () => {
     assert.deepEqual(findStopped(150, 600_000), ['ann', 'bob']);
   });
 
-  it('let the broker rest again after a short heap that held nothing back', () => {
+  it('let the broker become idle again after heap pressure that blocked nothing', () => {
     let state = 'full';
     const held = new HeldTopics({
       clock: { now: () => 0 },
@@ -59,7 +59,7 @@ describe('the holds of another broker', () => {
     assert.equal(held.isIdle, true);
   });
 
-  it('stop no other tenant, however many sessions have heavy queues', () => {
+  it('block no other tenant, however many sessions have large queues', () => {
     const clock = { now: () => 0 } as HeldTopicsDeps['clock'];
     const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 1000 }) });
     const holding = usage.open({ owner: 'tenant--acme', quotas: {} }, 'stored');

@@ -16,7 +16,7 @@ async function storeSession(): Promise<BrokerFixture> {
 }
 
 describe('a stored session with many filters', () => {
-  it('has all of them at its CONNACK, also after a takeover @slow', async () => {
+  it('has all of them by its CONNACK, even after a takeover @slow', async () => {
     const fixture = await storeSession();
     const sender = await fixture.connect('sender');
     for (const round of ['resumed', 'taken']) {
@@ -36,7 +36,7 @@ describe('a stored session with many filters', () => {
     assert.deepEqual(announced, filters);
   });
 
-  it('leaves few events for the step in which its connection ends', async () => {
+  it('leaves few pending events to publish when its connection closes', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await fixture.connect('large');
     let announced = 0;
@@ -61,7 +61,7 @@ describe('a stored session with many filters', () => {
     assert.deepEqual((await connect(brokers, otherNode(owner), client)).payloads, ['meanwhile']);
   });
 
-  it('misses no message and keeps their order while its slot is read and while it is resumed @slow', async function keeps() {
+  it('misses no message and keeps their order while its slot is loaded and while it is resumed @slow', async function keeps() {
     this.timeout(120_000);
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', { clientId: 'me', filters });
@@ -80,7 +80,7 @@ describe('a stored session with many filters', () => {
     await brokers.cluster.settle(stopped);
   });
 
-  it('ends also if its records are so many that the next turn deletes them @slow', async () => {
+  it('ends even if it has so many records that their deletion is deferred to the next turn @slow', async () => {
     const fixture = await new BrokerFixture().start();
     const subscriptions = Array.from({ length: 5100 }, (_, at) => ({ topic: `a/${at}`, qos: 1 as const }));
     (await fixture.connect('large', stored)).send({ cmd: 'subscribe', messageId: 1, subscriptions });

@@ -3,8 +3,8 @@ import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js
 import { concernsOf } from '../../../src/host/concerns.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
 
-describe('a broker with copies that admits no client yet', () => {
-  it('asks for a second broker only while there is none', async () => {
+describe('a broker with replication that admits no client yet', () => {
+  it('recommends a second broker only while there is none', async () => {
     const names = ['a', 'b', 'c', 'd', 'e'];
     const brokers = new SimBrokers(1, names, {}, withCopies(names));
     const readRemedy = (): string => {

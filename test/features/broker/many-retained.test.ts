@@ -8,7 +8,7 @@ const count = Number(process.env['SCALEBUS_RETAINED'] ?? 10_000);
 describe('a broker with many retained messages', function many() {
   this.timeout(count * 12);
 
-  it('gives each of them once to a subscriber of #, in pieces @slow', async () => {
+  it('delivers each of them once to a subscriber of #, in chunks @slow', async () => {
     const brokers = await new SimBrokers(1, ['a'], { slots: 256 }).startAll();
     const { cluster } = brokers;
     const { counters } = brokers.broker('a');

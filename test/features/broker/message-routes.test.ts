@@ -5,8 +5,8 @@ import type { JobRecord } from '../../../src/features/broker/machine/slot/record
 import { codes } from '../../../src/io/mqtt/machine/reason-codes.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-describe('the ways of an MQTT message', () => {
-  it('keep the job of a will until its stored subscribers have it, although the bus has given up', async () => {
+describe('the routes of an MQTT message', () => {
+  it('keep the job of a will until its stored subscribers have it, even after the bus has timed out', async () => {
     const clock = new Simulator({ seed: 1 });
     const happened: string[] = [];
     const store = async (): Promise<object> => {

@@ -9,7 +9,7 @@ import { RecordingOwner } from './gateway/mqtt-fixture.js';
 import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
 
 describe('messages of a broker', () => {
-  it('go to subscribers with the lesser quality of service', async () => {
+  it('are delivered at the lower QoS of publisher and subscriber', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     const receivers: RawClient[] = [];
@@ -44,7 +44,7 @@ describe('messages of a broker', () => {
     assert.deepEqual(receiver.take(), ['publish a q2 y']);
   });
 
-  it('tell topics apart by their case and a leading slash, and do not name their publisher', async () => {
+  it('distinguish topics by case and by a leading slash, and do not reveal their publisher', async () => {
     const fixture = await new BrokerFixture().start();
     const headers: unknown[] = [];
     fixture.bus.subscribe('/mqtt/room', (event) => void headers.push({ ...event.headers }));
@@ -54,7 +54,7 @@ describe('messages of a broker', () => {
     assert.deepEqual([client.take(), headers], [['publish room q0 x'], [{}]]);
   });
 
-  it('carry a response topic and correlation data to MQTT 5, and come without them in MQTT 3', async () => {
+  it('carry a response topic and correlation data in MQTT 5, and arrive without them in MQTT 3', async () => {
     const fixture = await new BrokerFixture().start();
     const newer = await subscribed(fixture, 'newer', { topic: 'a', qos: 0 });
     const older = await subscribed(fixture, 'older', { topic: 'a', qos: 0 }, { protocolVersion: 4 });
@@ -64,14 +64,14 @@ describe('messages of a broker', () => {
     assert.deepEqual(older.take(), ['publish a q0 x']);
   });
 
-  it('come once more for a shared subscription beside an ordinary one', async () => {
+  it('arrive twice for a client with both a shared and an ordinary subscription', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await subscribed(fixture, 'client', { topic: 'a', qos: 0 });
     await client.say({ cmd: 'subscribe', messageId: 2, subscriptions: [{ topic: '$share/g/a', qos: 0 }] });
     assert.deepEqual(await client.say(message('a', 'x', 0)), ['publish a q0 x', 'publish a q0 x']);
   });
 
-  it('tell an MQTT 5 publisher when nobody subscribed', async () => {
+  it('are acknowledged to an MQTT 5 publisher with a special code when nobody is subscribed', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     assert.deepEqual(await sender.say(message('a', 'x', 1)), ['puback 1 0x10']);
@@ -101,7 +101,7 @@ describe('messages of a broker', () => {
     assert.deepEqual({ ...(command as IPublishPacket).properties?.userProperties }, { from: 'rule' });
   });
 
-  it('of an edge are refused and counted if the JSON of the bytes in them would fill the heap', async () => {
+  it('from an edge are refused and counted if their bytes would fill the heap as JSON', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await subscribed(fixture, 'client', { topic: 'hall', qos: 0 });
     for (const length of [Math.ceil(readHeapLimit() / 128) + 1, 1]) {
@@ -128,7 +128,7 @@ describe('messages of a broker', () => {
     assert.deepEqual(got, raw);
   });
 
-  it('[MQTT 3.1.1, 4.8.0-2] end the connection without an acknowledgement if they cannot be taken now', async () => {
+  it('[MQTT 3.1.1, 4.8.0-2] close the connection without an acknowledgement if they cannot be accepted now', async () => {
     const devices: BrokerDevices = {
       accept: (client) => Object.assign(new RecordingOwner(), { outcome: () => 'retry' as const }).take(client),
       findCommandsIn: () => undefined,
@@ -139,7 +139,7 @@ describe('messages of a broker', () => {
     assert.deepEqual([await client.say(message('a', 'x', 1)), client.closed], [[], true]);
   });
 
-  it('expire while they wait, and carry the rest of their time', async () => {
+  it('expire while queued, and carry their remaining expiry interval', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     const receiver = await subscribed(
@@ -159,7 +159,7 @@ describe('messages of a broker', () => {
     assert.equal(fixture.broker.counters.droppedExpired, 1);
   });
 
-  it('keep the longest expiry if the clock that stamped them was ahead', async () => {
+  it('keep the maximum expiry interval if the clock that stamped them was ahead', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     const properties = { sessionExpiryInterval: 100 };
@@ -173,7 +173,7 @@ describe('messages of a broker', () => {
     assert.equal((long as IPublishPacket).properties?.messageExpiryInterval, 0xffff_ffff);
   });
 
-  it('are refused with a reason, and the connection stays', async () => {
+  it('are refused with a reason, and the connection stays open', async () => {
     const fixture = await new BrokerFixture({
       authenticate: () => ({ kind: 'admitted', mayPublish: (topic) => topic !== 'secret' }),
     }).start();
@@ -187,7 +187,7 @@ describe('messages of a broker', () => {
     assert.equal(fixture.broker.counters.messagesRefused, 5);
   });
 
-  it('wait when the client has its maximum, and come in order', async () => {
+  it('are queued while the client is at its Receive Maximum, and arrive in order', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     const receiver = await subscribed(
@@ -203,7 +203,7 @@ describe('messages of a broker', () => {
     assert.deepEqual(await receiver.say({ cmd: 'puback', messageId: 2 }), ['publish a q1 m4']);
   });
 
-  it('above the size that a client accepts are left out', async () => {
+  it('above the size that a client accepts are dropped', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     const receiver = await subscribed(

@@ -44,10 +44,10 @@ function concernKinds({ cluster }: SimBrokers): string[] {
   return concerns.filter(({ subject }) => subject === 'MQTT sessions').map(({ kind }) => kind);
 }
 
-describe('a broker that lacks stored sessions', function missing() {
+describe('a broker with missing stored sessions', function missing() {
   this.timeout(120_000);
 
-  it('keeps their messages, also through another power cut, and delivers each once', async () => {
+  it('queues their messages, even through another power cut, and delivers each once', async () => {
     const { brokers, clients } = await afterPowerCut(['a']);
     await publish(brokers, 'a', 't', ['1', '2']);
     await publish(brokers, 'a', 'other', ['unwanted']);
@@ -66,7 +66,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), []);
   });
 
-  it('keeps messages from client to client, and for shared subscriptions @slow', async () => {
+  it('queues client-to-client messages, and those for shared subscriptions @slow', async () => {
     const { brokers, clients } = await afterPowerCut(['a'], { sessionCopies: 1 });
     for (const { clientId } of clients) await publish(brokers, 'a', `$p2p/${clientId}/note`, [clientId]);
     await startRest(brokers);
@@ -82,7 +82,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual((await connect(brokers, 'a', member)).payloads, ['item']);
   });
 
-  it('does not give the kept messages to a later subscription @slow', async () => {
+  it('does not deliver the queued messages to a later subscription @slow', async () => {
     const { brokers } = await afterPowerCut(['a'], { restoreWaitMs: 0 });
     await publish(brokers, 'a', 't', ['early']);
     const late = numbers(8).map((id) => new SimMqttClient(brokers.cluster, { clientId: `new ${id}`, filters: ['t'] }));
@@ -93,7 +93,7 @@ describe('a broker that lacks stored sessions', function missing() {
   });
 
   for (const first of [['a'], ['a', 'b']]) {
-    it(`tells no client that it has no session while only ${first.join(' and ')} is back @slow`, async () => {
+    it(`never reports a session as absent while only ${first.join(' and ')} is back @slow`, async () => {
       const { brokers, clients } = await afterPowerCut(first, { sessionCopies: 1 });
       await connectAll(brokers, 'a', clients);
       const waiting = clients.filter(({ state }) => state === 'away');
@@ -105,7 +105,7 @@ describe('a broker that lacks stored sessions', function missing() {
     });
   }
 
-  it('withholds the acknowledgement when it can keep no more @slow', async () => {
+  it('withholds the acknowledgement when it can queue no more @slow', async () => {
     const { brokers, clients } = await afterPowerCut(['a'], { missingQueueMax: 3 });
     await publish(brokers, 'a', 't', numbers(3));
     const publisher = await connect(brokers, 'a', { clientId: 'p', clean: true });
@@ -119,7 +119,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), []);
   });
 
-  it('goes on after restoreWait if the nodes are gone for good, and says what it gives up @slow', async () => {
+  it('proceeds after restoreWait if the nodes are permanently gone, and reports what is lost @slow', async () => {
     const { brokers, clients } = await afterPowerCut(['a'], { missingQueueMax: 3, restoreWaitMs: 30_000 });
     await brokers.cluster.pass(30_000);
     assert.deepEqual(concernKinds(brokers), ['at-risk']);
@@ -131,7 +131,7 @@ describe('a broker that lacks stored sessions', function missing() {
   });
 
   for (const order of [[['a', 'b']], [['a'], ['b']]]) {
-    it(`holds nobody back if each slot has a replica again, after the start of ${order.join(' and then ')} @slow`, async () => {
+    it(`blocks no client once each slot has a replica again, after the start of ${order.join(' and then ')} @slow`, async () => {
       const [first = [], second = []] = order;
       const { brokers, clients } = await afterPowerCut(first, { missingQueueMax: 3 });
       await brokers.start(second);
@@ -147,7 +147,7 @@ describe('a broker that lacks stored sessions', function missing() {
     });
   }
 
-  it('keeps their messages if it begins with an empty folder, and its seeds do not answer @slow', async () => {
+  it('queues their messages if it starts with an empty data directory and its seeds do not respond @slow', async () => {
     const { brokers, clients } = await afterPowerCut([]);
     brokers.cluster.disk('a').erase();
     await brokers.start(['a']);
@@ -159,7 +159,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), []);
   });
 
-  it('withholds the acknowledgement with an empty folder too, and admits new clients @slow', async () => {
+  it('withholds the acknowledgement with an empty data directory too, and admits new clients @slow', async () => {
     const { brokers, clients } = await afterPowerCut([], { missingQueueMax: 3 });
     brokers.cluster.disk('a').erase();
     await brokers.start(['a']);
@@ -173,7 +173,7 @@ describe('a broker that lacks stored sessions', function missing() {
     for (const { payloads } of clients) assert.deepEqual(payloads, numbers(4));
   });
 
-  it('withholds the acknowledgement also at a node that owns no slot', async () => {
+  it('withholds the acknowledgement even on a node that owns no slot', async () => {
     const brokers = await startBrokers({ slots: 1, sessionCopies: 1, missingQueueMax: 3 }, { data: '/data' });
     const away = brokers.placeOf('p').owner;
     brokers.cluster.failPower(...nodes);
@@ -183,7 +183,7 @@ describe('a broker that lacks stored sessions', function missing() {
     await assertWithheld(brokers, other);
   });
 
-  it('stops waiting for nodes that are declared lost, and says what it gives up @slow', async () => {
+  it('stops waiting for nodes that are declared lost, and reports what is lost @slow', async () => {
     const { brokers, clients } = await afterPowerCut([]);
     const { cluster } = brokers;
     await brokers.start(['a'], '', { registry: { voters: ['a:7700'] } });
@@ -202,7 +202,7 @@ describe('a broker that lacks stored sessions', function missing() {
   });
 
   for (const stopped of [nodes, ['a']]) {
-    it(`does not wait for the earlier names of ${stopped.join(', ')} @slow`, async () => {
+    it(`does not wait for the old names after renaming ${stopped.join(', ')} @slow`, async () => {
       const brokers = await startBrokers({ missingQueueMax: 3 }, { data: '/data' });
       const known = await connect(brokers, 'a', { clientId: 'known', filters: ['t'] });
       known.drop();
@@ -217,7 +217,7 @@ describe('a broker that lacks stored sessions', function missing() {
     });
   }
 
-  it('waits under a new name too, if fewer nodes are back than its folder names', async () => {
+  it('waits under a new name too, if fewer nodes are back than its data directory lists', async () => {
     const brokers = await startBrokers({}, { data: '/data' });
     brokers.cluster.failPower(...nodes);
     await brokers.start(['a'], '-renamed');
@@ -239,7 +239,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), []);
   });
 
-  it('admits clients at once in a partition, and ends its extra work after it @slow', async () => {
+  it('admits clients immediately during a partition, and stops its extra work afterwards @slow', async () => {
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', { clientId: 'me', filters: ['t'] });
     client.drop();

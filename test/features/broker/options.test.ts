@@ -4,7 +4,7 @@ import { resolveBrokerSettings } from '../../../src/features/broker/broker-setti
 import { mqttBrokerFields } from '../../../src/features/broker/options.js';
 
 describe('the options of a broker', () => {
-  it('take units, and numbers under their old names', () => {
+  it('accept units, and plain numbers under their old names', () => {
     const { options, listeners } = resolveBrokerSettings({
       idle: '5m',
       packetMax: '2MiB',
@@ -17,7 +17,7 @@ describe('the options of a broker', () => {
     assert.deepEqual(listeners[0].access.logins, [{ kind: 'http', url: 'http://127.0.0.1:1', timeoutMs: 2000 }]);
   });
 
-  it('have the defaults that the guide names', () => {
+  it('have the defaults that the guide documents', () => {
     const { clientsMax, sessionsMax, packetBytesMax, bufferedBytesMax, packetsPerSecondMax, bytesPerSecondMax } = read(
       mqttBrokerFields,
       {},
@@ -26,7 +26,7 @@ describe('the options of a broker', () => {
     assert.deepEqual([packetsPerSecondMax, bytesPerSecondMax], [0, 0]);
   });
 
-  it('refuse a time without a unit under its new name', () => {
+  it('refuse a duration without a unit under its new name', () => {
     assert.throws(() => resolveBrokerSettings({ idle: 90 } as object), /option idle: give a time .* with a unit/);
   });
 });

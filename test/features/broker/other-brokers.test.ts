@@ -14,7 +14,7 @@ const will = (topic: string, more: object = {}): Partial<IConnectPacket> => ({
 });
 const onlySite = () => ({ kind: 'admitted', mayPublish: (topic: string) => topic === 'site' }) as const;
 
-describe('a bridge of mosquitto', () => {
+describe('a mosquitto bridge', () => {
   it('has a retained state and a will below $SYS, where nothing else can be written', async () => {
     const fixture = await new BrokerFixture().start();
     const bridge = await fixture.connect('site', { protocolVersion: 4, ...will(state) });
@@ -29,7 +29,7 @@ describe('a bridge of mosquitto', () => {
     }
   });
 
-  it('connects without the right to its state, and then has none', async () => {
+  it('connects without permission for its state topic, and then publishes no state', async () => {
     const fixture = await new BrokerFixture({ authenticate: onlySite }).start();
     const watcher = await subscribed(fixture, 'watcher', { topic: state, qos: 0 });
     const bridge = await fixture.greet('site', will(state));
@@ -41,7 +41,7 @@ describe('a bridge of mosquitto', () => {
 });
 
 describe('the options that other brokers have', () => {
-  it('drop a forbidden will, if they say so', async () => {
+  it('drop a forbidden will, if configured', async () => {
     const fixture = await new BrokerFixture({ authenticate: onlySite, forbiddenWill: 'drop' }).start();
     const watcher = await subscribed(fixture, 'watcher', { topic: '#', qos: 0 });
     const client = await fixture.greet('other', will('secret'));
@@ -49,7 +49,7 @@ describe('the options that other brokers have', () => {
     assert.deepEqual([client.take(), watcher.take()], [['connack 0x0'], []]);
   });
 
-  it('take 0 and -1 for no limit, except where 0 has a meaning', () => {
+  it('treat 0 and -1 as unlimited, except where 0 has a meaning', () => {
     const names = ['queueMax', 'queueBytesMax', 'subscriptionsMax', 'clientsMax', 'sessionsMax', 'retainedMax'];
     for (const value of [0, -1]) {
       const given = Object.fromEntries(
@@ -89,7 +89,7 @@ describe('the options that other brokers have', () => {
     assert.deepEqual((await fixture.greet('c', will('a', { qos: 2 }))).take(), ['connack 0x9b']);
   });
 
-  it('limit the payload, and keep the client', async () => {
+  it('limit the payload size, and keep the client connected', async () => {
     const fixture = await new BrokerFixture({ payloadBytesMax: 2 }).start();
     const client = await fixture.connect('a');
     assert.deepEqual(await client.say(message('a', 'xyz', 1)), ['puback 1 0x83']);
@@ -98,7 +98,7 @@ describe('the options that other brokers have', () => {
   });
 
   for (const qos of [0, 1] as const) {
-    it(`queue QoS 0 for a subscription at QoS ${qos} while its client is away, once and in order`, async () => {
+    it(`queue QoS 0 for a subscription at QoS ${qos} while its client is offline, once and in order`, async () => {
       const fixture = await new BrokerFixture({ queueQos0: true, inFlightMax: 1 }).start();
       const reader = await subscribed(fixture, 'reader', { topic: 'a', qos }, stored);
       const writer = await fixture.connect('writer');
@@ -113,7 +113,7 @@ describe('the options that other brokers have', () => {
     });
   }
 
-  it('drop no acknowledged message for one at QoS 0', async () => {
+  it('drop no acknowledged message to make room for one at QoS 0', async () => {
     const fixture = await new BrokerFixture({ queueQos0: true, queueMax: 1 }).start();
     await leave(await subscribed(fixture, 'reader', { topic: 'a', qos: 1 }, stored));
     const writer = await fixture.connect('writer');
@@ -121,7 +121,7 @@ describe('the options that other brokers have', () => {
     assert.deepEqual((await fixture.connect('reader', stored)).take(), ['publish a q1 x']);
   });
 
-  it('log who comes and goes', async () => {
+  it('log connects and disconnects', async () => {
     const lines: unknown[] = [];
     const ignore = (): void => undefined;
     const info = (text: string, fields: unknown): void => void lines.push([text, readField(fields, 'clientId')]);
@@ -140,7 +140,7 @@ describe('the options that other brokers have', () => {
 });
 
 describe('the topics below $SYS', () => {
-  it('have the amounts and loads of mosquitto and EMQX', async () => {
+  it('have the counters and load averages of mosquitto and EMQX', async () => {
     const fixture = await new BrokerFixture({ sysPeriodMs: 60_000 }).start();
     const client = await fixture.connect('client', { keepalive: 0 });
     await client.say(message('a', '12345', 0, true));
@@ -160,14 +160,14 @@ describe('the topics below $SYS', () => {
     }
   });
 
-  it('name no client unless an option asks for it', async () => {
+  it('name no client unless an option enables it', async () => {
     const fixture = await new BrokerFixture({ sysPeriodMs: 60_000 }).start();
     const watcher = await subscribed(fixture, 'watcher', { topic: '$SYS/brokers/+/clients/#', qos: 0 });
     await leave(await fixture.connect('lamp', { username: 'ann' }));
     assert.deepEqual(watcher.take(), []);
   });
 
-  it('tell of the clients of all nodes, once for a shared subscription, and not on /mqtt', async () => {
+  it('report the client events of all nodes, once for a shared subscription, and not on /mqtt', async () => {
     const brokers = await startBrokers({ sysClientEvents: true });
     const filter = '$SYS/brokers/+/clients/a%2Fb/+';
     const onBus: string[] = [];

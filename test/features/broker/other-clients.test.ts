@@ -3,7 +3,7 @@ import { generate } from 'mqtt-packet';
 import { BrokerFixture, message, subscribed } from './broker-fixture.js';
 
 describe('unusual clients of a broker', () => {
-  it('a bridge of mosquitto does not get its own messages back', async () => {
+  it('a mosquitto bridge does not get its own messages back', async () => {
     const fixture = await new BrokerFixture().start();
     const bridge = await fixture.dial(4);
     bridge.bytes(generate({ cmd: 'connect', clientId: 'bridge' }).fill(0x84, 8, 9));
@@ -24,7 +24,7 @@ describe('unusual clients of a broker', () => {
     assert.deepEqual(client.take(), ['pubcomp 1 0x0']);
   });
 
-  it('a client that answers with the wrong kind of acknowledgement is disconnected', async () => {
+  it('a client that responds with the wrong kind of acknowledgement is disconnected', async () => {
     const client = await subscribed(await new BrokerFixture().start(), 'wrong', { topic: 'a', qos: 2 });
     await client.say(message('a', 'x', 2));
     assert.deepEqual(await client.say({ cmd: 'puback', messageId: 1 }), ['disconnect 0x82']);

@@ -17,8 +17,8 @@ function createLargeRecords(length = 2500): readonly (readonly [string, Uint8Arr
   return changes.flatMap(([key, value]) => (value === undefined ? [] : [[key, value] as const]));
 }
 
-describe('a slot with many filters that loses its lease while it is read', () => {
-  it('writes nothing meanwhile, and is not read again when the lease is back', async () => {
+describe('a slot with many filters that loses its lease while it is loaded', () => {
+  it('writes nothing meanwhile, and is not reloaded when the lease is back', async () => {
     const clock = new Simulator({ seed: 1 });
     const records = createLargeRecords();
     const { host } = createSlot().journal;
@@ -59,7 +59,7 @@ describe('a slot with many filters that loses its lease while it is read', () =>
 });
 
 describe('many slots that arrive together', () => {
-  it('share the steps of a turn', async () => {
+  it('share the work budget of a turn', async () => {
     const clock = new Simulator({ seed: 1 });
     const records = createLargeRecords(300);
     const { host } = createSlot().journal;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { BrokerFixture } from './broker-fixture.js';
 import { beginStop } from './cluster-fixture.js';
 
-describe('an MQTT client that comes at a bad moment', function moments() {
+describe('an MQTT client that connects while the broker is unavailable', function moments() {
   this.timeout(120_000);
 
   for (const protocolVersion of [4, 5] as const) {
@@ -21,7 +21,7 @@ describe('an MQTT client that comes at a bad moment', function moments() {
     });
   }
 
-  it('finds the port of a node that stops closed, while its other clients are still connected @slow', async () => {
+  it('finds the port of a stopping node closed, while its other clients are still connected @slow', async () => {
     const { brokers, counters, stopped } = await beginStop();
     const { cluster } = brokers;
     const { connections } = cluster.network.machine('clients');

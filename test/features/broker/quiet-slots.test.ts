@@ -38,7 +38,7 @@ async function start() {
   return { clock, revoked, slots, state, tick };
 }
 
-describe('the tick of a broker with quiet slots', () => {
+describe('the tick of a broker with idle slots', () => {
   it('visits only those that it sweeps, and all of them after five seconds', async () => {
     const { clock, tick } = await start();
     assert.deepEqual([tick(), tick(2)], [[], [1, 2]]);
@@ -70,7 +70,7 @@ describe('the tick of a broker with quiet slots', () => {
     assert.deepEqual([tick(), tick()], [indexes, []]);
   });
 
-  it('is not needed for a list to judge expiry by the present time', async () => {
+  it('is not needed for a listing to check expiry against the current time', async () => {
     const { clock, slots } = await start();
     await clock.runAsync(3000);
     slots.list({ kind: 'messages', filter: '#', after: '' });

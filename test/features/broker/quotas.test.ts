@@ -40,7 +40,7 @@ async function publish(client: RawClient, topic: string, payload: string, retain
 }
 
 describe('the quotas of a broker', () => {
-  it('free the packet identifier of a repetition at QoS 2 that they refuse', async () => {
+  it('free the packet identifier of a QoS 2 duplicate that they refuse', async () => {
     const fixture = await start({ quotas: { messageBytesMax: 4 } });
     const reader = await subscribed(fixture, 'reader', { topic: 'a', qos: 0 }, bob);
     const first = await fixture.connect('one', { ...ann, ...stored });
@@ -65,7 +65,7 @@ describe('the quotas of a broker', () => {
     assert.equal(await knock(fixture, 'two', ann), 0);
   });
 
-  it('count all clients as one owner if no login proves their names', async () => {
+  it('count all clients as one owner if no login verifies their names', async () => {
     const fixture = await new BrokerFixture({ quotas: { connectionsMax: 1 } }).start();
     await fixture.connect('one', ann);
     assert.equal(await knock(fixture, 'two', bob), 0x97);
@@ -118,7 +118,7 @@ describe('the quotas of a broker', () => {
     assert.match(losses.join(), /queuedMax/);
   });
 
-  it('count the topics and properties of queued messages, also of one that replaces another', async () => {
+  it('count the topics and properties of queued messages, including one that replaces another', async () => {
     const long = 'x'.repeat(200);
     const heavy = [
       message(`a/${long}`, '', 1),
@@ -138,7 +138,7 @@ describe('the quotas of a broker', () => {
     }
   });
 
-  it('limit retained bytes, and give back what is replaced or removed', async () => {
+  it('limit retained bytes, and free those that are replaced or removed', async () => {
     const fixture = await start({ quotas: { retainedBytesMax: 10 } });
     const client = await fixture.connect('one', ann);
     assert.equal(await publish(client, 'a', '12345', true), true);
@@ -148,7 +148,7 @@ describe('the quotas of a broker', () => {
     assert.equal(await publish(client, 'b', '12345', true), true);
   });
 
-  it('give back retained bytes that expire or that an operator removes, and count a will', async () => {
+  it('free retained bytes that expire or that an operator removes, and count a will', async () => {
     const fixture = await start({ quotas: { retainedBytesMax: 10 } });
     const client = await fixture.connect('one', ann);
     await client.say({ ...message('a', '1234567', 1, true), properties: { messageExpiryInterval: 1 } });
@@ -166,7 +166,7 @@ describe('the quotas of a broker', () => {
     assert.deepEqual([fixture.broker.counters.retained, await publish(again, 'e', '12345', true)], [1, false]);
   });
 
-  it('slow down all connections of a user together, and lose nothing', async () => {
+  it('throttle all connections of a user together, and lose nothing', async () => {
     const fixture = await start({ quotas: { messagesPerSecondMax: 10 } });
     const clients = [await fixture.connect('one', ann), await fixture.connect('two', ann)];
     for (const client of clients) for (let sent = 0; sent < 10; sent += 1) client.send(message('a', 'x', 0));
@@ -179,7 +179,7 @@ describe('the quotas of a broker', () => {
 });
 
 describe('a broker without quotas', () => {
-  it('carries out 1,000 filters of a packet, however often one is repeated', async () => {
+  it('processes 1,000 filters per packet, however often one is repeated', async () => {
     const client = await (await start({ subscriptionsMax: 10 })).connect('one');
     const granted = await subscribe(
       client,
@@ -194,7 +194,7 @@ describe('a broker without quotas', () => {
     );
   });
 
-  it('carries out a long SUBSCRIBE in pieces', async () => {
+  it('processes a long SUBSCRIBE in chunks', async () => {
     const fixture = await start({});
     const client = await fixture.connect('one');
     const steps = new Set<number>();
@@ -289,7 +289,7 @@ describe('a broker whose queues fill the heap', () => {
     });
   }
 
-  it('refuses another login later, only for the topics of these queues, and drops nothing', async () => {
+  it('refuses another login later, only for the topics of those queues, and drops nothing', async () => {
     const { fixture, losses } = await fill();
     await leave(await subscribed(fixture, 'light', { topic: 'b', qos: 1 }, { ...bob, ...stored }));
     const other = await fixture.connect('other', bob);
@@ -312,7 +312,7 @@ describe('a broker whose queues fill the heap', () => {
     return other;
   }
 
-  it('does not stop another login for more than 30 s, and reports what it drops then', async () => {
+  it('does not block another login for more than 30 s, and reports what it then drops', async () => {
     const { fixture, losses, sender } = await fill();
     const other = await waitBehindAnn(fixture);
     for (let sent = 0; sent < 3; sent += 1) assert.equal(await publish(other, 'a', 'x'), true);
@@ -320,13 +320,13 @@ describe('a broker whose queues fill the heap', () => {
     assert.deepEqual([fixture.broker.counters.droppedFull, losses.length], [3, 3]);
   });
 
-  it('stops another login for as long as it takes if queues have no limit', async () => {
+  it('blocks another login indefinitely if queues have no limit', async () => {
     const { fixture, losses } = await fill({ queueMax: 0 });
     assert.equal(await publish(await waitBehindAnn(fixture), 'a', 'x'), false);
     assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
   });
 
-  it('stops another login for as long as it takes with replication', async () => {
+  it('blocks another login indefinitely with replication', async () => {
     const { fixture, losses } = await fill({ copies: 3 });
     const other = await waitBehindAnn(fixture);
     assert.equal(await publish(other, 'a', 'x'), false);
@@ -355,7 +355,7 @@ describe('a broker whose queues fill the heap', () => {
     });
   }
 
-  it('reports a message of MQTT 3.1.1 that is acknowledged although it is above a quota', async () => {
+  it('reports an MQTT 3.1.1 message that is acknowledged although it exceeds a quota', async () => {
     const losses: string[] = [];
     const fixture = await start({ readHeap, onLoss: (why) => losses.push(why), quotas: { messageBytesMax: 1 } });
     assert.equal(await publish(await fixture.connect('new', ann), 'a', 'xx'), false);

@@ -151,7 +151,7 @@ describe('the rules of MQTT 5 in a broker', () => {
     assert.deepEqual(await answersOf(client), ['disconnect 0x95', 'closed']);
   });
 
-  it('[3.2.2-19, 3.4.2-2, 3.9.2-1] give reasons for refusals, unless the client wants none', async () => {
+  it('[3.2.2-19, 3.4.2-2, 3.9.2-1] give reasons for refusals, unless the client opts out', async () => {
     const authenticate = () => ({ kind: 'admitted', mayPublish: () => false, maySubscribe: () => false }) as const;
     const fixture = await new BrokerFixture({ authenticate }).start();
     for (const requestProblemInformation of [true, false]) {

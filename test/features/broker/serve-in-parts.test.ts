@@ -29,7 +29,7 @@ async function serve(count: number, isServing: (index: number, turn: number) => 
 }
 
 describe('a long request for slots', () => {
-  it('is carried out over several turns, and has one reply', async () => {
+  it('is processed over several turns, and gets one response', async () => {
     assert.deepEqual(await serve(5, () => true), {
       parts: ['1,2 for 0,1,2', '3,4 for 0,1,2', '5 for 0,1,2'],
       confirmed: [0, 1, 2],
@@ -37,7 +37,7 @@ describe('a long request for slots', () => {
     });
   });
 
-  it('gives no later part to a slot that has missed one, and does not confirm it', async () => {
+  it('applies no later part to a slot that has missed one, and does not confirm it', async () => {
     const { parts, confirmed } = await serve(5, (index, turn) => index === 2 || index !== turn);
     assert.deepEqual([parts, confirmed], [['1,2 for 1,2', '3,4 for 2', '5 for 2'], [2]]);
   });

@@ -6,7 +6,7 @@ const kept: Partial<IConnectPacket> = { clean: false, properties: { sessionExpir
 
 describe('sessions of a broker', () => {
   for (const protocolVersion of [4, 5] as const) {
-    it(`keep messages for a client that is away, at protocol level ${protocolVersion}`, async () => {
+    it(`queue messages for an offline client, at protocol level ${protocolVersion}`, async () => {
       const fixture = await new BrokerFixture().start();
       const sender = await fixture.connect('sender');
       const packet = protocolVersion === 4 ? { clean: false, protocolVersion } : kept;
@@ -21,7 +21,7 @@ describe('sessions of a broker', () => {
     });
   }
 
-  it('send again what was not acknowledged, in order and with the same identifiers', async () => {
+  it('resend unacknowledged messages in order and with the same identifiers', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     const client = await subscribed(fixture, 'client', { topic: 'a', qos: 2 }, kept);
@@ -49,7 +49,7 @@ describe('sessions of a broker', () => {
     assert.equal(fixture.broker.counters.repeated, 2);
   });
 
-  it('remember QoS 2 messages of the client over connections', async () => {
+  it("remember the client's QoS 2 messages across connections", async () => {
     const fixture = await new BrokerFixture().start();
     const receiver = await subscribed(fixture, 'receiver', { topic: 'a', qos: 0 });
     const client = await fixture.connect('client', kept);
@@ -61,7 +61,7 @@ describe('sessions of a broker', () => {
     assert.deepEqual(await back.say({ cmd: 'pubrel', messageId: 1 }), ['pubcomp 1 0x0']);
   });
 
-  it('end when their time is over, or by a clean start', async () => {
+  it('end when they expire, or on a clean start', async () => {
     const fixture = await new BrokerFixture({ sessionExpiryMaxMs: 50_000 }).start();
     const client = await subscribed(fixture, 'client', { topic: 'a', qos: 1 }, kept);
     await leave(client);
@@ -125,7 +125,7 @@ describe('sessions of a broker', () => {
     }
   });
 
-  it('hold 1,000 messages by default behind 64 open ones, drop the oldest, and repeat none by a timeout', async () => {
+  it('queue 1,000 messages by default behind 64 in flight, drop the oldest, and never resend on a timeout', async () => {
     const fixture = await new BrokerFixture().start();
     const slow = await subscribed(fixture, 'slow', { topic: 'a', qos: 1 }, { keepalive: 0 });
     for (let index = 0; index < 1066; index += 1) {
@@ -155,7 +155,7 @@ describe('sessions of a broker', () => {
     assert.deepEqual(got, ['suback 0', 'publish state q0 offline']);
   });
 
-  it('end a client without keep-alive after an hour of silence in MQTT 3, and give it keepAliveMax in MQTT 5', async () => {
+  it('disconnect a client without keep-alive after an idle hour in MQTT 3, and assign keepAliveMax in MQTT 5', async () => {
     const fixture = await new BrokerFixture().start();
     const older = await fixture.connect('older', { keepalive: 0, protocolVersion: 4 });
     const newer = await fixture.greet('newer', { keepalive: 0 });
@@ -204,7 +204,7 @@ describe('sessions of a broker', () => {
     assert.deepEqual(watcher.take(), ['publish gone q0 x']);
   });
 
-  it('end a client that is silent for one and a half keep-alive periods', async () => {
+  it('disconnect a client that is silent for one and a half keep-alive periods', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await fixture.connect('client', { keepalive: 10 });
     await client.turn(14_000);

@@ -19,7 +19,7 @@ async function start(cluster: SimCluster, name: string): Promise<{ list: DenyLis
 }
 
 describe('the deny list of a cluster', () => {
-  it('holds on a full disk, and is stored when there is capacity again', async () => {
+  it('is enforced on a full disk, and is stored when there is space again', async () => {
     const cluster = new SimCluster(1, ['a']);
     const { list, shared } = await start(cluster, 'a');
     const { faults, names } = cluster.disk('a');
@@ -35,7 +35,7 @@ describe('the deny list of a cluster', () => {
     assert.ok((await start(cluster, 'a')).list.denies(client));
   });
 
-  it('is stored in a full state store, and leaves it when it has ended long ago', async () => {
+  it('is stored even in a full state store, and purges entries that ended long ago', async () => {
     const cluster = new SimCluster(1, ['a']);
     const first = await start(cluster, 'a');
     fillStore(cluster.node('a'));
@@ -52,7 +52,7 @@ describe('the deny list of a cluster', () => {
     assert.equal(storage?.state.table('mqtt-deny-1').size, 0);
   });
 
-  it('refuses by id, user, address and pattern on every node, until its end', async () => {
+  it('refuses by id, user, address and pattern on every node, until the entry expires', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const [a, b] = [await start(cluster, 'a'), await start(cluster, 'b')];
     const rules = [
@@ -75,7 +75,7 @@ describe('the deny list of a cluster', () => {
     await assert.rejects(a.shared.deny({ by: 'address', value: '10.0.0.256' }), /not an IP address/);
   });
 
-  it('survives a power failure, and a node that was away brings no removed entry back', async () => {
+  it('survives a power failure, and a node that was down does not resurrect a removed entry', async () => {
     const cluster = new SimCluster(2, ['a', 'b']);
     const [first] = [await start(cluster, 'a'), await start(cluster, 'b')];
     await cluster.settle(first.shared.deny(anna));
@@ -90,7 +90,7 @@ describe('the deny list of a cluster', () => {
     assert.deepEqual([a.list.rules, b.list.rules, a.list.digest], [[ben], [ben], b.list.digest]);
   });
 
-  it('opens a record of version 1', async () => {
+  it('reads a record of version 1', async () => {
     const cluster = new SimCluster(3, ['a']);
     await start(cluster, 'a');
     cluster

@@ -6,7 +6,7 @@ import { done, type PeerReply } from '../../../src/features/broker/machine/slot/
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the outbox of a broker', () => {
-  it('gives up each late command once, also after a slot has confirmed some of them', async () => {
+  it('times out each late command once, even after a slot has confirmed some of them', async () => {
     const clock = new Simulator({ seed: 1 });
     const replies: Pending<PeerReply>[] = [];
     const ask = (): Promise<PeerReply> => {
@@ -34,7 +34,7 @@ describe('the outbox of a broker', () => {
     assert.deepEqual([await tickAfter(30_000), counters.slotTimeouts], ['abc', 3]);
   });
 
-  it('repeats a few refused commands in each tick, and a backlog once a second or when its slot has moved', async () => {
+  it('retries a few refused commands on every tick, and a backlog once a second or when its slot has moved', async () => {
     for (const [count, expected] of [
       [10, 20],
       [4000, 2],

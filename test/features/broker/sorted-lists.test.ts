@@ -39,7 +39,7 @@ describe('the lists of a broker', () => {
   }
 
   for (const older of [undefined, 'c']) {
-    it(`are sorted and go on after any item${older === undefined ? '' : ', also with an older node'}`, async () => {
+    it(`are sorted and can continue after any item${older === undefined ? '' : ', also with an older node'}`, async () => {
       watchRequests(older);
       const { admin } = brokers.broker('a');
       for (const from of [0, 17]) {
@@ -57,7 +57,7 @@ describe('the lists of a broker', () => {
     });
   }
 
-  it('ask each node once for a page', async () => {
+  it('query each node once per page', async () => {
     const asked = watchRequests();
     const { admin } = brokers.broker('a');
     await brokers.cluster.settle(collect(admin.clients()));

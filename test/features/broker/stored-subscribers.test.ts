@@ -8,7 +8,7 @@ function createSubscriber(session: object = {}): StoredSubscriber {
 }
 
 describe('the filters of all slots', () => {
-  it('stop matching at once, and leave the tree later', () => {
+  it('stop matching immediately, and are removed from the tree later', () => {
     const sim = new Simulator({ seed: 1 });
     const subscribers = new StoredSubscribers(sim);
     for (const length of [1000, 1]) {
@@ -35,7 +35,7 @@ describe('the filters of all slots', () => {
     assert.deepEqual(counts(), [1]);
   });
 
-  it('keep no result with many sessions or a long topic', () => {
+  it('cache no result with many sessions or a long topic', () => {
     const subscribers = new StoredSubscribers(new Simulator({ seed: 1 }));
     const long = 'a'.repeat(1000);
     assert.notEqual(subscribers.find(long), subscribers.find(long));

@@ -5,7 +5,7 @@ import { TurnCounter } from '../../turn-counter.js';
 import { BrokerFixture } from './broker-fixture.js';
 
 describe('long SUBSCRIBEs of several clients', () => {
-  it('are carried out one piece in a turn', async () => {
+  it('are processed one chunk per turn', async () => {
     const fixture = await new BrokerFixture().start();
     const checked = new TurnCounter(fixture.simulator);
     fixture.gate.mayJoin = () => {
@@ -22,7 +22,7 @@ describe('long SUBSCRIBEs of several clients', () => {
 });
 
 describe('a long UNSUBSCRIBE', () => {
-  it('is looked up in pieces before a filter ends, and has an answer for each', async () => {
+  it('is looked up in chunks before any filter is removed, and returns a reason code for each', async () => {
     const clock = new Simulator({ seed: 1 });
     const [known, lookups, sent] = [new Set(['a']), new Map<number, number>(), [] as Uint8Array[]];
     const has = (text: string): boolean => {

@@ -3,7 +3,7 @@ import type { IPublishPacket, ISubscribePacket } from 'mqtt-packet';
 import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
 
 describe('subscriptions of a broker', () => {
-  it('get retained messages with the flag, as their options say', async () => {
+  it('get retained messages with the retain flag, according to their options', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     await sender.say(message('a/1', 'one', 1, true));
@@ -20,7 +20,7 @@ describe('subscriptions of a broker', () => {
     assert.equal(fixture.broker.counters.retained, 2);
   });
 
-  it('see the retain flag of new messages only if they ask for it', async () => {
+  it('see the retain flag of new messages only with Retain As Published', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await fixture.connect('client');
     const sender = await fixture.connect('sender');
@@ -33,7 +33,7 @@ describe('subscriptions of a broker', () => {
     }
   });
 
-  it('get many retained messages in pieces, with backpressure from the client', async () => {
+  it('get many retained messages in chunks, with backpressure from the client', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     for (let index = 0; index < 500; index += 1) sender.send(message(`a/${index}`, 'x', 1, true));
@@ -55,7 +55,7 @@ describe('subscriptions of a broker', () => {
     assert.equal(topics.size, 500);
   });
 
-  it('end in pieces if one UNSUBSCRIBE names many', async () => {
+  it('are removed in chunks if one UNSUBSCRIBE lists many', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await fixture.connect('client');
     const filters = Array.from({ length: 500 }, (_, at) => `a/${at}`);
@@ -77,7 +77,7 @@ describe('subscriptions of a broker', () => {
     );
   });
 
-  it('that overlap give one copy, at the best quality, with all identifiers', async () => {
+  it('that overlap deliver a message once, at the highest QoS, with all identifiers', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await fixture.connect('client');
     for (const [index, topic] of ['a/+', 'a/#', 'b'].entries()) {
@@ -92,7 +92,7 @@ describe('subscriptions of a broker', () => {
     assert.deepEqual(client.take(), ['publish a/x q1 x', 'pubrec 1 0x0']);
   });
 
-  it('find the state of the broker below $SYS', async () => {
+  it('receive the state of the broker below $SYS', async () => {
     const fixture = await new BrokerFixture({ sysPeriodMs: 1000 }).start();
     const client = await fixture.connect('client');
     const topic = '$SYS/broker/clients/connected';
@@ -101,7 +101,7 @@ describe('subscriptions of a broker', () => {
     assert.deepEqual(client.take(), [`publish ${topic} q0 1`]);
   });
 
-  it('leave out messages of their own client if they say so', async () => {
+  it('skip messages from their own client with No Local', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await fixture.connect('client');
     await client.say(subscribe({ topic: 'a', qos: 0, nl: true }));
@@ -111,7 +111,7 @@ describe('subscriptions of a broker', () => {
     assert.deepEqual(client.take(), ['publish a q0 theirs']);
   });
 
-  it('answer each filter by itself', async () => {
+  it('get a separate reason code for each filter', async () => {
     const authenticate = () => ({ kind: 'admitted', maySubscribe: (filter: string) => filter !== 'secret' }) as const;
     const fixture = await new BrokerFixture({ authenticate, subscriptionsMax: 2 }).start();
     const client = await fixture.connect('client');
@@ -136,7 +136,7 @@ describe('subscriptions of a broker', () => {
     assert.deepEqual(await ask(['more']), ['suback 151']);
   });
 
-  it('filter messages that the client may not read', async () => {
+  it('filter out messages that the client may not read', async () => {
     const authenticate = () => ({ kind: 'admitted', mayRead: (topic: string) => !topic.includes('secret') }) as const;
     const fixture = await new BrokerFixture({ authenticate }).start();
     const client = await subscribed(fixture, 'client', { topic: 'a/#', qos: 0 });
@@ -144,7 +144,7 @@ describe('subscriptions of a broker', () => {
     assert.deepEqual(await client.say(message('a/open', 'x', 0)), ['publish a/open q0 x']);
   });
 
-  it('that are shared give each message to one member', async () => {
+  it('that are shared deliver each message to one member', async () => {
     const fixture = await new BrokerFixture().start();
     const first = await subscribed(fixture, 'first', { topic: '$share/g/a/#', qos: 1 });
     const second = await subscribed(fixture, 'second', { topic: '$share/g/a/#', qos: 1 });
@@ -160,7 +160,7 @@ describe('subscriptions of a broker', () => {
     assert.deepEqual(second.take(), ['publish a/b q1 m2']);
   });
 
-  it('that are shared and have ended leave their open messages to another member, if there is one', async () => {
+  it('that are shared and have ended pass their unacknowledged messages to another member, if there is one', async () => {
     const fixture = await new BrokerFixture().start();
     const kept = { clean: false, properties: { sessionExpiryInterval: 100 } };
     const worker = await subscribed(fixture, 'worker', { topic: '$share/g/a', qos: 1 }, kept);
@@ -175,7 +175,7 @@ describe('subscriptions of a broker', () => {
     assert.match(back.take().join(), /^publish b q1 [^,]*$/);
   });
 
-  it('that are shared wait in a session when no member is connected', async () => {
+  it('that are shared queue messages in a session when no member is connected', async () => {
     const fixture = await new BrokerFixture().start();
     const kept = { clean: false, properties: { sessionExpiryInterval: 100 } };
     await leave(await subscribed(fixture, 'worker', { topic: '$share/g/a', qos: 1 }, kept));

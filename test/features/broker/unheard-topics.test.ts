@@ -14,12 +14,12 @@ const names = ['a', 'b', 'c'];
 const raw = 'boiler/b1/report';
 const onBus = { raw: `/mqtt/${raw}`, event: '/device/boiler/b1/message/property/report' };
 
-describe('a report that only its sinks get', () => {
+describe('a report that only its sinks receive', () => {
   let cluster: SimCluster;
   let device: SimMqttClient;
   let count = 0;
 
-  it('skips the bus, also while its device has a subscription', async () => {
+  it('bypasses the bus, even while its device has a subscription', async () => {
     await start();
     const { bypass, forwarding } = hostOf(cluster.node('a')).clusterParts.bus;
     const refuse = mock.fn(() => assert.fail('the bus was used'));
@@ -30,7 +30,7 @@ describe('a report that only its sinks get', () => {
     assert.deepEqual([await countStored('reports'), refuse.mock.callCount()], [routed, 0]);
   });
 
-  it('reaches each new subscriber of the bus, here or on another node, and stops with it', async () => {
+  it('reaches each new bus subscriber, on this or another node, until it unsubscribes', async () => {
     await start();
     for (const topic of Object.values(onBus)) {
       for (const node of ['a', 'b']) {
@@ -53,7 +53,7 @@ describe('a report that only its sinks get', () => {
     }
   });
 
-  it('reaches each new MQTT subscriber, also a shared and a stored one', async () => {
+  it('reaches each new MQTT subscriber, including a shared and a stored one', async () => {
     await start();
     for (const node of ['a', 'b']) {
       for (const [filter, clean] of [
@@ -76,7 +76,7 @@ describe('a report that only its sinks get', () => {
     }
   });
 
-  it('reaches a new sink, also one that has no subscription on the bus', async () => {
+  it('reaches a new sink, even one that has no subscription on the bus', async () => {
     await start();
     const sinks = must(durablePublisherOf(cluster.node('a')), 'a durable publisher');
     const taken: string[] = [];
@@ -111,7 +111,7 @@ describe('a report that only its sinks get', () => {
     assert.deepEqual((await connect('b', { clientId: 'late', filters: [raw] })).payloads, ['{"n":0}']);
   });
 
-  it('is seen by a count of topics and by traces that begin later', async () => {
+  it('is seen by a topic count and by traces that start later', async () => {
     await start();
     const { bus } = (hostOf(cluster.node('a')) as NodeHost<never>).running();
     const [counted, traced] = [new Set<string>(), new Set<string>()];

@@ -8,8 +8,8 @@ import { BrokerFixture, message, subscribed } from './broker-fixture.js';
 const long = Array.from({ length: 70_000 }, () => 1);
 const ofHall = { headers: { via: 'hall' } };
 
-describe('a long value of an edge for MQTT clients', () => {
-  it('holds up its edge, its topic and their publishers, and nobody else', async () => {
+describe('a long value from an edge for MQTT clients', () => {
+  it('blocks only its edge, its topic and their publishers', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await subscribed(fixture, 'client', { topic: '#', qos: 0 });
     const changing = { n: 2 };
@@ -57,7 +57,7 @@ describe('a long value of an edge for MQTT clients', () => {
     );
   });
 
-  it('loses none of more later messages than the queue of a subscription holds', async () => {
+  it('loses no later message, even if more arrive than the queue of a subscription holds', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await subscribed(fixture, 'client', { topic: 'b', qos: 0 });
     const numbers = Array.from({ length: 1400 }, (_, at) => at);
@@ -102,7 +102,7 @@ describe('WaitingEvents', () => {
       );
   const settle = (all: Promise<unknown>[]): Promise<unknown[]> => simulator.settle(Promise.all(all), 1000);
 
-  it('writes a value once for both subscriptions, and lets events pass afterwards', async () => {
+  it('serializes a value once for both subscriptions, and lets events pass afterwards', async () => {
     const event = toEvent(long);
     assert.deepEqual([waiting.mustWait(event), waiting.mustWait(toEvent(long, {}))], [true, false]);
     const both = [add(event), add(event)];
@@ -112,7 +112,7 @@ describe('WaitingEvents', () => {
     assert.deepEqual([await settle(both), waiting.mustWait(toEvent(1))], [['taken', 'taken'], false]);
   });
 
-  it('refuses an edge and no program when too many payloads wait, and counts each event once @slow', async () => {
+  it('refuses an edge but not a program when too many payloads are queued, and counts each event once @slow', async () => {
     const refused = toEvent(1);
     const events = [toEvent(long), toEvent(new Uint8Array(2 ** 25)), refused, refused, toEvent(2, {})];
     assert.deepEqual(await settle(events.map(add)), ['taken', 'taken', 'overloaded', 'overloaded', 'taken']);
@@ -120,14 +120,14 @@ describe('WaitingEvents', () => {
     assert.deepEqual(await settle([toEvent(long), toEvent(1)].map(add)), ['taken', 'taken']);
   });
 
-  it('refuses a long value while such values take a quarter of the heap, and the rest at its stop', async () => {
+  it('refuses a long value while such values take a quarter of the heap, and the rest when it stops', async () => {
     const texts = Array<string>(Math.ceil(readHeapLimit() / 8e6)).fill('a'.repeat(1e6));
     const all = [toEvent(texts), toEvent(long), toEvent(1)].map(add);
     waiting.stop();
     assert.deepEqual([await settle(all), refusals.length, taken], [['stopped', 'overloaded', 'stopped'], 3, []]);
   });
 
-  it('goes on after a value that has no JSON', async () => {
+  it('continues after a value that cannot be serialized as JSON', async () => {
     const outcomes = await settle([toEvent([long, 1n]), toEvent(1)].map(add));
     assert.deepEqual([outcomes, taken.length], [['failed', 'taken'], 1]);
   });

@@ -4,7 +4,7 @@ import { BrokerFixture, message } from './broker-fixture.js';
 import type { RawClient } from './gateway/mqtt-fixture.js';
 
 describe('a broker whose messages wait for slow sinks', () => {
-  it('reads only a few more of each client above its limit, and all of them when the sinks catch up', async () => {
+  it('reads only a few more per client above its limit, and all of them when the sinks catch up', async () => {
     const waiting: Array<(outcome: 'taken') => void> = [];
     const devices: BrokerDevices = {
       accept: (client) =>

@@ -26,7 +26,7 @@ async function assertKept(brokers: SimBrokers, clients: SimMqttClient[], expecte
 describe('MQTT brokers with replication', function copies() {
   this.timeout(120_000);
 
-  it('acknowledge nothing and refuse nobody on the smaller side of a partition @slow', async () => {
+  it('acknowledge nothing and refuse nobody on the minority side of a partition @slow', async () => {
     const brokers = await startBrokers({}, options);
     const clients = await leaveSessions(brokers);
     const publisher = await connect(brokers, 'a', { clientId: 'p', clean: true });
@@ -73,7 +73,7 @@ describe('MQTT brokers with replication', function copies() {
     assert.deepEqual((await connect(brokers, 'c', { clientId: 'r', filters: ['r'] })).payloads, ['retained']);
   });
 
-  it('start one by one, and say why the first one admits nobody', async () => {
+  it('start one by one, and report why the first one admits nobody', async () => {
     const brokers = new SimBrokers(1, nodes, {}, options);
     await brokers.open(['a']);
     const subjects = (): string[] =>
@@ -93,7 +93,7 @@ describe('MQTT brokers with replication', function copies() {
     ['stays away', 1],
     ['is not needed after a stop', 0],
   ] as const) {
-    it(`give ${count} warnings if the second broker is late and ${then}`, async () => {
+    it(`log ${count} warnings if the second broker is late and ${then}`, async () => {
       const lines: string[] = [];
       const logger = { ...silentLogger, warn: (text: string) => void lines.push(text) };
       const brokers = new SimBrokers(1, nodes, {}, { ...options, logger });

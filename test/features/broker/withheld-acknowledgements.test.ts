@@ -41,13 +41,13 @@ describe('an MQTT message that must be handled', function handled() {
       assert.deepEqual([answers, state.handled], [[`${answer} 1 0x0`], 1]);
     });
 
-    it(`is refused at once in version 5 at QoS ${qos} if its program fails`, async () => {
+    it(`is refused immediately in version 5 at QoS ${qos} if its program fails`, async () => {
       const { fixture } = await withProgram();
       assert.deepEqual(await tryOnce(fixture, 5, message('t', 'x', qos)), [`${answer} 1 0x80`]);
     });
   }
 
-  it('is given up in version 4 if its program fails for resendMax', async () => {
+  it('is dropped in version 4 if its program keeps failing for resendMax', async () => {
     const { fixture } = await withProgram();
     for (let count = 0; count < 2; count += 1) {
       assert.deepEqual(await tryOnce(fixture, 4), []);
@@ -57,14 +57,14 @@ describe('an MQTT message that must be handled', function handled() {
     assert.deepEqual(await tryOnce(fixture, 4, message('t', 'another', 1)), []);
   });
 
-  it('is given up at once if its program can never take it', async () => {
+  it('is dropped immediately if its program can never accept it', async () => {
     const fixture = await new BrokerFixture({ confirm: 'handled' }).start();
     fixture.bus.subscribe('/mqtt/t', refuse);
     assert.deepEqual([await tryOnce(fixture, 4), await tryOnce(fixture, 5)], [['puback 1 0x0'], ['puback 1 0x99']]);
     assert.equal(fixture.broker.counters.messagesRefused, 2);
   });
 
-  it('is refused for good also by a program on another node', async () => {
+  it('can also be permanently refused by a program on another node', async () => {
     const brokers = await startBrokers({ confirm: 'handled' });
     brokers.cluster.node('b').bus.subscribe('/mqtt/t', refuse);
     const client = await connect(brokers, 'a', { clientId: 'p' });
@@ -81,7 +81,7 @@ describe('an MQTT message that must be handled', function handled() {
     assert.equal((await tryOnce(fixture, 4, message('b', 'x', 1, true))).length, 1);
   });
 
-  it('is repeated by the broker if a persistent session has stored it at QoS 2', async () => {
+  it('is retried by the broker if a persistent session has stored it at QoS 2', async () => {
     const { fixture, state } = await withProgram();
     const client = await fixture.connect('p', { protocolVersion: 4, clean: false });
     assert.deepEqual(await client.say(message('t', 'x', 2)), ['pubrec 1 0x0']);

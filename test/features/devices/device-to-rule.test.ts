@@ -51,7 +51,7 @@ describe("a device's message", () => {
     );
   });
 
-  it('walks from bytes through the gateway, the bus and a rule back to the device as a command', async () => {
+  it('travels from bytes through the gateway, the bus and a rule back to the device as a command', async () => {
     const { simulator, network, bus, gateway, shared } = await openDoor();
     const file = 'examples/demo/rules/climate.yaml';
     const compiled = compileRules([{ file, text: readFileSync(file, 'utf8') }], simulator);

@@ -44,9 +44,9 @@ async function report({ plant }: ReceiverSite, tenant: string | undefined, users
   }
 }
 
-describe('the tutorial on existing devices, with a long stop', () => {
+describe('the tutorial on existing devices, with a long outage', () => {
   for (const tenant of [undefined, 'acme']) {
-    it(`tells ${tenant ?? 'the operator'} of the warm fridge, and of only the one that stays away`, async () => {
+    it(`notifies ${tenant ?? 'the operator'} of the warm fridge, and only of the one that stays offline`, async () => {
       const site = await ReceiverSite.start();
       const { plant, posted } = site;
       await site.apply(

@@ -9,7 +9,7 @@ import {
   createNode,
 } from '../../../src/index.js';
 
-describe('what the pages of devices ask', () => {
+describe('the API behind the device pages', () => {
   let node: ClusterNode;
   let url = '';
   const read = async <Answer>(path: string): Promise<Answer> =>
@@ -24,7 +24,7 @@ describe('what the pages of devices ask', () => {
   });
   after(() => node.stop());
 
-  it('names each listener at which a plain client can be a device, while it is open', async () => {
+  it('lists each open listener at which a plain client can connect as a device', async () => {
     const broker = createMqttBroker(node, {
       devices: true,
       listen: [
@@ -45,7 +45,7 @@ describe('what the pages of devices ask', () => {
     assert.deepEqual(await read('listeners'), { listeners: [], missing: [], userPrefix: '' });
   });
 
-  it('gives the chosen values first, and no long ones', async () => {
+  it('returns the selected values first, and elides long ones', async () => {
     const gateway = createMqttGateway(node, { listen: '127.0.0.1:0' });
     await gateway.start();
     const many = Object.fromEntries(Array.from({ length: 30 }, (_, index) => [`b${index}`, index]));

@@ -5,7 +5,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { FakeComponent } from './fake-client.js';
 
 describe('a gateway on a node', () => {
-  it('connects devices by any component, and counts them in the metrics of the node', async () => {
+  it('connects devices through any component, and counts them in the metrics of the node', async () => {
     const { cluster, node } = await running();
     const component = new FakeComponent();
     const gateway = createGateway(node, { component });
@@ -39,7 +39,7 @@ describe('a gateway on a node', () => {
     );
   });
 
-  it('has its quotas for itself, whatever other gateways of the node do', async () => {
+  it('has its own quotas, independent of other gateways of the node', async () => {
     const { node } = await running();
     const small = new FakeComponent();
     const large = Object.assign(new FakeComponent(), { local: { host: '127.0.0.1', port: 2 } });
@@ -51,7 +51,7 @@ describe('a gateway on a node', () => {
     assert.deepEqual(isRefused, [false, false, true]);
   });
 
-  it('gives the parts of the node to a function that makes its component', async () => {
+  it('passes the parts of the node to a component factory', async () => {
     const { node } = await running();
     const given: unknown[] = [];
     const component: NodeGatewayOptions['component'] = ({ clock, deviceConnections, logger }) => {

@@ -11,7 +11,7 @@ import { EndRig, guideFile, readTls, startMs, tlsFiles } from './end-rig.js';
 
 type Answer = (body: string, request: http.IncomingMessage) => [status: number, text?: string] | undefined;
 
-describe('the HTTP end', () => {
+describe('the HTTP connector', () => {
   const rig = new EndRig();
   const forwards = [{ from: '/out/**' }];
 
@@ -29,7 +29,7 @@ describe('the HTTP end', () => {
     return (server.address() as AddressInfo).port;
   }
 
-  it('tests a server without a POST, and hides the login in its answer', async () => {
+  it('tests a server without a POST, and redacts the credentials in its response', async () => {
     const port = await serve((_body, { method, headers }) => [
       method === 'GET' ? 401 : 500,
       `${headers.authorization}`,
@@ -68,7 +68,7 @@ describe('the HTTP end', () => {
     { fails: true },
   );
 
-  it('posts the value of each message alone if its batches have one line', async () => {
+  it('posts the bare value of each message if the batch size is one', async () => {
     const got: unknown[] = [];
     const port = await serve((body, { method, headers }) => [got.push([method, headers['content-type'], body]) && 204]);
     await rig.start({
@@ -104,7 +104,7 @@ describe('the HTTP end', () => {
     await rig.settled(1);
   });
 
-  it('posts a long value whole, in its place among the others', async () => {
+  it('posts a long value intact and in order with the others', async () => {
     const values = [1, { wave: Array.from({ length: 20_000 }, (_, at) => at), id: 2n ** 60n }, 2];
     let lines = '';
     const port = await serve((body) => {
@@ -118,7 +118,7 @@ describe('the HTTP end', () => {
   });
 
   for (const isKnown of [true, false]) {
-    it(`gives equal inserts their own tokens, and a repetition the same, only if ClickHouse knows the setting: ${isKnown}`, async () => {
+    it(`gives identical inserts distinct tokens, and a retry the same one, if ClickHouse has the setting: ${isKnown}`, async () => {
       const tokens: (string | null)[] = [];
       const port = await serve((_, { method, url = '' }) => {
         if (method === 'GET') return [200, isKnown ? 'insert_deduplication_token\n' : ''];
@@ -135,7 +135,7 @@ describe('the HTTP end', () => {
     });
   }
 
-  it('refuses only the long value that has no time', async () => {
+  it('refuses only the long value that has no timestamp', async () => {
     const port = await serve(() => [204]);
     const forward = { from: '/out/**', remote_topic: 'm', time: 'value.at' };
     await rig.start({ server: `http://127.0.0.1:${port}/write`, format: 'influx', forwards: [forward] });
@@ -143,7 +143,7 @@ describe('the HTTP end', () => {
     await rig.settled(1, 1);
   });
 
-  it('waits at a redirect and at errors of the server @slow', async () => {
+  it('waits and retries after a redirect and after server errors @slow', async () => {
     const statuses = [307, 503];
     const seen = new Set<string>();
     const port = await serve((_, { url, headers }) => {
@@ -156,7 +156,7 @@ describe('the HTTP end', () => {
     assert.deepEqual([statuses, [...seen]], [[], ['/,k3y']]);
   });
 
-  it('gives up nothing while every request gets the status 400 @slow', async () => {
+  it('drops nothing while every request gets status 400 @slow', async () => {
     let refusals = Infinity;
     const port = await serve(() => ((refusals -= 1) < 0 ? [204] : [400, 'The plain HTTP request was sent to HTTPS']));
     await rig.start({ server: `http://127.0.0.1:${port}`, forwards, retry: { attempts: 1, backoff_max: '500ms' } });
@@ -168,7 +168,7 @@ describe('the HTTP end', () => {
     await rig.settled(3);
   });
 
-  it('finds the message at which the server drops the connection @slow', async () => {
+  it('isolates the message that makes the server drop the connection @slow', async () => {
     const port = await serve((body, { socket }) => (body.includes('poison') ? void socket.destroy() : [204]));
     await rig.start({ server: `http://127.0.0.1:${port}`, forwards });
     await rig.node.bridges.pause('test');
@@ -178,7 +178,7 @@ describe('the HTTP end', () => {
     await rig.until(({ counters }) => counters.delivered === 3 && counters.dropped.refused === 1, 10_000);
   });
 
-  it('counts each further sending of a message in a half of its batch', async () => {
+  it('counts every resend of a message when its batch is bisected', async () => {
     let sendings = 0;
     const port = await serve((body) => {
       sendings += (JSON.parse(body) as unknown[]).length;
@@ -192,7 +192,7 @@ describe('the HTTP end', () => {
     assert.equal((await rig.node.bridges.info('test')).counters.repeated, sendings - 8);
   });
 
-  it('reads the result of each document in a bulk answer @slow', async () => {
+  it('reads the result of each document in a bulk response @slow', async () => {
     const documents = new Map<string, string>();
     let isBusy = true;
     const store = (action: string, document: string): number => {
@@ -229,7 +229,7 @@ describe('the HTTP end', () => {
     [400, 'validation_exception'],
     [403, 'security_exception'],
   ] as const) {
-    it(`waits while each document of a bulk gets ${type} @slow`, async () => {
+    it(`waits while every document of a bulk request fails with ${type} @slow`, async () => {
       let isWell = false;
       const port = await serve((body) => {
         const items = Array.from(body.matchAll(/.+\n.+\n/g), () => ({ create: { status, error: { type } } }));
@@ -254,13 +254,13 @@ describe('the HTTP end', () => {
     assert.deepEqual(pauses, [{ retryAfterMs: 20_000 }, { retryAfterMs: 60_000 }, undefined, undefined, undefined]);
   });
 
-  it('does not take any answer with the status 200 for a bulk answer', async () => {
+  it('does not mistake an arbitrary 200 response for a bulk response', async () => {
     await rig.start(guideFile('http', 'elasticsearch', await serve(() => [200, '<html>'])).fields);
     await rig.report('b1', {});
     await rig.fails(/must end with _bulk/);
   });
 
-  it('writes lines in the precision of the address, and refuses what a line cannot hold', async () => {
+  it('writes lines with the precision in the URL, and refuses values that a line cannot hold', async () => {
     let lines = '';
     const port = await serve((body) => {
       lines += body;

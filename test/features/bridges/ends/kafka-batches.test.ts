@@ -28,7 +28,7 @@ describe('the batches from Kafka', () => {
   const values = fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1 });
   const codec = fc.constantFrom(...codecs);
 
-  it('give their records from the wanted offset, and leave a batch that is cut off to the next fetch', async () => {
+  it('return their records from the requested offset, and leave a truncated batch to the next fetch', async () => {
     const property = fc.asyncProperty(values, codec, fc.nat(), async (drawn, name, cut) => {
       const second = toBatch(drawn, name, BigInt(drawn.length));
       const from = cut % drawn.length;
@@ -42,7 +42,7 @@ describe('the batches from Kafka', () => {
     await fc.assert(property, { seed: 34, numRuns: 50 });
   });
 
-  it('give records or a named fault for any content with a right checksum', async () => {
+  it('return records or a descriptive error for any content with a valid checksum', async () => {
     const property = fc.asyncProperty(values, codec, fc.nat(), fc.nat(255), async (drawn, name, at, byte) => {
       const bytes = toBatch(drawn, name);
       bytes[21 + (at % (bytes.length - 21))] = byte;
@@ -54,14 +54,14 @@ describe('the batches from Kafka', () => {
     await fc.assert(property, { seed: 34, numRuns: 200 });
   });
 
-  it('end before a batch with a wrong checksum', async () => {
+  it('are read only up to a batch with an invalid checksum', async () => {
     const damaged = toBatch([Buffer.from('b')], 'none', 1n).fill(0x63, 67, 68);
     const { values: got, offset, fault } = await read(Buffer.concat([toBatch([Buffer.from('a')], 'none'), damaged]));
     assert.deepEqual([got.join(), offset], ['a', 1n]);
     assert.match(fault?.message ?? '', /offset 1 is damaged/);
   });
 
-  it("count all blocks in Java's frames of snappy, and refuse one that is cut off", async () => {
+  it("count all blocks of Java's snappy framing toward the limit, and refuse a truncated one", async () => {
     const block = compress(kafka, 'snappy', Buffer.from('reading'));
     const head = Buffer.from('82534e41505059000000000100000001', 'hex');
     const frame = [Buffer.of(0, 0, 0, block.length), block];
@@ -72,7 +72,7 @@ describe('the batches from Kafka', () => {
   });
 
   for (const name of codecs.slice(1)) {
-    it(`decode to no more than the limit with ${name}`, async () => {
+    it(`decompress to no more than the limit with ${name}`, async () => {
       const plain = Buffer.alloc(200_000, 'reading');
       const packed = compress(kafka, name, plain);
       assert.ok(plain.equals(await decompress(kafka, name, packed, plain.length)));

@@ -39,7 +39,7 @@ describe('a line for InfluxDB', () => {
     return run(createInfluxFormat(plan).encode(toMessage(value), new URLSearchParams()));
   }
 
-  it('has pauses in a long field, a long tag and many paths, and none in a short value', () => {
+  it('is written in slices for a long field, a long tag or many paths, but not for a short value', () => {
     assert.deepEqual(write({ a: { b: 1 } }), [String.raw`m a="{\"b\":1}",a.b=1 1`, false]);
     const escaped = JSON.stringify(readings).replaceAll('"', '\\"');
     assert.deepEqual(write({ readings, n: 1 }), [`m readings="${escaped}",n=1 1`, true]);
@@ -51,7 +51,7 @@ describe('a line for InfluxDB', () => {
     assert.deepEqual(write({ a: flat }), [`m a="${JSON.stringify(flat).replaceAll('"', '\\"')}",${paths} 1`, true]);
   });
 
-  it('has only the JSON of a value whose paths would fill the heap @slow', () => {
+  it('contains only the JSON of a value whose paths would fill the heap @slow', () => {
     const name = 'n'.repeat(60_000);
     const inner = Object.fromEntries(readings.slice(0, 300).map(({ at }) => [at, at]));
     assert.equal(write({ [name]: inner })[0], write({ [name]: inner }, { paths: false })[0]);
@@ -59,7 +59,7 @@ describe('a line for InfluxDB', () => {
 });
 
 describe('the rows for an SQL table', () => {
-  it('have pauses in a long value, which the rows of each convert once', async () => {
+  it('are built in slices for a long value, which is converted once for all rows of each', async () => {
     const types: ColumnType[] = (['json', 'other', 'number'] as const).map((kind) => ({ kind, isArray: false }));
     const database: Database = {
       statementBytesMax: 1000,
@@ -79,7 +79,7 @@ describe('the rows for an SQL table', () => {
     }
   });
 
-  it('get the same cell from a long value as without pauses, and the text of an array from a list', async () => {
+  it('get the same cell from a long value with and without slicing, and an array literal from a list', async () => {
     const dialect = await loadPostgresql();
     const parts = { dialect, isFull: countSteps(100) };
     for (const kind of ['json', 'other', 'binary'] as const) {
@@ -104,7 +104,7 @@ describe('a statement for MySQL', () => {
     'many short cells': readings.flatMap(({ at }) => [odd.repeat(9), -at, true, Buffer.of(39, 63)]),
   };
   for (const [name, cells] of Object.entries(lists)) {
-    it(`is that of the driver, which escapes little between two pauses: ${name}`, () => {
+    it(`matches that of the driver, and is escaped in small slices: ${name}`, () => {
       const sql = `INSERT INTO t VALUES (${cells.map(() => '?').join()}) ON DUPLICATE KEY UPDATE a = a`;
       let characters = 0;
       const work = fillStatement(sql, cells, (cell) => {

@@ -16,13 +16,13 @@ function lengthTail(length: number): number[] {
     : [...Array.from({ length: Math.floor((length - 15) / 255) }, () => 255), (length - 15) % 255];
 }
 
-describe('a frame of LZ4', () => {
-  it('is read as the program lz4 writes it, up to a limit', () => {
+describe('an LZ4 frame', () => {
+  it('is read as the lz4 tool writes it, up to a limit', () => {
     assert.equal(Buffer.from(readLz4Frame(frame, text.length)).toString(), text);
     for (let limit = 0; limit < text.length; limit += 1) assert.throws(() => readLz4Frame(frame, limit), /larger than/);
   });
 
-  it('gives for any literals and copies what a copy of single bytes gives', () => {
+  it('decodes any literals and matches like a byte-by-byte copy', () => {
     const step = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 300, size: 'max' }), fc.nat(), fc.nat(700));
     fc.assert(
       fc.property(fc.array(step), (steps) => {
@@ -65,7 +65,7 @@ describe('a frame of LZ4', () => {
     );
   });
 
-  it('stays within the limit or is refused, however it is damaged', () => {
+  it('stays within the limit or is refused, however it is corrupted', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(frame.length - 1), fc.nat(255))), fc.nat(20), (changes, cut) => {
         const bytes = Uint8Array.from(frame);

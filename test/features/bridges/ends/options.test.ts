@@ -5,7 +5,7 @@ import { Fields } from '../../../../src/features/bridges/file/fields.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('the fields of an HTTP bridge', () => {
-  it('sign with the whole attached file, and send a header without its line break', async () => {
+  it('use the whole attached file as signing secret, and strip the line break from a header', async () => {
     const values = { secret: 'the key\n', headers: { token: 'the token\n' } };
     const typed = { secret: 'key.txt', headers: { token: 'token.txt' } };
     const tools = createFileTools(new Simulator({ seed: 1 }), {}, true);

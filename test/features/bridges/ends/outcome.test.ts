@@ -52,7 +52,7 @@ describe('the outcome of a batch', () => {
     );
   });
 
-  it('sends nothing of a key behind a message whose failure is unclear', async () => {
+  it('sends no later message of a key after an ambiguous failure', async () => {
     const batch = ['a', 'b', 'a'].map((key) => ({ key }) as BridgeMessage);
     const outcome = new Outcome(batch, { clock: { now: () => 0 } as Clock, sendTimeoutMs: 100 });
     const tried: number[] = [];
@@ -71,7 +71,7 @@ describe('the outcome of a batch', () => {
     );
   });
 
-  it('keeps what is stored when good messages need too many requests', async () => {
+  it('keeps the stored messages as delivered when good messages need too many requests', async () => {
     let nowMs = 0;
     const batch = ['a', 'b', 'c'].map((key) => ({ key }) as BridgeMessage);
     const outcome = new Outcome(batch, { clock: { now: () => nowMs } as Clock, sendTimeoutMs: 100 });
@@ -83,7 +83,7 @@ describe('the outcome of a batch', () => {
     );
   });
 
-  it('ends the search before the deadline, and has the rest sent again', async () => {
+  it('stops bisecting before the deadline, and marks the rest for retry', async () => {
     const { requests, failures } = await run(
       Array.from({ length: 1000 }, () => true),
       100,

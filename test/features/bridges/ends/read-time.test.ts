@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readTime } from '../../../../src/features/bridges/ends/read-time.js';
 
-describe('the time of a value for a database', () => {
+describe('the timestamp of a value for a database', () => {
   const secondMs = Date.parse('2026-05-03T22:30:00Z');
 
-  it('has all digits of each form', () => {
+  it('keeps its full precision in every format', () => {
     const forms: readonly (readonly [ns: number, ...values: unknown[]])[] = [
       [0, 1_777_847_400, '1777847400', secondMs, String(secondMs), new Date(secondMs), '2026-05-03 22:30'],
       [
@@ -34,14 +34,14 @@ describe('the time of a value for a database', () => {
     }
   });
 
-  it('can be a day, or a date of birth', () => {
+  it('can be a date without a time, or before 1970', () => {
     assert.deepEqual(
       ['1960-01-02', -5000, 2e11].map((value) => readTime(value).ms),
       [Date.parse('1960-01-02'), -5000, 2e11],
     );
   });
 
-  it('is refused if it is no time, or could mean two', () => {
+  it('is refused if it is invalid or ambiguous', () => {
     const wrong = [
       4711,
       '4711',

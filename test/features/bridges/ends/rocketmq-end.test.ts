@@ -7,7 +7,7 @@ import { checkBridgeEnd } from '../../../../src/testing/index.js';
 import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from './end-rig.js';
 import { FakeRocketmq } from './fake-rocketmq.js';
 
-describe('the RocketMQ end, with a stand-in for the proxy', () => {
+describe('the RocketMQ connector, with a fake proxy', () => {
   const rig = new EndRig();
   const login = { username: 'plant', password: 'secret' };
 
@@ -43,7 +43,7 @@ describe('the RocketMQ end, with a stand-in for the proxy', () => {
     { fails: true },
   );
 
-  it("sends for the file of the guide what Apache's client sends", async () => {
+  it("sends the same request as Apache's client for the example in the guide", async () => {
     const { proxy } = await start();
     const lastRequest = (): unknown => [
       proxy.headerNames,
@@ -88,7 +88,7 @@ describe('the RocketMQ end, with a stand-in for the proxy', () => {
     await rig.settled(2);
   });
 
-  it('keeps the messages for a topic whose type takes none of them', async () => {
+  it('keeps the messages queued for a topic whose type accepts none of them', async () => {
     const { fields } = await start('delayed');
     await rig.start({ ...fields, retry: { backoff: '5ms', backoffMax: '10ms', attempts: 2 } });
     for (const key of ['a', 'b']) await rig.send(`/out/${key}`, 1);

@@ -13,7 +13,7 @@ describe('the rows of a forward', () => {
   const columns = { device: 'value.device', at: 'value.at' };
   const history = { device: 'device', time: 'at' };
 
-  it('are compared by the named time, unless the key has it', () => {
+  it('are compared by the time column in an upsert, unless it is part of the key', () => {
     const cases = [
       {},
       { timeColumn: 'queued' },
@@ -27,7 +27,7 @@ describe('the rows of a forward', () => {
     );
   });
 
-  it('get a key only if it cannot take two messages for one', () => {
+  it('get a primary key only if it cannot collide for two messages', () => {
     const plans = [{}, { idColumn: 'id' }, { idColumn: 'id', upsert: 'id' }].map(
       (more) => read({ columns, history, createTable: true, ...more })[0]?.plan,
     );
@@ -41,7 +41,7 @@ describe('the rows of a forward', () => {
     );
   });
 
-  it('are refused with what to give instead', () => {
+  it('are refused if misconfigured, with a hint at the fix', () => {
     const created = { idColumn: 'id', createTable: true };
     const cases: [RegExp, ...Record<string, unknown>[]][] = [
       [/add upsert/, { columns, upsertTime: 'at' }],

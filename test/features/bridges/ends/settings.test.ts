@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { EndRig } from './end-rig.js';
 
-describe('the fields of an end', () => {
+describe('the fields of a connector', () => {
   const rig = new EndRig();
   const row = { table: 't', columns: { a: 'value' } };
   const cases: [scheme: string, path: string, forward: object, top: object, error: RegExp][] = [
@@ -24,7 +24,7 @@ describe('the fields of an end', () => {
     ['nats', ',HOST', {}, {}, /others in backupServer/],
   ];
 
-  it('are refused with what to give instead', async () => {
+  it('are refused if invalid, with a hint at the fix', async () => {
     const own = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
     rig.onEnd(() => own.close());
     await once(own, 'listening');

@@ -56,8 +56,8 @@ class Bench {
   }
 }
 
-describe('the blame for an unclear failure', () => {
-  it('spares the next messages of a key with one bad message when the server breaks', () => {
+describe('the attribution of an ambiguous failure', () => {
+  it('does not blame the messages after a bad one of the same key when the server breaks', () => {
     const bench = new Bench();
     bench.isBad = ({ sequence }) => sequence === 1;
     bench.add('a');
@@ -81,7 +81,7 @@ describe('the blame for an unclear failure', () => {
     assert.deepEqual([bench.dead.length, bench.stored.length], [50, 150]);
   });
 
-  it('lets a key pass in order between the attempts of many older suspects, and does not blame the server', () => {
+  it('delivers a key in order between the retries of many older suspects, and does not blame the server', () => {
     const bench = new Bench();
     bench.isBad = ({ key }) => key !== 'good';
     for (let key = 0; key < 100; key += 1) bench.add(String(key));
@@ -98,7 +98,7 @@ describe('the blame for an unclear failure', () => {
     assert.equal(bench.dead.length, 100);
   });
 
-  it('blames the server again when nothing has passed for some seconds', () => {
+  it('blames the server again when nothing has been delivered for a few seconds', () => {
     const bench = new Bench();
     bench.isBad = ({ key }) => key !== 'good';
     for (let key = 0; key < 100; key += 1) bench.add(String(key));
@@ -133,7 +133,7 @@ describe('the blame for an unclear failure', () => {
     assert.equal(bench.window.takeStuck(), undefined);
   });
 
-  it('ends each message once, and keeps the order of each key, through outages, lost links and skips', () => {
+  it('settles each message once, and keeps the order of each key, through outages, lost connections and skips', () => {
     for (let seed = 1; seed <= 30; seed += 1) {
       const random = new SeededRandom(seed);
       const bench = new Bench();

@@ -59,7 +59,7 @@ function runSeed(seed: number, kind: 'retry' | 'wait' = 'retry', stepMs = 1): vo
 describe('the send window of a bridge', function () {
   this.timeout(60_000);
 
-  it('has no trouble with a key whose waiting is normal, until its messages fill the window', () => {
+  it('reports no error for a key that is expected to wait, until its messages fill the window', () => {
     const window = new SendWindow<WindowItem>({ ...rules, isWaitingNormal: true }, noProgress);
     const add = (key: string, bytes: number): void =>
       window.add(0, { sequence: window.wanted, key, bytes, attempts: 0, stage: 'new' }, true);
@@ -71,15 +71,15 @@ describe('the send window of a bridge', function () {
     assert.equal(window.trouble, 'a removal');
   });
 
-  it('keeps the sum and the order of each key after every step', () => {
+  it('accounts for every message and keeps the order of each key after every step', () => {
     for (let seed = 1; seed <= 100; seed += 1) runSeed(seed);
   });
 
-  it('keeps them too, and forgets no key, when keys wait for their server', () => {
+  it('keeps its invariants and forgets no key when keys wait for their server', () => {
     for (let seed = 1; seed <= 20; seed += 1) runSeed(seed, 'wait', 200);
   });
 
-  it('holds a key that waits for its server, and uses no attempt while others pass', () => {
+  it('holds back a key that waits for its server, and counts no attempt while others are delivered', () => {
     const window = new SendWindow<WindowItem>(rules, noProgress);
     const add = (key: string): void =>
       window.add(0, { sequence: window.wanted, key, bytes: 1, attempts: 0, stage: 'new' }, true);
@@ -94,7 +94,7 @@ describe('the send window of a bridge', function () {
     assert.deepEqual([window.counters(11).delivered, window.trouble], [10, undefined]);
   });
 
-  it('asks each missing part of a server with one key at a time, and frees its keys when that one passes', () => {
+  it('probes each unavailable part of a server with one key at a time, and releases its keys on success', () => {
     const window = new SendWindow<WindowItem>({ ...rules, batchMessages: 10 }, noProgress);
     for (const key of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
       window.add(0, { sequence: window.wanted, key, bytes: 1, attempts: 0, stage: 'new' }, true);
@@ -117,7 +117,7 @@ describe('the send window of a bridge', function () {
     assert.equal(window.nextMs, Infinity);
   });
 
-  it('reads a progress of version 1, also after its log has lost its end', () => {
+  it('reads progress of version 1, even after its log has lost its tail', () => {
     const stored = bytesToProgress(readFileSync(new URL('progress-1.json', import.meta.url)));
     const window = new SendWindow(rules, stored);
     assert.deepEqual([window.wanted, window.counters(12).waiting], [4, 5]);

@@ -23,7 +23,7 @@ describe('an ACL file', () => {
     );
   });
 
-  it('keeps a client out of a shared subscription whose messages it could take and not read', async () => {
+  it('keeps a client out of a shared subscription whose messages it could consume but may not read', async () => {
     const rights = rightsOf('topic read own/#\ntopic deny own/secret');
     const fixture = await new BrokerFixture({ authenticate: () => ({ kind: 'admitted', ...rights }) }).start();
     const client = await fixture.connect('c');
@@ -34,19 +34,19 @@ describe('an ACL file', () => {
     assert.deepEqual(await client.say({ cmd: 'subscribe', messageId: 1, subscriptions }), ['suback 0,135,135,135,0']);
   });
 
-  it('gives nothing to names that are wildcards or levels', () => {
+  it('grants nothing through a pattern to client ids with wildcards, slashes or a leading $', () => {
     for (const id of ['+', '#', 'a/b', '$SYS']) {
       assert.deepEqual(['a/b', '$SYS/b'].filter(rightsOf('pattern %c/#', 'u', id).mayRead), []);
     }
   });
 
-  it('names the line of a mistake', () => {
+  it('reports the line of a syntax error', () => {
     for (const line of ['topic raed a', 'topics a', 'topic a/#/b', 'user', 'topic']) {
       assert.throws(() => readAclFile(`# rules\r\n${line}`), /line 2: expected/);
     }
   });
 
-  it('matches as MQTT does, and grants every filter with a topic that may be read', () => {
+  it('matches as MQTT does, and grants every filter that matches a readable topic', () => {
     const path = (...levels: string[]): fc.Arbitrary<string> =>
       fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((all) => all.join('/'));
     const filter = path('a', '$b', '+', '#').map((all) => all.replace(/#.*/, '#'));

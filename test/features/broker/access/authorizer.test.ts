@@ -48,14 +48,14 @@ const toSubscribe = (...topics: string[]) =>
   ({ cmd: 'subscribe', messageId: 1, subscriptions: topics.map((topic) => ({ topic, qos: 1 as const })) }) as const;
 
 describe('a broker with an authorizer', () => {
-  it('asks about the real topic of a delayed message', async () => {
+  it('authorizes the target topic of a delayed message', async () => {
     const { fixture, service, events, say } = await start();
     const packets = ['deny/a', 'allow/a'].map((topic) => message(`$delayed/0/${topic}`, 'x', 1));
     assert.deepEqual(await say(await fixture.connect('c'), ...packets), ['puback 1 0x87', 'puback 1 0x0']);
     assert.deepEqual([service.asked, events], [['publish deny/a', 'publish allow/a'], ['allow/a']]);
   });
 
-  it('asks about each topic, keeps the order, and leaves what the service ignores to the ACL file', async () => {
+  it('authorizes each topic, keeps the order, and falls back to the ACL file for what the service ignores', async () => {
     const { fixture, events, say } = await start('topic ignore/yes\ntopic deny/a');
     const topics = ['allow/a', 'deny/a', 'allow/a', 'ignore/yes', 'ignore/no'];
     const answers = await say(await fixture.connect('c'), ...topics.map((topic) => message(topic, 'x', 1)));
@@ -66,7 +66,7 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual(events, ['allow/a', 'allow/a', 'ignore/yes']);
   });
 
-  it('asks neither the service nor the ACL file about a client whose login gives rights', async () => {
+  it('consults neither the service nor the ACL file for a client whose login grants permissions', async () => {
     const ask = mock.fn<Authorizer['ask']>(async () => 'deny');
     const file = readAclFile('topic deny a');
     const fixture = new BrokerFixture({
@@ -83,7 +83,7 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual([listener.stats.received, ask.mock.callCount()], [1, 0]);
   });
 
-  it('keeps a few answers for a while, also for topics with an alias', async () => {
+  it('caches a few results for a while, including for topics with an alias', async () => {
     const { fixture, service, events, say } = await start();
     const client = await fixture.connect('c');
     const aliased = (topic: string) => ({ ...message(topic, 'x', 0), properties: { topicAlias: 1 } });
@@ -107,7 +107,7 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual([events.length, service.asked], [6, ['publish allow/a']]);
   });
 
-  it('carries out what a client sent just before it left, and publishes no will then', async () => {
+  it('processes what a client sent just before it disconnected, and then publishes no will', async () => {
     const { events, wait, greet } = await start();
     const [client] = await greet({ will: { topic: 'allow/will', payload: Buffer.of(1) } });
     for (const packet of [message('allow/a', 'x', 0), message('allow/b', 'x', 0), { cmd: 'disconnect' } as const]) {
@@ -118,7 +118,7 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual(events, ['allow/a', 'allow/b']);
   });
 
-  it('reads on after more packets than it holds', async () => {
+  it('resumes reading after more packets than it can buffer', async () => {
     const { fixture, events, say } = await start();
     await say(await fixture.connect('c'), ...Array.from({ length: 1010 }, () => message('allow/a', 'x', 0)));
     assert.equal(events.length, 1010);
@@ -137,7 +137,7 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual([events, fixture.broker.counters.clients], [[], 0]);
   });
 
-  it('asks again about the filters of a stored session, and keeps its messages while the service is down', async () => {
+  it('reauthorizes the filters of a stored session, and keeps its messages while the service is down', async () => {
     const { fixture, service, say, greet } = await start('topic read ignore/yes');
     const [first] = await greet(stored);
     assert.deepEqual(await say(first, toSubscribe('allow/#', 'deny/#', 'ignore/#')), ['suback 1,135,1']);
@@ -156,7 +156,7 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual(await resume('deny'), []);
   });
 
-  it('takes a stored session out of a group that the service now denies, so that it swallows no message', async () => {
+  it('removes a stored session from a group that the service now denies, so that it swallows no message', async () => {
     const { fixture, service, say, greet } = await start();
     const [first] = await greet(stored);
     const worker = await fixture.connect('w');
@@ -180,7 +180,7 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual(await say(client, message('allow/a', 'x', 0)), []);
   });
 
-  it('takes a member out of its group when the service denies its second SUBSCRIBE', async () => {
+  it('removes a member from its group when the service denies its second SUBSCRIBE', async () => {
     const { fixture, service, say, greet } = await start();
     const [first] = await greet(stored);
     const worker = await fixture.connect('w');
@@ -192,7 +192,7 @@ describe('a broker with an authorizer', () => {
     assert.equal(answers.filter((answer) => answer.includes('allow/a')).length, 4);
   });
 
-  it('publishes an allowed will after answers about other topics', async () => {
+  it('publishes an allowed will after authorizing other topics', async () => {
     const { events, wait, say, greet } = await start();
     const [client] = await greet({ will: { topic: 'allow/will', payload: Buffer.of(1) } });
     await say(client, message('allow/a', 'x', 0));
@@ -201,7 +201,7 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual(events, ['allow/a', 'allow/will']);
   });
 
-  it('does not go through all subscriptions for a request without a valid filter', async () => {
+  it('does not scan all subscriptions for a request without a valid filter', async () => {
     const { fixture, say } = await start();
     const client = await fixture.connect('c');
     const prepare = mock.method(AskedRights.prototype, 'prepareFilters');

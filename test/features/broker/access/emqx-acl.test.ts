@@ -10,8 +10,8 @@ function rightsOf(text: string, names: Partial<ClientNames> = {}): ReturnType<ty
   return aclFileToRights(() => file, { clientId: 'c1', user: undefined, remote: '192.0.2.1:5000', ...names });
 }
 
-describe('the file acl.conf of EMQX', () => {
-  it('is decided by the first rule for the client', () => {
+describe('the acl.conf file of EMQX', () => {
+  it('applies the first rule that matches the client', () => {
     const text = `%% Only the monitor and this machine see everything.
       {allow, {username, {re, "^monitor-\\\\d+$"}}, subscribe, ["$SYS/#"]}.
       {allow, {ipaddr, "127.0.0.0/8"}, all, ["$SYS/#", "#"]}.
@@ -27,7 +27,7 @@ describe('the file acl.conf of EMQX', () => {
     assert.equal(granted({ remote: '[::ffff:127.0.0.2]:1' }), '$SYS/a # +/# a/# $p2p/c1/a');
   });
 
-  it('combines conditions, fills in names, and refuses what no rule allows', () => {
+  it('combines conditions, substitutes names, and refuses what no rule allows', () => {
     const text = `{allow, {'and', [{user, <<"änn"/utf8>>}, {'or', [{client, "a"}, {ipaddrs, ["10.0.0.1"]}]}]}, publish, ["both"]}.
       {allow, all, pubsub, ["v4/%c/%u", "v5/\${clientid}/" "\${username}", {eq, "\${clientid}"}]}.`;
     const topics = ['both', 'v4/a/änn', 'v5/a/änn', 'a', `\${clientid}`];
@@ -39,7 +39,7 @@ describe('the file acl.conf of EMQX', () => {
     assert.deepEqual(allowed({ clientId: 'a' }), [0, 0, 0, 0, 1]);
   });
 
-  it('gives the topics of a filter that is allowed only as it is written', () => {
+  it('lets a client read the topics of a filter that is allowed only literally', () => {
     const { maySubscribe, mayRead } = rightsOf('{allow, all, subscribe, [{eq, "a/#"}]}.');
     assert.deepEqual(
       [maySubscribe('a/#'), maySubscribe('a/b'), mayRead('a/b'), mayRead('b')],
@@ -64,7 +64,7 @@ describe('the file acl.conf of EMQX', () => {
     ['{allow, all, all, ["#]}.', 'the closing "'],
     ['['.repeat(100_000), 'levels of brackets'],
   ] as const) {
-    it(`names the line where it expects ${expected}`, () => {
+    it(`reports the line where it expects ${expected}`, () => {
       assert.throws(() => readAclFile(`% rules\r\n${line}`), new RegExp(`line 2: expected .*${expected}`));
     });
   }
@@ -87,7 +87,7 @@ describe('the file acl.conf of EMQX', () => {
       `{ ${rule.word} , { user , ${JSON.stringify(rule.user)} } , ${rule.action} , [ "${rule.filter}" ] } .`.split(' '),
     );
 
-  it('decides like a walk through its rules, however it is laid out', () => {
+  it('decides like a linear scan of its rules, whatever its formatting', () => {
     const gap = fc.constantFrom('', ' ', '\r\n', '\t', ' % {allow, all}. "\n');
     const property = fc.property(rules, gap, user, path('a', '$b'), (all, space, name, topic) => {
       const { mayPublish, mayRead } = rightsOf(toTokens(all).join(space), { user: name });
@@ -99,7 +99,7 @@ describe('the file acl.conf of EMQX', () => {
     fc.assert(property, { seed: 1, numRuns: 1000 });
   });
 
-  it('reads a damaged file or names a line, and never fails in another way', () => {
+  it('is parsed or refused with a line number when corrupt, and never fails in another way', () => {
     const junk = fc.oneof(
       fc.string({ unit: anyCharacter, maxLength: 4 }),
       fc.constantFrom(...'{}[],."\'\\'.split(''), '<<', 'all', '{re,"("}'),

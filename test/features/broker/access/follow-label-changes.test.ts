@@ -37,7 +37,7 @@ function start() {
 }
 
 describe('the check of groups after a change of labels', () => {
-  it('checks few filters in one turn, and ends all lost ones before it closes their client', async () => {
+  it('checks few filters per turn, and removes all revoked ones before it closes their client', async () => {
     const { labels, checks, join, wait } = start();
     const members = ['pump/a', 'pump/b', 'pump/a'].map((device) => join('site=north', device, 2000));
     labels.delete('pump/a');
@@ -54,7 +54,7 @@ describe('the check of groups after a change of labels', () => {
     assert.equal(checks.total, 0);
   });
 
-  it('makes another pass for a change that comes during one', async () => {
+  it('makes another pass for a change that arrives during a pass', async () => {
     const { labels, hooks, checks, join, wait } = start();
     const first = join('site=north', 'pump/a', 1);
     join('site=north', 'pump/b', 1000);
@@ -66,7 +66,7 @@ describe('the check of groups after a change of labels', () => {
     assert.deepEqual([first.leftAtClose, checks.total], [0, 2002]);
   });
 
-  it('ends its pass when the broker stops', async () => {
+  it('aborts its pass when the broker stops', async () => {
     const { labels, hooks, checks, join, stop, wait } = start();
     join('site=north', 'pump/b', 1000);
     hooks.onCheck = stop;

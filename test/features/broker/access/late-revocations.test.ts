@@ -38,7 +38,7 @@ async function start(names: readonly string[], options: NodeOptions = {}) {
   return { brokers, cluster, connect, logIn, publish, collect };
 }
 
-describe('the end of the logins of a device, when a node hears of it late', () => {
+describe("the revocation of a device's logins, when a node learns of it late", () => {
   async function startLate() {
     const all = await start(['a']);
     const { cluster, logIn } = all;
@@ -53,7 +53,7 @@ describe('the end of the logins of a device, when a node hears of it late', () =
     return { ...all, node, host, old, hear };
   }
 
-  it('ends the sessions from before it, and keeps those of later logins with their messages', async () => {
+  it('ends earlier sessions, and keeps those of later logins with their messages', async () => {
     const { logIn, publish, collect, old, hear, cluster } = await startLate();
     const [away, present] = [await logIn('away', 'p/d'), await logIn('present', 'p/d')];
     away.drop();
@@ -73,7 +73,7 @@ describe('the end of the logins of a device, when a node hears of it late', () =
     assert.deepEqual(reader.payloads, ['kept']);
   });
 
-  it('keeps the waiting values of the next device with that name', async () => {
+  it('keeps the pending values of a new device with the same name', async () => {
     const { node, host, hear, cluster } = await startLate();
     await cluster.settle(node.devices.put('p/d'));
     host.held.keepValues('p/d', node.parts.clock.wallMs(), { level: 1 }, false);
@@ -82,7 +82,7 @@ describe('the end of the logins of a device, when a node hears of it late', () =
     assert.deepEqual((await cluster.settle(node.devices.read('p/d'))).properties, { level: 1 });
   });
 
-  it('compares no clocks if it comes in time', async () => {
+  it('compares no clocks if it arrives in time', async () => {
     const { node, logIn, publish, collect, hear } = await startLate();
     const writer = await logIn('writer', 'other');
     const thief = await logIn('thief', 'p/d');
@@ -93,8 +93,8 @@ describe('the end of the logins of a device, when a node hears of it late', () =
   });
 });
 
-describe('the deletion of an account, when a node hears of it late', () => {
-  it('ends all sessions that this node has admitted, because it has not known better', async () => {
+describe('the deletion of an account, when a node learns of it late', () => {
+  it('ends all sessions that this node admitted before it knew', async () => {
     const { cluster, logIn, publish, collect } = await start(['a']);
     const { clock, access } = cluster.node('a').parts;
     const late = { atMs: clock.wallMs() - 1000, isCheckedHere: true };
@@ -105,7 +105,7 @@ describe('the deletion of an account, when a node hears of it late', () => {
     assert.deepEqual(await collect(own), [[]]);
   });
 
-  it('keeps the sessions that have begun on another node since @slow', async () => {
+  it('keeps the sessions that have since started on another node @slow', async () => {
     const options = { data: '/data', registry: { voters: ['a:7700'] } };
     const { brokers, cluster, logIn, publish, collect } = await start(['a', 'b', 'c'], options);
     const { resources } = cluster.node('a');
@@ -130,7 +130,7 @@ describe('the deletion of an account, when a node hears of it late', () => {
   });
 });
 
-describe('an account that loses a right while a node is down', () => {
+describe('an account that loses a permission while a node is down', () => {
   async function startNarrowed() {
     const all = await start(['a', 'b']);
     const { brokers, cluster, logIn } = all;
@@ -172,7 +172,7 @@ describe('an account that loses a right while a node is down', () => {
     assert.equal(await (await startNarrowed()).countSessionsAfterRestart([]), 2);
   });
 
-  it('loses no session by the outdated rights of that node @slow', async () => {
+  it('loses no session because of the outdated permissions on that node @slow', async () => {
     assert.equal(await (await startNarrowed()).countSessionsAfterRestart(['/old']), 3);
   });
 });

@@ -4,7 +4,7 @@ import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.js'
 describe('the limits of an MQTT client', () => {
   // Each packet has 100 bytes.
   for (const limit of [{ packetsPerSecondMax: 10 }, { bytesPerSecondMax: 1000 }]) {
-    it(`slow it down to ${JSON.stringify(limit)} and lose nothing`, async () => {
+    it(`throttle it to ${JSON.stringify(limit)} and lose nothing`, async () => {
       const fixture = await new BrokerFixture(limit).start();
       const reader = await subscribed(fixture, 'reader', { topic: 'a', qos: 0 });
       const writer = await fixture.connect('writer', { keepalive: 1 });
@@ -47,7 +47,7 @@ describe('the limits of an MQTT client', () => {
     assert.deepEqual(client.take(), ['disconnect 0xa0']);
   });
 
-  it('publish its will when its login expires, because that is no revocation', async () => {
+  it('publish its will when its login expires, because expiry is not a revocation', async () => {
     const fixture: BrokerFixture = new BrokerFixture({
       authenticate: () => ({ kind: 'admitted', untilMs: fixture.simulator.wallMs() + 5000 }),
     });

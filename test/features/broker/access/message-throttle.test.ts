@@ -20,7 +20,7 @@ async function start(options: BrokerFixtureOptions = {}) {
 const takeKinds = ({ packets }: RawClient): string => String(packets.splice(0).map(({ cmd }) => cmd));
 
 describe('messagesPerSecondMax at the broker', () => {
-  it('holds for clients that connect for each message, and loses none', async () => {
+  it('applies to clients that reconnect for each message, and loses none', async () => {
     const { topics, publishAndClose, pass } = await start();
     for (const name of 'abcd') await publishAndClose(name, name);
     assert.deepEqual(topics, ['a']);
@@ -28,7 +28,7 @@ describe('messagesPerSecondMax at the broker', () => {
     assert.deepEqual(topics, ['a', 'b', 'c', 'd']);
   });
 
-  it('answers the pings of a client whose messages wait', async () => {
+  it('responds to the pings of a client whose messages are throttled', async () => {
     const { fixture, topics, pass } = await start();
     const client = await fixture.connect('one', { keepalive: 1 });
     for (const topic of 'abcd') client.send(message(topic, 'x', 1));
@@ -41,7 +41,7 @@ describe('messagesPerSecondMax at the broker', () => {
     assert.deepEqual(topics, ['a', 'b', 'c', 'd']);
   });
 
-  it('counts the silence of a client from the end of its wait', async () => {
+  it('restarts the keep-alive timeout of a client when its throttling ends', async () => {
     const { fixture, pass } = await start();
     const client = await fixture.connect('one', { keepalive: 1 });
     for (const topic of 'abcd') client.send(message(topic, 'x', 1));
@@ -51,14 +51,14 @@ describe('messagesPerSecondMax at the broker', () => {
     assert.equal(takeKinds(client), 'disconnect');
   });
 
-  it('does not count a message that ends with a replaced connection', async () => {
+  it('does not charge for a message that is dropped with a replaced connection', async () => {
     const { fixture, topics, pass } = await start();
     for (const topic of 'abcd') await (await fixture.connect('one')).say(message(topic, 'x', 1));
     await pass(1000);
     assert.deepEqual([topics, fixture.broker.counters.messagesRefused], [['a', 'd'], 2]);
   });
 
-  it('keeps the messages of closed connections for 30 s of the rate, and counts the others', async () => {
+  it('keeps 30 s worth of messages from closed connections, and counts the rest as refused', async () => {
     const { fixture, topics, publishAndClose, pass } = await start();
     for (let index = 0; index < 40; index += 1) await publishAndClose(`client ${index}`, 'a');
     await pass(31_000);
@@ -67,7 +67,7 @@ describe('messagesPerSecondMax at the broker', () => {
     assert.deepEqual([topics.length + messagesRefused, clients], [40, 0]);
   });
 
-  it('counts the bytes that closed connections leave behind for the heap guard', async () => {
+  it('reports the bytes that closed connections leave behind to the heap guard', async () => {
     const { fixture, pass } = await start({ readHeap: () => ({ liveBytes: 0, limitBytes: 1_000_000 }) });
     for (let index = 0; index < 20; index += 1) {
       const client = await fixture.connect(`client ${index}`);
@@ -81,7 +81,7 @@ describe('messagesPerSecondMax at the broker', () => {
     assert.equal(counters.clients, 1);
   });
 
-  it('disconnects a client whose messages above the size limit fill the capacity for waiting packets', async () => {
+  it('disconnects a client whose oversized messages fill the buffer for waiting packets', async () => {
     const { fixture } = await start({ packetBytesMax: 4096 });
     const client = await fixture.connect('one', { protocolVersion: 4 });
     const large = message('a', 'x'.repeat(5000), 0);
@@ -93,14 +93,14 @@ describe('messagesPerSecondMax at the broker', () => {
     assert.equal(fixture.broker.counters.clients, 0);
   });
 
-  it('publishes no will when a client comes back while its DISCONNECT waits', async () => {
+  it('publishes no will when a client reconnects while its DISCONNECT is queued', async () => {
     const { topics, publishAndClose, pass } = await start();
     for (const topic of 'abcd') await publishAndClose('one', topic);
     await pass(3000);
     assert.deepEqual(topics, ['a', 'd']);
   });
 
-  it('publishes no will when the broker stops while a DISCONNECT waits', async () => {
+  it('publishes no will when the broker stops while a DISCONNECT is queued', async () => {
     const { fixture, topics, publishAndClose } = await start();
     for (const name of 'abcde') await publishAndClose(name, name);
     await fixture.simulator.settle(fixture.broker.stop(), 5000);

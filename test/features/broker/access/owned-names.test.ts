@@ -8,7 +8,7 @@ const own = `\${username}`;
 const authenticate = () => ({ kind: 'admitted' }) as const;
 
 describe('names that belong to users', () => {
-  it('keep a user from the free client id of another one', async () => {
+  it('prevent a user from taking the unused client id of another user', async () => {
     const clientIds = { boilers: ['boiler-*'], '*': [own, `${own}:*`] };
     const fixture = await new BrokerFixture({ authenticate, gate: { clientIds } }).start();
     const isAdmitted = async (username: string, clientId: string): Promise<boolean> =>
@@ -31,7 +31,7 @@ describe('names that belong to users', () => {
     }
   });
 
-  it('keep a reader from taking the messages of a group', async () => {
+  it('prevent a reader from consuming the messages of a group', async () => {
     const fixture = await new BrokerFixture({
       authenticate,
       gate: { sharedGroups: { worker: ['jobs', '$queue'] } },
@@ -47,7 +47,7 @@ describe('names that belong to users', () => {
     assert.equal(worker.take().length, 2);
   });
 
-  it('take a stored session out of a group that is no longer its own', async () => {
+  it('remove a stored session from a group that it may no longer use', async () => {
     const fixture = await new BrokerFixture({ authenticate }).start();
     const stored = { username: 'eve', clean: false, properties: { sessionExpiryInterval: 600 } };
     await leave(await subscribed(fixture, 'e', { topic: '$share/jobs/a', qos: 1 }, stored));

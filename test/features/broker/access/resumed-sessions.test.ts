@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { key, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
 
 describe('a stored MQTT session that outlives a change of its account', () => {
-  it('gives the old key nothing, and a smaller right only what it still includes', async () => {
+  it('delivers nothing to the old key, and only what reduced permissions still allow', async () => {
     const site = await TenantSite.start();
     const setAccount = (ownKey: string, topics: string): Promise<void> =>
       site.plant.apply(`{ kind: account, name: fleet, key: ${ownKey}, subscribe: [${topics}] }`);

@@ -39,13 +39,13 @@ async function create() {
 }
 
 describe('stored MQTT sessions and their wills', () => {
-  it('both stay when the account gains a right', async () => {
+  it('both survive when the account gains a permission', async () => {
     const { change, count } = await create();
     change({ publish: ['/**'] });
     assert.deepEqual(await count(), [2, 2]);
   });
 
-  it('both end when the account is deleted, or is denied for good', async () => {
+  it('both end when the account is deleted or permanently denied', async () => {
     const [deleted, denied] = [await create(), await create()];
     deleted.access.delete('fleet');
     denied.deny({ by: 'user-pattern', value: 'fl*' });
@@ -71,7 +71,7 @@ describe('stored MQTT sessions and their wills', () => {
     assert.deepEqual(await count(), [1, 0]);
   });
 
-  it('no session ends when the rights come back, as when a role gets another name', async () => {
+  it('no session ends when the permissions are restored, as when a role is renamed', async () => {
     const { change, count, simulator } = await create();
     change({ subscribe: [] });
     await simulator.runAsync(5000);
@@ -79,7 +79,7 @@ describe('stored MQTT sessions and their wills', () => {
     assert.deepEqual(await count(), [2, 0]);
   });
 
-  it('only the wills end when an address is denied, or a user for some time', async () => {
+  it('only the wills end when an address is denied, or a user is denied temporarily', async () => {
     const [address, paused] = [await create(), await create()];
     address.deny({ by: 'address', value: '10.0.0.0/8' });
     paused.deny({ by: 'user', value: 'fleet', untilMs: paused.simulator.wallMs() + 60_000 });

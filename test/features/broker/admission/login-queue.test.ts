@@ -46,8 +46,8 @@ class Rig {
   }
 }
 
-describe('the queue of logins', () => {
-  it('begins only a few while the messages of connected clients are late, and more afterwards', () => {
+describe('the login queue', () => {
+  it('starts only a few logins while the messages of connected clients are delayed, and more afterwards', () => {
     const rig = new Rig();
     for (let count = 0; count < 100; count += 1) rig.queue.noteOutcome(rig.clock.now() - 5000);
     for (let count = 0; count < 100; count += 1) rig.connect(undefined, true);
@@ -56,7 +56,7 @@ describe('the queue of logins', () => {
     assert.equal(rig.begunCount, 100);
   });
 
-  it('begins only a few while no message of connected clients ends', () => {
+  it('starts only a few logins while no message of connected clients completes', () => {
     const rig = new Rig();
     for (let count = 0; count < 100; count += 1) {
       rig.queue.noteArrival(rig.clock.now());
@@ -66,7 +66,7 @@ describe('the queue of logins', () => {
     assert.equal(rig.begunCount, 16);
   });
 
-  it('begins the logins of an idle node at once, without a timer', () => {
+  it('starts logins immediately on an idle node, without a timer', () => {
     const clock = new Simulator({ seed: 1 });
     const queue = new LoginQueue(clock);
     let begunCount = 0;
@@ -79,7 +79,7 @@ describe('the queue of logins', () => {
     [200, 10_000],
     [200, 3000],
   ] as const) {
-    it(`keeps a capacity of ${capacity} a second at ten times that load, with clients that wait ${timeoutMs} ms`, () => {
+    it(`sustains ${capacity} logins a second at ten times that load, with a client timeout of ${timeoutMs} ms`, () => {
       const rig = Object.assign(new Rig(), { costMs: 1000 / capacity, timeoutMs });
       const rates = [rig.offer(10 * capacity, 20), rig.offer(10 * capacity, 20)];
       assert.ok(
@@ -96,7 +96,7 @@ describe('the queue of logins', () => {
     assert.equal(rig.admitted.length, 2000);
   });
 
-  it('finds its rate again after an authentication server has become slow', () => {
+  it('recovers its rate after an authentication server has become slow', () => {
     const rig = Object.assign(new Rig(), { costMs: 5 });
     rig.offer(400, 5);
     rig.latencyMs = 1500;
@@ -115,7 +115,7 @@ describe('the queue of logins', () => {
     }
   });
 
-  it('gives the places of stuck logins to others', () => {
+  it('lets other logins proceed in place of stuck ones', () => {
     const rig = new Rig();
     for (let at = 0; at < 300; at += 1) rig.connect('10.0.0.1:1', true);
     rig.connect('10.0.0.2:1');
@@ -131,7 +131,7 @@ describe('the queue of logins', () => {
     assert.equal(rig.admitted.filter((remote) => remote.startsWith('10.0.1.')).length, 50);
   });
 
-  it('begins no login of a client that has gone', () => {
+  it('starts no login for a client that has disconnected', () => {
     const rig = Object.assign(new Rig(), { latencyMs: 1000 });
     while (rig.queue.waitingCount === 0) rig.connect();
     const expected = rig.begunCount + 1;
@@ -169,7 +169,7 @@ function createLayerRig() {
 }
 
 describe('a TLS handshake', () => {
-  it('waits while logins are crowded, and then takes the newest client that has spoken and is still there', () => {
+  it('waits while logins are backed up, then picks the newest client that has sent data and is still connected', () => {
     const { clock, queue, logins, passed, arrive } = createLayerRig();
     arrive('first');
     logins.isCrowded = true;
@@ -186,7 +186,7 @@ describe('a TLS handshake', () => {
     assert.equal(String(old.read()), 'hello');
   });
 
-  it('begins fewer handshakes in a turn than TLS continues, and lets no address keep another one out', () => {
+  it('starts for fewer clients per turn than TLS can continue, and lets no address starve another', () => {
     const { clock, passed, arrive } = createLayerRig();
     for (let index = 0; index < 1000; index += 1) arrive(`127.0.0.2:${2000 + index}`);
     assert.ok(passed.length < handshakesReadMax);

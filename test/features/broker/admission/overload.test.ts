@@ -26,7 +26,7 @@ function startBrokers(): Promise<SimBrokers> {
   return brokers.startAll();
 }
 
-describe('three brokers with ten times the logins that they can take', function () {
+describe('three brokers with ten times the logins that they can handle', function () {
   this.timeout(360_000);
 
   it('keep admitting clients while a node is killed, drop none, and recover when the load falls @slow', async () => {

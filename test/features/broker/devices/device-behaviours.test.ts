@@ -340,7 +340,7 @@ for (const [where, names] of [
   });
 }
 
-describe('a client with more topics of devices than it can carry', () => {
+describe('a client that publishes for more devices than it can carry', () => {
   it('has all messages accepted and published as events @slow', async () => {
     const site = await new DeviceSite(['a']).start();
     const events = watchTopics(site.cluster.node('a'), '/device/room/*/message/**');

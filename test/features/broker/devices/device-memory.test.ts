@@ -13,7 +13,7 @@ function countLive(): readonly [tables: number, closures: number] {
 }
 
 describe('a device that has subscribed and reported', () => {
-  it('keeps few tables and closures @slow', async () => {
+  it('holds few tables and closures in memory @slow', async () => {
     const brokers = new SimBrokers(1, ['a'], { slots: 2 });
     const { cluster } = brokers;
     const fleet = new SimFleet(cluster);

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
 import { DeviceSite } from './device-site.js';
 
-describe('the list of a bridge', () => {
-  it('ends a device that it no longer names, until it names it again', async () => {
+describe('the device list of a bridge', () => {
+  it('takes a device offline that it no longer lists, until it lists it again', async () => {
     const site = await new DeviceSite(['n1'], await loadDeviceProtocol('zigbee2mqtt')).start();
     const bridge = await site.connect('n1');
     const list = async (...names: string[]): Promise<readonly string[]> => {

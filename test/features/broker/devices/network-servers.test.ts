@@ -28,8 +28,8 @@ async function start(names: readonly string[]) {
 
 const topicsOf = ({ messages }: SimMqttClient): readonly string[] => messages.map(({ topic }) => topic);
 
-describe('a server that speaks for many devices', () => {
-  it('gets each command once by a shared subscription', async () => {
+describe('a server that acts for many devices', () => {
+  it('gets each command once through a shared subscription', async () => {
     const { site, up, send } = await start(['n1', 'n2']);
     const one = await site.connect('n2', [`$share/servers/${commands}`]);
     const other = await site.connect('n1', [`$share/servers/${commands}`]);
@@ -40,7 +40,7 @@ describe('a server that speaks for many devices', () => {
     assert.deepEqual([one.state, other.state], ['connected', 'connected']);
   });
 
-  it('gets commands by a group whose members publish on other connections', async () => {
+  it('gets commands through a group whose members publish on other connections', async () => {
     const { site, up, send } = await start(['n1', 'n2']);
     const member = await site.connect('n2', [`$queue/${commands}`]);
     await up(await site.connect('n1'));
@@ -48,7 +48,7 @@ describe('a server that speaks for many devices', () => {
     assert.deepEqual(topicsOf(member), [down]);
   });
 
-  it('gets commands after it has come back under a new id, and a mere listener gets none', async () => {
+  it('gets commands after it reconnects with a new id, and a passive subscriber gets none', async () => {
     const { site, up, send } = await start(['n1', 'n2']);
     const first = await site.connect('n1', [commands]);
     await up(first);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { DeviceSite } from './device-site.js';
 
 describe('two clients with one id', () => {
-  it('leave one line in the log, which a client that replaces its connection does not', async () => {
+  it('are logged once, unlike a client that replaces its own connection', async () => {
     const site = await new DeviceSite(['n1']).start();
     const connect = async (times: number): Promise<readonly string[]> => {
       for (let count = 0; count < times; count += 1) {

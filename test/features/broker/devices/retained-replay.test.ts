@@ -35,7 +35,7 @@ async function start(name: string) {
 
 for (const how of ['stop', 'kill'] as const) {
   describe(`retained messages after a ${how} of the node`, () => {
-    it('bring the children of a bridge back with it, unless their availability denies it', async () => {
+    it('bring the children of a bridge back online with it, unless their availability says otherwise', async () => {
       const { site, cluster, retain, restart } = await start('zigbee2mqtt');
       const first = await site.connect('n1');
       await retain(first, 'zigbee2mqtt/bridge/state', { state: 'online' });
@@ -55,7 +55,7 @@ for (const how of ['stop', 'kill'] as const) {
       assert.deepEqual(bridge.payloads, ['{"state":"ON"}']);
     });
 
-    it('make the first state of a sensor a report, by its own announcement alone', async () => {
+    it('turn the first state of a sensor into a report, using only its own announcement', async () => {
       const { site, cluster, retain, restart } = await start('homeassistant');
       for (const clientId of ['cellar', 'stranger']) {
         const config = { name: clientId, state_topic: 'cellar/t', device: { identifiers: ['cellar'] } };

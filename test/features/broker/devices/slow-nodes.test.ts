@@ -29,7 +29,7 @@ describe('a client that only reports, while another node is slow', () => {
     };
   }
 
-  it('takes nothing over with its first report if the record is out of reach', async () => {
+  it('does not take over the device with its first report if the record is unreachable', async () => {
     const device = await site.connect('a', ['p/1/command/+']);
     await site.say(device, 'p/1/report', {});
     stallRecords();
@@ -37,7 +37,7 @@ describe('a client that only reports, while another node is slow', () => {
     assert.equal(device.state, 'connected');
   });
 
-  it('leaves the device with a node that has kept it before, and its messages keep their order', async () => {
+  it('leaves the device with the node that already held it, and its messages stay in order', async () => {
     const device = await site.connect('a', ['p/2/command/+']);
     await site.say(device, 'p/2/report', {});
     const reporter = await site.connect('b');
@@ -52,7 +52,7 @@ describe('a client that only reports, while another node is slow', () => {
     assert.deepEqual([device.state, reader.payloads], ['connected', ['{"t":1}', '2', '{"t":3}']]);
   });
 
-  it('gets the device when the node that kept it has died', async () => {
+  it('takes over the device when the node that held it has died', async () => {
     await site.connect('a', ['p/3/command/+']);
     const reporter = await site.connect('b');
     await site.say(reporter, 'p/3/report', {});
@@ -63,8 +63,8 @@ describe('a client that only reports, while another node is slow', () => {
   });
 });
 
-describe('a device that connects again at another node', () => {
-  it('stays online, however late its old node tells of the end', async function () {
+describe('a device that reconnects to another node', () => {
+  it('stays online, however late its old node reports the disconnect', async function () {
     this.timeout(60_000);
     const site = await new DeviceSite(['a', 'b']).start();
     const { cluster } = site;

@@ -38,7 +38,7 @@ async function hangUp() {
 }
 
 describe('the backlog of an MQTT client that has hung up', () => {
-  it('is carried out in order, with its DISCONNECT', async () => {
+  it('is processed in order, including its DISCONNECT', async () => {
     const { fixture, outcome, findResult } = await hangUp();
     outcome.resolve('taken');
     await fixture.simulator.runAsync(10);

@@ -35,7 +35,7 @@ function open(clock: SpentClock, log: string[], onFrame: (bytes: Uint8Array) => 
 }
 
 describe('MQTT channels', () => {
-  it('spread one message for many clients over turns', () => {
+  it('spread the fan-out of one message over several turns', () => {
     const [clock, log] = [new SpentClock(), new Array<string>()];
     for (let count = 0; count < 50; count += 1) open(clock, log).send(Uint8Array.of(0xd0, 0));
     assert.deepEqual(
@@ -44,7 +44,7 @@ describe('MQTT channels', () => {
     );
   });
 
-  it('do so also for one long message, which takes its memory only once', () => {
+  it('spread the fan-out of a long message too, and hold it in memory only once', () => {
     const [clock, log, packet] = [new SpentClock(), new Array<string>(), new Uint8Array(2 * 2 ** 20)];
     for (let count = 0; count < 50; count += 1) open(clock, log).send(packet);
     assert.deepEqual(
@@ -54,7 +54,7 @@ describe('MQTT channels', () => {
   });
 
   for (const how of ['end', 'destroy'] as const) {
-    it(`read on after ${how}, because a connection reports its end only behind its unread bytes`, () => {
+    it(`resume reading after ${how}, because a connection reports its close only after its unread bytes`, () => {
       const [clock, log] = [new SpentClock(), new Array<string>()];
       const channel: MqttChannel = open(clock, log, () => channel[how]());
       findWriteTimeSlice(clock).count(17 * 2 ** 20);
@@ -64,7 +64,7 @@ describe('MQTT channels', () => {
     });
   }
 
-  it('read on when large messages are written, and lose nothing that came before the end of a connection', () => {
+  it('resume reading once large messages are written, and lose nothing that arrived before the connection closed', () => {
     const [clock, log] = [new SpentClock(), new Array<string>()];
     const [reader, large] = [open(clock, log), new Uint8Array(17 * 2 ** 20)];
     const [sender, other] = [open(clock, log, () => reader.send(large)), open(clock, log)];

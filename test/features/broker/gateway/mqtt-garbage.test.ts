@@ -78,7 +78,7 @@ describe('garbage at an MQTT listener', () => {
     assert.deepEqual(strange, []);
   });
 
-  it('is closed at once when it is pure noise', async () => {
+  it('closes the connection immediately when it is pure noise', async () => {
     const random = new SeededRandom(3);
     const fixture = await new MqttFixture().start();
     let open = 0;

@@ -4,12 +4,12 @@ import { type MqttOptions, resolveMqttOptions } from '../../../../src/features/b
 const listen = { host: '127.0.0.1', port: 1883 };
 
 describe('options of an MQTT listener', () => {
-  it('that are there and undefined take no bound away', () => {
+  it('keep their default limits when explicitly undefined', () => {
     const { clientsMax, packetBytesMax } = resolveMqttOptions({ listen, ...absent('clientsMax') });
     assert.deepEqual([clientsMax, packetBytesMax], [20_000, 262_144]);
   });
 
-  it('are integers above 0, and no more in flight than MQTT counts', () => {
+  it('must be positive integers, with no more in flight than MQTT has packet ids', () => {
     for (const [options, message] of [
       [{ queueMax: 0 }, /option queueMax: give an integer of at least 1, not 0/],
       [{ idleMs: Number.POSITIVE_INFINITY }, /option idleMs: .*, not Infinity/],

@@ -14,7 +14,7 @@ describe('user properties of an MQTT message', () => {
   const ofCount = (count: number): Record<string, string> =>
     Object.fromEntries(Array.from({ length: count }, (_, index) => [`name-${index}`, 'x']));
 
-  it('become headers, the last value of a name', () => {
+  it('become headers, where the last value of a name wins', () => {
     assert.deepEqual(
       propertiesToHeaders([
         ['site', 'north'],
@@ -28,13 +28,13 @@ describe('user properties of an MQTT message', () => {
     );
   });
 
-  it('that are more than headers may be are left out, and counted', () => {
+  it('beyond the header limit are dropped and counted', () => {
     const { headers, dropped } = propertiesToHeaders(Object.entries(ofCount(headersMax + 5)));
     assert.equal(Object.keys(headers).length + dropped, headersMax + 5);
     assert.ok(dropped > 0);
   });
 
-  it('leave capacity for the count of a rule, in number and in bytes', () => {
+  it('leave room for the hop count header of a rule, in number and in bytes', () => {
     const long = Array.from({ length: 40 }, (_, index) => [`${index}`, 'y'.repeat(index === 39 ? 20 : 66)]);
     for (const properties of [
       ofCount(headersMax + 5),
@@ -49,7 +49,7 @@ describe('user properties of an MQTT message', () => {
 });
 
 describe('a PUBACK without a reason', () => {
-  it('has the bytes that the generator makes of it', () => {
+  it('has the same bytes as the packet generator produces', () => {
     for (const messageId of [1, 255, 256, 65_535]) {
       const made = Array.from(generate({ cmd: 'puback', messageId }));
       assert.deepEqual(Array.from(writeAcknowledgement('puback', messageId)), made);
@@ -74,7 +74,7 @@ describe('the beginning of a PUBLISH', () => {
     );
   });
 
-  it('is read from any bytes without an exception', () => {
+  it('is read from arbitrary bytes without throwing', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const start = readPublishStart(bytes, true);

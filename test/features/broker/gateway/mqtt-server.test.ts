@@ -15,7 +15,7 @@ import { simulatedWaiter } from '../../../../src/testing/conformance/suite.js';
 import { connectPacket, deferred, MqttFixture, type RawClient } from './mqtt-fixture.js';
 
 describe('an MQTT listener', () => {
-  describe('letting in', () => {
+  describe('during admission', () => {
     it('closes the connection without a CONNACK if its admission throws', async () => {
       const fixture = await new MqttFixture().start();
       await fixture.connect({ clientId: 'c1' });
@@ -28,7 +28,7 @@ describe('an MQTT listener', () => {
     });
 
     for (const protocolVersion of [4, 5] as const) {
-      it(`takes a client of protocol level ${protocolVersion}`, async () => {
+      it(`accepts a client of protocol level ${protocolVersion}`, async () => {
         const fixture = await new MqttFixture().start();
         const client = await fixture.connect({ clientId: 'c1', protocolVersion });
         assert.deepEqual(client.take(), ['connack 0x0']);
@@ -37,7 +37,7 @@ describe('an MQTT listener', () => {
       });
     }
 
-    it('tells an MQTT 5 client what it can use', async () => {
+    it('advertises its capabilities to an MQTT 5 client', async () => {
       const fixture = await new MqttFixture({ inFlightMax: 7, packetBytesMax: 1000 }).start();
       const client = await fixture.connect({ clientId: '', keepalive: 0 });
       const [connack] = client.packets;
@@ -69,7 +69,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual([other.take(), other.closed], [['connack 0x2'], true]);
     });
 
-    it('answers versions that it does not speak, in a form that they can read', async () => {
+    it('refuses unsupported protocol versions in a format that their clients can read', async () => {
       const fixture = await new MqttFixture().start();
       const old = await fixture.dial(4);
       old.bytes(Uint8Array.of(0x10, 16, 0, 6, 0x4d, 0x51, 0x49, 0x73, 0x64, 0x70, 3, 2, 0, 60, 0, 2, 0x63, 0x31));
@@ -81,7 +81,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual([next.take(), next.closed], [['connack 0x84'], true]);
     });
 
-    it('refuses what it does not have with the code that MQTT has for it', async () => {
+    it('refuses unsupported features with the matching MQTT reason code', async () => {
       const fixture = await new MqttFixture().start();
       const will = { topic: 'a/b', payload: 'x' };
       const wishes: [string, Partial<Parameters<typeof connectPacket>[0]>][] = [
@@ -122,7 +122,7 @@ describe('an MQTT listener', () => {
       assert.equal(fixture.server.counters.tooLarge, 1);
     });
 
-    it('closes the oldest silent connections beyond its bound', async () => {
+    it('closes the oldest silent connections beyond its limit', async () => {
       // One on its way in, and those that wait: two with so few clients, four for each place on the way in with many.
       for (const [clientsMax, taken] of [
         [3, 3],
@@ -140,7 +140,7 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('admits a client at once while another address fills all places', async () => {
+    it('admits a client immediately while another address fills connectingMax', async () => {
       const fixture = await new MqttFixture({ connectingMax: 4 }).start();
       for (let count = 0; count < 20; count += 1) {
         (await fixture.dial(5, '10.6.6.6')).connection.write(Uint8Array.of(0x10));
@@ -217,7 +217,7 @@ describe('an MQTT listener', () => {
       );
     });
 
-    it('stops without those who wait', async () => {
+    it('stops without accepting the connections that still wait', async () => {
       const fixture = await new MqttFixture({ connectingMax: 1 }).start();
       const [first, second] = [await fixture.dial(), await fixture.dial()];
       await fixture.simulator.settle(fixture.server.stop(), 2000);
@@ -225,7 +225,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual([first.closed, second.closed, fixture.server.counters.accepted], [true, true, 1]);
     });
 
-    it('gives the old client of an id up for the new one', async () => {
+    it('replaces the old client with a new one that has the same id', async () => {
       const fixture = await new MqttFixture().start();
       const first = await fixture.connect({ clientId: 'c1', will: { topic: 'will', payload: 'w' } });
       first.take();
@@ -243,7 +243,7 @@ describe('an MQTT listener', () => {
       assert.equal(new Set(fixture.owner.clients.map(({ clientId }) => clientId)).size, 20);
     });
 
-    it('forgets a client that has ended', async () => {
+    it('forgets a client that has disconnected', async () => {
       const fixture = await new MqttFixture().start();
       await (await fixture.connect({ clientId: 'c1' })).say({ cmd: 'disconnect' });
       await fixture.connect({ clientId: 'c1' });
@@ -254,7 +254,7 @@ describe('an MQTT listener', () => {
   describe('with an authenticate hook', () => {
     const admit: Admission = { kind: 'admitted', allows: () => true };
 
-    it('asks it with what the client gave, and lets what the client sent meanwhile wait', async () => {
+    it("calls it with the client's credentials, and holds back packets that arrive meanwhile", async () => {
       const attempts: ConnectAttempt[] = [];
       const answer = deferred<Admission>();
       const fixture = await new MqttFixture({
@@ -277,7 +277,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual(fixture.owner.takeLog(), ['c1 in', 'c1 says early']);
     });
 
-    it('refuses as the hook says, and sends no CONNACK when the hook fails', async () => {
+    it('refuses with the reason from the hook, and sends no CONNACK when the hook fails', async () => {
       const answers: (() => Admission)[] = [
         () => ({ kind: 'refused', reason: 'bad-credentials' }),
         () => ({ kind: 'refused', reason: 'not-authorized' }),
@@ -299,7 +299,7 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('closes when the hook answers something else, and takes an allows that throws for a no', async () => {
+    it('closes the connection on an invalid hook result, and treats an allows that throws as a denial', async () => {
       const odd: readonly unknown[] = [
         undefined,
         null,
@@ -334,7 +334,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual([client.take(), client.closed], [[], true]);
     });
 
-    it('leaves the connected client alone when another one has gone before its answer', async () => {
+    it('keeps the connected client when another one disconnects before its hook returns', async () => {
       const late = deferred<Admission>();
       const answers = [admit];
       const fixture = await new MqttFixture({ authenticate: () => answers.pop() ?? late.promise }).start();
@@ -357,7 +357,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual(owner.take(), ['disconnect 0x8e']);
     });
 
-    it('is required for an address that others can reach', () => {
+    it('requires the hook for an address that others can reach', () => {
       const make = (listen: string, more: object): GatewayServer => {
         const { simulator, network } = new MqttFixture();
         const { connections } = network.host('x');
@@ -390,7 +390,7 @@ describe('an MQTT listener', () => {
       ...more,
     });
 
-    it('come with payload, QoS and user properties, and are acknowledged', async () => {
+    it('arrive with payload, QoS and user properties, and are acknowledged', async () => {
       const fixture = await new MqttFixture().start();
       const client = await fixture.connect({ clientId: 'c1' });
       client.take();
@@ -412,7 +412,7 @@ describe('an MQTT listener', () => {
       assert.equal(fixture.server.counters.headersDropped, 1);
     });
 
-    it('are acknowledged as their owner judges, in MQTT 5', async () => {
+    it('are acknowledged with the outcome from their owner, in MQTT 5', async () => {
       const fixture = await new MqttFixture().start();
       const outcomes: [MessageOutcome, string][] = [
         ['taken', '0x0'],
@@ -431,7 +431,7 @@ describe('an MQTT listener', () => {
       assert.equal(client.closed, false);
     });
 
-    it('that 3.1.1 cannot refuse are acknowledged, or sent again over a new connection', async () => {
+    it('that 3.1.1 cannot refuse are acknowledged, or resent over a new connection', async () => {
       for (const [outcome, acknowledged] of [
         ['payload-invalid', true],
         ['overloaded', false],
@@ -458,7 +458,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual(client.take(), ['puback 5 0x0']);
     });
 
-    it('beyond the Receive Maximum end an MQTT 5 client and slow a 3.1.1 client down', async () => {
+    it('beyond the Receive Maximum disconnect an MQTT 5 client and throttle a 3.1.1 client', async () => {
       for (const protocolVersion of [5, 4] as const) {
         const fixture = await new MqttFixture({ inFlightMax: 2 }).start();
         const waiting: ((outcome: MessageOutcome) => void)[] = [];
@@ -479,7 +479,7 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('that break a rule end the client with its code', async () => {
+    it('that violate the protocol disconnect the client with the matching code', async () => {
       const fixture = await new MqttFixture().start();
       const wrong: [string, Packet][] = [
         ['0x94', publish({ properties: { topicAlias: 1 } })],
@@ -518,7 +518,7 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('are acknowledged in their order, and a repetition not before its original', async () => {
+    it('are acknowledged in order, and a duplicate not before its original', async () => {
       const fixture = await new MqttFixture().start();
       const first = deferred<'taken'>();
       fixture.owner.outcome = () => (fixture.owner.messages.length === 1 ? first.promise : 'taken');
@@ -543,7 +543,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual(await client.say(publish({ qos: 2, messageId: 6 })), ['disconnect 0x93']);
     });
 
-    it('that should be retained are plain ones here, and counted', async () => {
+    it('with the retain flag are treated as plain messages, and counted', async () => {
       for (const protocolVersion of [4, 5] as const) {
         const fixture = await new MqttFixture().start();
         const will = { topic: 'b/1/event/gone', payload: 'w', qos: 2, retain: true } as const;
@@ -563,7 +563,7 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('that can never be accepted are acknowledged to a 3.1.1 client, so that its next ones come', async () => {
+    it('that can never be accepted are acknowledged to a 3.1.1 client, so that it sends the next ones', async () => {
       const fixture = await new MqttFixture({ packetBytesMax: 1000 }).start();
       const client = await fixture.connect({ clientId: 'c1', protocolVersion: 4 });
       client.take();
@@ -609,7 +609,7 @@ describe('an MQTT listener', () => {
       subscriptions: [{ topic, qos }],
     });
 
-    it('go only where it asked for them, at the QoS that it was granted', async () => {
+    it('are sent only on topics that it subscribed to, at the granted QoS', async () => {
       const fixture = await new MqttFixture().start();
       const client = await fixture.connect({ clientId: 'c1' });
       client.take();
@@ -648,7 +648,7 @@ describe('an MQTT listener', () => {
       assert.equal(fixture.server.counters.acksUnknown, 1);
     });
 
-    it('keep to the window of both sides, wait in a bounded queue, and are refused beyond it', async () => {
+    it('respect the in-flight window of both sides, wait in a bounded queue, and are refused beyond it', async () => {
       const fixture = await new MqttFixture({ inFlightMax: 8, queueMax: 3 }).start();
       const client = await fixture.connect({ clientId: 'c1', properties: { receiveMaximum: 2 } });
       await client.say(subscribe('#', 1));
@@ -685,7 +685,7 @@ describe('an MQTT listener', () => {
       assert.equal(client.packets.length, 1);
     });
 
-    it('that stay unacknowledged end the client', async () => {
+    it('that stay unacknowledged disconnect the client', async () => {
       const fixture = await new MqttFixture({ ackTimeoutMs: 3000 }).start();
       const client = await fixture.connect({ clientId: 'c1', keepalive: 0 });
       await client.say(subscribe('#', 1));
@@ -700,7 +700,7 @@ describe('an MQTT listener', () => {
       assert.equal(fixture.server.counters.ackTimeouts, 1);
     });
 
-    it('are refused when the device takes no packet of that size or does not read', async () => {
+    it('are refused when they exceed the packet size of the device, or it does not read', async () => {
       const fixture = await new MqttFixture({ bufferedBytesMax: 10_000 }).start();
       const client = await fixture.connect({ clientId: 'c1', properties: { maximumPacketSize: 50_000 } });
       await client.say(subscribe('#', 0));
@@ -735,7 +735,7 @@ describe('an MQTT listener', () => {
   });
 
   describe('filters', () => {
-    it('are each answered by a code of their own', async () => {
+    it('each get their own reason code', async () => {
       const fixture = await new MqttFixture({ filtersMax: 2 }).start();
       fixture.owner.filter = (filter) => (filter === 'secret' ? 'not-authorized' : 'granted');
       const all = ['a', 'secret', 'a/#/b', '$share/g/a'];
@@ -759,7 +759,7 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('end the client when it sends none, too many, or an identifier', async () => {
+    it('disconnect the client when it sends none, too many, or a subscription identifier', async () => {
       const fixture = await new MqttFixture({ filtersMax: 2 }).start();
       const one = { topic: 'a', qos: 0 } as const;
       const wrong: [string, Packet][] = [
@@ -775,10 +775,10 @@ describe('an MQTT listener', () => {
     });
   });
 
-  describe('the end', () => {
+  describe('closing', () => {
     const will = { topic: 'b/1/event/gone', payload: 'w', qos: 1 } as const;
 
-    it('publishes the will unless the client said good-bye', async () => {
+    it('publishes the will unless the client sent a normal DISCONNECT', async () => {
       for (const [end, log] of [
         [{ cmd: 'disconnect', reasonCode: 0 }, ['c1 left']],
         [{ cmd: 'disconnect', reasonCode: 4 }, ['c1 says b/1/event/gone', 'c1 lost']],
@@ -798,7 +798,7 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('comes after one and a half keep-alives of silence and not before', async () => {
+    it('happens after one and a half keep-alive periods of silence, and not before', async () => {
       for (const protocolVersion of [4, 5] as const) {
         const fixture = await new MqttFixture().start();
         const client = await fixture.connect({ clientId: 'c1', keepalive: 10, protocolVersion, will });
@@ -814,7 +814,7 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('comes for a 3.1.1 client without keep-alive when it was idle too long', async () => {
+    it('happens when a 3.1.1 client without keep-alive was idle too long', async () => {
       const fixture = await new MqttFixture({ idleMs: 60_000 }).start();
       const client = await fixture.connect({ clientId: 'c1', keepalive: 0, protocolVersion: 4 });
       await client.turn(59_000);
@@ -823,7 +823,7 @@ describe('an MQTT listener', () => {
       assert.equal(client.closed, true);
     });
 
-    it('of the listener tells every client, and waits no longer than allowed', async () => {
+    it('the listener notifies every client, and waits no longer than its timeout', async () => {
       const fixture = await new MqttFixture({ stopTimeoutMs: 500 }).start();
       const first = await fixture.connect({ clientId: 'c1', will });
       const old = await fixture.connect({ clientId: 'c2', protocolVersion: 4 });

@@ -5,7 +5,7 @@ import { connectPacket, MqttFixture } from './mqtt-fixture.js';
 
 const topic = [0, 1, 0x74];
 
-describe('an MQTT gateway and devices that bend the rules', () => {
+describe('an MQTT gateway with non-conforming devices', () => {
   /** The answers to these bytes and to a PINGREQ after them. */
   async function answersTo(
     protocolVersion: 4 | 5,
@@ -29,7 +29,7 @@ describe('an MQTT gateway and devices that bend the rules', () => {
     'a user property that is not UTF-8': [5, [0x30, 12, ...topic, 7, 0x26, 0, 1, 0x61, 0, 1, 0xe4, 0x78]],
   } as const;
   for (const [name, [version, bytes]] of Object.entries(messages)) {
-    it(`takes a message with ${name}`, async () => {
+    it(`accepts a message with ${name}`, async () => {
       const { answers, fixture } = await answersTo(version, bytes);
       assert.deepEqual(answers, ['pingresp']);
       assert.deepEqual(

@@ -136,14 +136,14 @@ describe('devices with topics of their own', function suite() {
     return connect(name, clientId);
   };
 
-  it('lose only the item of a list that has no id, and the gateway shows it', async () => {
+  it('lose only the list item that has no id, and the gateway shows the error', async () => {
     const gateway = await enrol('gateway/g3', 'gw-g3');
     await send(gateway, 'lora/g3/up', '[{"id":"l1","v":1},{"v":2},{"id":"l2","v":3}]');
     assert.deepEqual(reports, ['device/meter/l1 by gw-g3', 'device/meter/l2 by gw-g3']);
     assert.match(await listed('gateway/g3'), /refused .*item 2 of 3.*No such key: id/);
   });
 
-  it('lose only the unreadable children in a message of a gateway of ThingsBoard', async () => {
+  it('lose only the unreadable children in a message from a ThingsBoard gateway', async () => {
     await site.plant.apply('{ kind: product, name: box, registersChildren: thingsboard }');
     await send(await enrol('box/t1'), 'v1/gateway/attributes', '{"":{"v":1},"bad":5,"good":{"v":1}}');
     assert.deepEqual(reports, ['device/thingsboard/good by box/t1']);
@@ -176,7 +176,7 @@ describe('devices with topics of their own', function suite() {
     });
   }
 
-  it('are not online because another program listens to their commands', async () => {
+  it('do not become online when another program subscribes to their commands', async () => {
     await site.loading(site.node.devices.put('meter/s4', {}));
     await subscribe(await connect('root', 'watcher'), 'plant/s4/do/#');
     assert.match(await listed('meter/s4'), /unknown/);
@@ -184,7 +184,7 @@ describe('devices with topics of their own', function suite() {
     assert.match(await listed('meter/s4'), /online/);
   });
 
-  it('are open to their account, also where a topic looks like one of JSON', async () => {
+  it('are accessible to their account, even where a topic resembles one of the JSON protocol', async () => {
     const [meter, reader] = [await connect('meter/m1'), await site.connect('north', 'reports')];
     assert.deepEqual(await subscribe(reader, '$share/g/plant/m1/report'), ['suback 1']);
     assert.deepEqual(await subscribe(reader, '$share/g/plant/+/report'), ['suback 135']);
@@ -201,7 +201,7 @@ describe('devices with topics of their own', function suite() {
     assert.deepEqual(reports.toSorted(), ['device/meter/m1 by north', 'mqtt/all/data by north']);
   });
 
-  it('let an account be its device of ThingsBoard', async () => {
+  it('let an account act as its ThingsBoard device', async () => {
     const client = await connect('b1');
     await subscribe(client, 'v1/devices/me/rpc/request/+');
     assert.equal(await send(client, 'v1/devices/me/telemetry'), 'puback 1 0x0');
@@ -215,7 +215,7 @@ describe('devices with topics of their own', function suite() {
     assert.match(await listed('gateway/g1'), /client id gw-g2 is not allowed; .*clientIds/);
   });
 
-  it('are listed as refused, also without an entry', async () => {
+  it('are listed as refused, even without an entry', async () => {
     for (const user of ['meter/x1', 'meter/x2']) await site.greet(user, user, {}, 'c:1900');
     await site.plant.pass(3000);
     const { devices } = site.node;
@@ -232,7 +232,7 @@ describe('devices with topics of their own', function suite() {
     }
   });
 
-  it('are hidden from an account of other devices, also at a node without their profile', async () => {
+  it('are hidden from an account for other devices, even on a node without their profile', async () => {
     const [sender, reader] = [await connect('root'), await site.connect('north', 'reader')];
     await subscribe(reader, '#');
     for (const topic of ['plant/m2/data', 'plant/m2/do/relay', 'gw/g1/c1', 'all/data']) {
@@ -245,7 +245,7 @@ describe('devices with topics of their own', function suite() {
     assert.match(reader.take().join(), /plant\/m1\/data.*chat\/room/);
   });
 
-  it('are hidden on the topics that they announce to Home Assistant, which takes no topic from another device', async () => {
+  it("are hidden on the topics that they announce to Home Assistant, and cannot claim another device's topic", async () => {
     await site.plant.apply(`{ kind: account, name: hall, ${allRights}, devices: [homeassistant/lamp] }`);
     const devices = { protocol: await loadDeviceProtocol(['json', 'homeassistant']) };
     const node = await site.plant.add('e', { data: 'data' });
@@ -273,7 +273,7 @@ describe('devices with topics of their own', function suite() {
     assert.deepEqual(await subscribe(member, '$share/g/lamp/set', '$share/g/door/+'), ['suback 1,135']);
   });
 
-  it('close no other topic while a node reads the topics of a new broker', async () => {
+  it('block no other topic while a node loads the topics of a new broker', async () => {
     const { access } = hostOf(site.node).parts;
     const [north, answers] = [access.principalOf('north'), new Set<boolean>()];
     access.topics.changed.add(() => void answers.add(north.allows('mqtt-read', 'meter/m1/report')));

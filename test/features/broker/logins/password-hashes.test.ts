@@ -4,11 +4,11 @@ import { must } from '../../../../src/base/assert.js';
 import { textToBytes } from '../../../../src/base/text.js';
 import { findPasswordCheck } from '../../../../src/features/broker/logins/password-hashes.js';
 
-describe('a hash of bcrypt', () => {
+describe('a bcrypt hash', () => {
   const check = async (hash: string, password: string): Promise<boolean> =>
     must(findPasswordCheck(hash), 'a check')(textToBytes(password));
 
-  it('lets a user in while a client repeats a wrong password, and keeps the answers of users apart', async () => {
+  it('admits a user while a client repeats a wrong password, and keeps the results of different users apart', async () => {
     const [anna, ben] = [hashSync('of anna', 4), hashSync('of ben', 4)];
     const repeated = Array.from({ length: 200 }, () => check(anna, 'of ben'));
     const answers = await Promise.all([...repeated, check(ben, 'of ben'), check(anna, 'of anna')]);

@@ -50,7 +50,7 @@ describe('the SQL login of a broker', () => {
   for (const scheme of ['mysql', 'postgres']) {
     const address = `${scheme}://u:p@127.0.0.1:PORT/users`;
 
-    it(`uses TLS for ${scheme} with each parameter that asks for it`, async () => {
+    it(`uses TLS for ${scheme} with each parameter that requests it`, async () => {
       const queries = ['sslmode=require', 'ssl-mode=REQUIRED', 'sslMode=VERIFY_IDENTITY', 'useSSL=true', 'ssl=true'];
       await assertTls(queries.map((query) => `${address}?${query}`));
     });
@@ -61,7 +61,7 @@ describe('the SQL login of a broker', () => {
     });
   }
 
-  it('takes the addresses of Java applications and of MariaDB @slow', async () => {
+  it('accepts JDBC and MariaDB URLs @slow', async () => {
     await assertTls([
       'jdbc:mysql://127.0.0.1:PORT/users?user=u&useSSL=true&useUnicode=true',
       'jdbc:postgresql://127.0.0.1:PORT/users?user=u&sslmode=require',
@@ -69,7 +69,7 @@ describe('the SQL login of a broker', () => {
     ]);
   });
 
-  it('keeps what only its drivers read @slow', async () => {
+  it('passes driver-specific parameters through @slow', async () => {
     await assertTls([
       'mysql://u:p@127.0.0.1:PORT/users?ssl={"rejectUnauthorized":false}',
       'postgres://u:p@127.0.0.1:PORT/users?sslmode=prefer',

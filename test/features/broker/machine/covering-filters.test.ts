@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { cover } from '../../../../src/features/broker/machine/slot/covering-filters.js';
 
 describe('the filters of a route', () => {
-  it('stay the same list exactly if one of them covers the new filter', () => {
+  it('stay unchanged if and only if one of them covers the new filter', () => {
     const levels = fc.array(fc.constantFrom('', 'a', 'ab', '+'), { maxLength: 3 });
     const filters = fc.tuple(levels, fc.constantFrom('#', '+', 'a', '')).map(([first, last]) => [...first, last]);
     const property = fc.property(filters, filters, (wide, narrow) => {

@@ -8,8 +8,8 @@ function publish(topic: string, expiresAtMs?: number): Command {
   return { kind: 'publish', message: messageOf(topic, '0123456789', { expiresAt }), job: undefined };
 }
 
-describe('messages that seem expired while the clock is in doubt', () => {
-  it('are the oldest ones when the queue has no bytes left', () => {
+describe('messages that seem expired while the clock is uncertain', () => {
+  it('are dropped first when the queue reaches its byte limit', () => {
     const dropped: string[] = [];
     const slot = createSlot([], { queueBytesMax: 30 }, undefined, {
       doubtMs: () => 3_600_000,

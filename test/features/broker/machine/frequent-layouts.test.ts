@@ -51,8 +51,8 @@ function check<T>(layout: Layout<T>, value: T, hex: string): void {
   for (let end = 0; end < bytes.length; end += 1) assert.equal(decode(layout, bytes.subarray(0, end)), undefined);
 }
 
-describe('the layouts that name their fields', () => {
-  it('keep the bytes of commands', () => {
+describe('the layouts with named fields', () => {
+  it('preserve the encoding of commands', () => {
     check(
       requestLayout,
       commands,
@@ -60,7 +60,7 @@ describe('the layouts that name their fields', () => {
     );
   });
 
-  it('keep the bytes of notices', () => {
+  it('preserve the encoding of notices', () => {
     check(
       requestLayout,
       notices,
@@ -68,15 +68,15 @@ describe('the layouts that name their fields', () => {
     );
   });
 
-  it('keep the bytes of a reply', () => {
+  it('preserve the encoding of a reply', () => {
     check(replyLayout, reply, '0101c80102001000000001c8010901017400');
   });
 
-  it('keep the bytes of a plain delivery', () => {
+  it('preserve the encoding of a plain delivery', () => {
     check(recordLayouts.delivery, plainDelivery, '01026d650001000000016d818081b184e99103ac02000163');
   });
 
-  it('keep the bytes of a delivery with all fields', () => {
+  it('preserve the encoding of a delivery with all fields', () => {
     check(
       recordLayouts.delivery,
       fullDelivery,
@@ -84,7 +84,7 @@ describe('the layouts that name their fields', () => {
     );
   });
 
-  it('keep the bytes of progress', () => {
+  it('preserve the encoding of progress', () => {
     check(recordLayouts.progress, { number: 300, at: 1_767_225_600_000 }, '01ac0280d0eab6b733');
   });
 });

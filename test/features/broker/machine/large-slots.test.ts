@@ -12,7 +12,7 @@ const length = 600;
 const retain = (message: Uint8Array): Command => ({ kind: 'retain', message, job: undefined });
 
 describe('a slot', () => {
-  it('takes at most 256 retained messages in one turn', () => {
+  it('accepts at most 256 retained messages per turn', () => {
     const commands = Array.from({ length: 4096 }, (_, at) => retain(messageOf(`r/${at}`, 'on', { retain: true })));
     const { length: taken } = applyPart(createSlot(), toRequest('a', commands));
     assert.ok(taken > 128 && taken <= 256, `${taken} were taken`);

@@ -27,13 +27,13 @@ function answer(receiveMax: number, qos: Qos, atOnce = 1): boolean[] {
 }
 
 describe('a stored session on the node of its connection', () => {
-  it('lets a PUBACK wait only while the slot can use half of the Receive Maximum without it', () => {
+  it('defers a PUBACK only while the slot can use half of the Receive Maximum without it', () => {
     assert.deepEqual(answer(4, 1), [true, true, false, true, true, false]);
     assert.deepEqual(answer(4, 1, 6), [false, false, false, false, true, true]);
     assert.ok(!answer(1, 1).includes(true));
   });
 
-  it('lets no PUBREC wait, because the client waits for the PUBREL', () => {
+  it('never defers a PUBREC, because the client waits for the PUBREL', () => {
     assert.deepEqual(answer(64, 2), [false, false, false, false, false, false]);
   });
 });

@@ -26,7 +26,7 @@ function open() {
 }
 
 describe('the router of a broker', () => {
-  it('gives a message once to each client, with all its subscriptions that match', () => {
+  it('delivers a message once to each client, with all its matching subscriptions', () => {
     const { join, route } = open();
     join('one', { filter: 'a/b', qos: 1 });
     join('three', { filter: '#', id: 3 }, { filter: 'a/+', id: 1, qos: 2 }, { filter: 'a/b', id: 2 });
@@ -35,7 +35,7 @@ describe('the router of a broker', () => {
     assert.deepEqual(route('a/c'), ['three 2 1 3', 'two 0 4']);
   });
 
-  it('leaves out a retired session while its filters are still in the tree', () => {
+  it('skips a retired session while its filters are still in the tree', () => {
     const { router, join, route } = open();
     join('stays', { filter: 'a' });
     router.retire(join('goes', { filter: 'a' }));

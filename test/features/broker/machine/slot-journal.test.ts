@@ -3,7 +3,7 @@ import { keyMarks } from '../../../../src/features/broker/machine/slot/records.j
 import { createSlot, startMs } from './slot-fixture.js';
 
 describe('the stamps of a busy slot', () => {
-  it('are stored ten times a second, and the next owner begins above all of them', () => {
+  it('are stored ten times a second, and the next owner starts above all of them', () => {
     const slot = createSlot();
     const stored: Uint8Array[] = [];
     for (let passedMs = 0; passedMs < 1000; passedMs += 5) {

@@ -33,7 +33,7 @@ function retainedTopics(slot: BrokerSlot, filter: string): (string | undefined)[
 }
 
 describe('a slot of the MQTT broker', () => {
-  describe('with the open will of an earlier connection', () => {
+  describe('with the pending will of an earlier connection', () => {
     const [first] = sampleCommands;
     assert.ok(first?.kind === 'open');
     const will = { message: messageOf('will', 'gone', { publisher: 'me' }), delayMs: 0 };
@@ -71,7 +71,7 @@ describe('a slot of the MQTT broker', () => {
     });
   });
 
-  it('opens the records of format 1, and knows the commands that wrote them', () => {
+  it('reads records of format 1, and recognizes the commands that wrote them', () => {
     const stored = JSON.parse(readFileSync('test/fixtures/mqtt-slot-1.json', 'utf8')) as Record<string, string>;
     const slot = createSlot(Object.entries(stored).map(([key, hex]) => [key, Buffer.from(hex, 'hex')] as const));
     assert.equal(slot.journal.take()?.jobs.length, 1);
@@ -91,7 +91,7 @@ describe('a slot of the MQTT broker', () => {
     assert.deepEqual(retainedTopics(slot, '#'), ['r']);
   });
 
-  it('names the records and the queued messages that it cannot read', () => {
+  it('reports the records and the queued messages that it cannot read', () => {
     const stored = JSON.parse(readFileSync('test/fixtures/mqtt-slot-1.json', 'utf8')) as Record<string, string>;
     const records = Object.entries(stored).map(
       ([key, hex]) => [key, Buffer.from(key.startsWith(keyMarks.message) ? 'ff' : hex, 'hex')] as const,
@@ -110,7 +110,7 @@ describe('a slot of the MQTT broker', () => {
     assert.deepEqual(kept.map(([key]) => key).toSorted(), ['jjob:1', 'jjob:2', 'psource', 'rr', 't']);
   });
 
-  it('takes the message of a job once, although two nodes run the job', () => {
+  it('accepts the message of a job once, even if two nodes run the job', () => {
     const slot = createSlot();
     apply(slot, 'source', sampleCommands);
     for (const source of ['old owner', 'new owner']) {
@@ -119,7 +119,7 @@ describe('a slot of the MQTT broker', () => {
     assert.equal(slot.clients.all.get('me')?.session?.queuedCount, 2);
   });
 
-  it('numbers its packets, so that a connection waits after a gap and ignores repetitions', () => {
+  it('numbers its packets, so that a connection waits after a gap and ignores duplicates', () => {
     const slot = createSlot();
     apply(
       slot,
@@ -148,7 +148,7 @@ describe('a slot of the MQTT broker', () => {
     assert.deepEqual(sent, [1, 2]);
   });
 
-  it('stops a request after much work, and continues when it comes again', () => {
+  it('interrupts an expensive request, and continues when it is resent', () => {
     const slot = createSlot();
     apply(slot, 'source', sampleCommands);
     const large = { kind: 'publish', message: messageOf('t', 'x'.repeat(600_000)), job: undefined } as const;
@@ -159,7 +159,7 @@ describe('a slot of the MQTT broker', () => {
     assert.equal(slot.clients.all.get('me')?.session?.queuedCount, 4);
   });
 
-  it('divides changes that are too large for one write, with deletions last', () => {
+  it('splits changes that are too large for one write, with deletions last', () => {
     const large = new Uint8Array(8_000_000);
     const writes = changesToWrites(
       new Map([
@@ -183,7 +183,7 @@ describe('a slot of the MQTT broker', () => {
     assert.equal(slot.retained.set(messageOf('b', 'x'), false), 0);
   });
 
-  it('keeps the later of two retained messages in a merge, and reports another payload', () => {
+  it('keeps the later of two retained messages in a merge, and reports a conflicting payload', () => {
     const [early, same, late] = ['x', 'y', 'y'].map((payload, at) => ({
       value: encode(recordLayouts.retained, { at, message: messageOf('t', payload) }),
       writer: 'a',
@@ -223,7 +223,7 @@ describe('a slot of the MQTT broker', () => {
     );
   });
 
-  it('reads a request as it was written, refuses a cut one, and survives a damaged one @slow', () => {
+  it('round-trips a request, refuses a truncated one, and survives a corrupt one @slow', () => {
     const request = toRequest('source', sampleCommands);
     const bytes = encode(requestLayout, request);
     assert.deepEqual(decode(requestLayout, bytes), request);

@@ -16,7 +16,7 @@ const commands: readonly Command[] = [
 
 describe('a message for which the heap had no capacity', () => {
   for (const command of commands) {
-    it(`gets no acknowledgement when its ${command.kind} is repeated later, also at the next owner`, () => {
+    it(`is not acknowledged when its ${command.kind} is retried later, even at the next owner`, () => {
       const usage = new Usage({
         clock: new Simulator({ seed: 1 }),
         readHeap: () => ({ liveBytes: 0, limitBytes: 1e6 }),
@@ -56,7 +56,7 @@ describe('a message for which the heap had no capacity', () => {
 });
 
 describe('a retained message for which the state store had no capacity', () => {
-  it('gets no acknowledgement when its command is repeated later, also at the next owner', () => {
+  it('is not acknowledged when its command is retried later, even at the next owner', () => {
     let isFull = true;
     const slot = createSlot([], {}, undefined, { isStoreFull: () => isFull });
     const retain = { kind: 'retain', message: messageOf('r', 'x', { retain: true }), job: undefined } as const;

@@ -22,7 +22,7 @@ describe('a node that stops with many MQTT clients @slow', function () {
     assert.equal(brokers.broker('b').counters.connected + brokers.broker('c').counters.connected, 1500);
   });
 
-  it('takes the time that slow nodes need if it is drained, and is not ready meanwhile', async () => {
+  it('waits for slow nodes if it is drained, and is not ready meanwhile', async () => {
     const fleet = await new RoamingFleet().start(1500);
     const { cluster } = fleet.brokers;
     fleet.loginMs = 40;
@@ -44,7 +44,7 @@ describe('a node that stops with many MQTT clients @slow', function () {
     assert.equal(cluster.node('a').state, 'running');
   });
 
-  it('keeps to moveClients if the others admit nobody, also after a drain has begun', async () => {
+  it('respects moveClients if the others admit nobody, even after a drain has started', async () => {
     const fleet = await new RoamingFleet(new SimBrokers(1, nodes, { moveClientsMs: 3000 })).start(1000);
     const { cluster } = fleet.brokers;
     fleet.loginMs = 60_000;

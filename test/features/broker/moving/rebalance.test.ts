@@ -33,7 +33,7 @@ describe('the rebalancing of MQTT clients @slow', function () {
     assert.deepEqual(await rebalance(fleet), ['balanced', 0]);
   });
 
-  it('ends after a small round if they return to their node, or stay away', async () => {
+  it('stops after a small round if they return to their node, or do not reconnect', async () => {
     const fleet = await new RoamingFleet().start(150);
     fleet.targets = ['a'];
     assert.deepEqual(await rebalance(fleet), ['sticky', 50]);
@@ -48,7 +48,7 @@ describe('the rebalancing of MQTT clients @slow', function () {
     assert.deepEqual(await rebalance(fleet, { withWills: true }), ['balanced', 16]);
   });
 
-  it('ends with its time and when a broker leaves, and refuses a second run', async () => {
+  it('stops at its deadline and when a broker leaves, and refuses a concurrent run', async () => {
     const fleet = await new RoamingFleet().start(150);
     const { cluster } = fleet.brokers;
     await assert.rejects(rebalance(fleet, { waitMs: -1 }), /wait/);
@@ -76,7 +76,7 @@ describe('the rebalancing of MQTT clients @slow', function () {
   }
 
   for (const target of ['a', 'b']) {
-    it(`keeps a command for a device that is on its way to node ${target}`, async () => {
+    it(`queues a command for a device that is moving to node ${target}`, async () => {
       const fleet = await startDevices();
       const { cluster } = fleet.brokers;
       const [device] = fleet.clients;

@@ -4,7 +4,7 @@ import { bytesOf, expectPackets, next, publish, statements } from './statement-f
 const will = { topic: 'will', payload: Buffer.from('gone'), qos: 1, retain: false } as const;
 const badText = [0, 3, 0xed, 0xa0, 0x80];
 
-describe('the statements of MQTT about connections', () => {
+describe('the normative statements of MQTT about connections', () => {
   statements(
     'a wrong CONNECT is refused, and nothing behind it is read',
     {

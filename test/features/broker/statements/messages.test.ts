@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { bytesOf, expectPackets, next, publish, statements } from './statement-fixture.js';
 
-describe('the statements of MQTT about messages', () => {
+describe('the normative statements of MQTT about messages', () => {
   statements(
     'QoS 0 and 1: identifiers, acknowledgements and order',
     {

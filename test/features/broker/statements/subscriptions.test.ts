@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { bytesOf, expectPackets, next, publish, statements } from './statement-fixture.js';
 
-describe('the statements of MQTT about subscriptions', () => {
+describe('the normative statements of MQTT about subscriptions', () => {
   statements(
     'each filter gets its own answer',
     {

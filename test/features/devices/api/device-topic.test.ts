@@ -13,7 +13,7 @@ import { anyCharacter } from '../../../any-character.js';
 const name = fc.string({ minLength: 1, maxLength: 64, unit: anyCharacter });
 
 describe('device topics', () => {
-  it('lead each command to its device and to no other, whatever the names are', () => {
+  it('route each command to its device and to no other, whatever the names are', () => {
     fc.assert(
       fc.property(name, name, name, (product, id, command) => {
         const [pattern] = parsePattern(commandPattern);

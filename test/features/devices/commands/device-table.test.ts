@@ -52,7 +52,7 @@ async function read(text: string, product?: string): Promise<unknown[]> {
 }
 
 describe('an export of devices', () => {
-  it('gives the same entries again as CSV and as JSON lines, and has no cell that is a formula', async () => {
+  it('round-trips its entries as CSV and as JSON lines, and has no cell that is a formula', async () => {
     await fc.assert(
       fc.asyncProperty(directories, async (devices) => {
         const csv = toCsv(devices);
@@ -66,7 +66,7 @@ describe('an export of devices', () => {
     );
   });
 
-  it('has plain cells for usual values', () => {
+  it('has plain cells for common values', () => {
     const entry = { labels: { phone: '+49 1' }, settings: { limit: -5, mode: 'eco' }, disabled: true };
     assert.deepEqual(toCsv([{ device: 'p/007', entry }]).split('\n'), [
       'product,id,parent,disabled,label.phone,setting.limit (json),setting.mode,more (json)',
@@ -83,7 +83,7 @@ describe('an export of devices', () => {
     assert.deepEqual(await read(toCsv(devices)), devices);
   });
 
-  it('is read after a spreadsheet has saved it, or the row says what has changed', async () => {
+  it('is readable after a spreadsheet has saved it, or the row reports what was altered', async () => {
     assert.deepEqual(await read(`id;password;setting.a (json)\na;'-x;TRUE\nb;;21,5\nc;;1.23457E+15`, 'p'), [
       { device: 'p/a', entry: { settings: { a: true }, secrets: { password: "'-x" } } },
       `3: setting.a (json) is '21,5': give JSON, such as 21.5 with a point, true, or a "text" in quotes`,
@@ -91,7 +91,7 @@ describe('an export of devices', () => {
     ]);
   });
 
-  it('is read with a comment, and with other spellings of a title', async () => {
+  it('is readable with a comment, and with other spellings of a column header', async () => {
     const rows = [{ device: 'p/a', entry: { settings: { a: 1 } } }];
     for (const title of ['setting.a(JSON)', 'Setting.a （json）']) {
       assert.deepEqual(await read(`id,${title}\np/a,1`), rows);
@@ -99,7 +99,7 @@ describe('an export of devices', () => {
     assert.deepEqual(await read(`# our devices\n${JSON.stringify(rows[0])}\n// the end`), rows);
   });
 
-  it('names each bad JSON line, and shows no secret', async () => {
+  it('reports each bad JSON line, and reveals no secret', async () => {
     const lines = [
       '{"device":"a"}',
       '',

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { printRemoval } from '../../../../src/features/devices/commands/print-removal.js';
 
 describe('the output of device rm', () => {
-  it('says of a history only that its erasure is queued, and has the same JSON in each case', () => {
+  it('says only that the erasure of a history is queued, and has the same JSON in every case', () => {
     const printed: unknown[] = [];
     const work = { print: (json: unknown, text: unknown): void => void printed.push([json, text]) };
     printRemoval(work, true, { device: 'a/1' });

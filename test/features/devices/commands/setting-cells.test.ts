@@ -61,12 +61,12 @@ describe('the settings in a file of devices', () => {
     assert.deepEqual(await read('id,limit\na,90', 'pump'), [{}]);
   });
 
-  it('are no secrets if their declared name only sounds like one', async () => {
+  it('are not treated as secrets if their declared name only sounds like one', async () => {
     assert.deepEqual(await read('id,Bypass,password,wifiKey\na,true,x,y'), [{ bypass: true }]);
     assert.deepEqual(await read('id,secret.bypass\na,true'), [{}]);
   });
 
-  it('may have a decimal comma, and are refused where they can mean two numbers or have lost digits', async () => {
+  it('may have a decimal comma, and are refused if they are ambiguous or have lost digits', async () => {
     assert.deepEqual(await read('id;limit;code\na;85,5\nb;\u22123.0\nc;1.250\nd;1,250\ne;;1,23457E+15'), [
       { limit: 85.5 },
       { limit: -3 },
@@ -76,7 +76,7 @@ describe('the settings in a file of devices', () => {
     ]);
   });
 
-  it('get their decimal separator and the order of their dates from the other rows', async () => {
+  it('infer their decimal separator and their date order from the other rows', async () => {
     assert.deepEqual(await read('id;limit;since\na;1.250;01/02/2030\nb;85,5;25/02/2030'), [
       { limit: 1250, since: '2030-02-01' },
       { limit: 85.5, since: '2030-02-25' },
@@ -84,12 +84,12 @@ describe('the settings in a file of devices', () => {
     assert.match(String(await read('id,since\na,01/02/2030')), /can be 2030-02-01 .* or 2030-01-02/);
   });
 
-  it('are refused as the count of days of a spreadsheet, or as JSON with a point for thousands', async () => {
+  it("are refused as a spreadsheet's serial date, or as JSON with a dot as thousands separator", async () => {
     assert.deepEqual(await read('id,since\na,46085'), ['since is 46085: write a date such as 2030-01-31']);
     assert.match(String(await read('id;setting.gain (json)\na;2.500', 'pump')), /write 2500 or 2.5000/);
   });
 
-  it('give a warning for a number without a type that would be misread', () => {
+  it('cause a warning for an untyped number that would be misread', () => {
     for (const [limit, count] of [
       ['1.200', 1],
       ['85,5', 1],
@@ -102,7 +102,7 @@ describe('the settings in a file of devices', () => {
     }
   });
 
-  it('give one warning for texts among numbers, unless the product has types', () => {
+  it('cause one warning for strings among numbers, unless the product has types', () => {
     const strays = new StrayTexts([boiler]);
     for (const [at, limit] of ['90', '85', '9O'].entries()) {
       const entry = { settings: { limit, mode: at === 0 ? '1' : 'eco' } };

@@ -15,7 +15,7 @@ async function defer(devices: number, startMs: number) {
   return { clock, backup, waits };
 }
 
-describe('the slots whose last values a backup has', () => {
+describe('the slots whose latest values are on a backup', () => {
   for (const [devices, waitMsMax] of [
     [1, 1250],
     [1024, 33_000],

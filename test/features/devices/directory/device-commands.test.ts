@@ -6,7 +6,7 @@ import { planCommand } from '../../../../src/features/devices/directory/cluster-
 import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 
 describe('commands from any node', () => {
-  it('give the answer or the true reason', async () => {
+  it('return the reply or the actual reason for the failure', async () => {
     const { fleet, cluster, devices } = await startFleet({ policy: {} });
     const send = (name: string, options = {}): Promise<unknown> =>
       cluster.settle(endOf(devices.command('p/a', name, 'x', options)));
@@ -22,7 +22,7 @@ describe('commands from any node', () => {
     await assert.rejects(devices.command('p/a', 'fan', 1, { ifOffline: 'kep' as never }), { code: 'invalid-options' });
   });
 
-  it('reach the devices of all nodes from a job with a schedule', async () => {
+  it('reach the devices of all nodes from a scheduled job', async () => {
     const { fleet, cluster, node, devices } = await startFleet({
       options: { registry: { voters: ['n1:7700'] }, data: 'data' },
     });
@@ -53,7 +53,7 @@ describe('commands from any node', () => {
     await assert.rejects(cluster.settle(request), { code: 'deadline-exceeded', message: /30000 ms/ });
   });
 
-  it('carry the error of the device, and are not repeated when their end is unknown', async () => {
+  it('carry the error of the device, and are not retried when their outcome is unknown', async () => {
     const { fleet, cluster, devices } = await startFleet();
     fleet.connect('n2', 'p/a').subscribe();
     await assert.rejects(cluster.settle(devices.command('p/a', 'refuse', 'no fan')), {
@@ -86,7 +86,7 @@ describe('commands from any node', () => {
     );
   });
 
-  it('are kept for an hour or up to 30 days, are listed, and can be replaced by one that expires at once', async () => {
+  it('are queued for an hour or up to 30 days, are listed, and can be replaced by one that expires immediately', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     const keep = (name: string, options = {}): Promise<unknown> =>
       cluster.settle(endOf(devices.command('p/a', name, name, { ifOffline: 'keep', ...options })));
@@ -104,7 +104,7 @@ describe('commands from any node', () => {
     assert.deepEqual(fleet.received, ['bell']);
   });
 
-  it('can be cancelled at any node while they are kept, and are then never sent', async () => {
+  it('can be cancelled on any node while they are queued, and are then never sent', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     const results = watchTopics(node, '/device/p/a/command-result');
     const keep = async (name: string): Promise<string> =>
@@ -147,7 +147,7 @@ describe('commands from any node', () => {
     }
   });
 
-  it('take a reply in parts, also from a second client at another node', async () => {
+  it('accept a multi-part reply, even from a second client on another node', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const device = fleet.connect('n2', 'p/a').subscribe();
     let id: unknown;
@@ -183,7 +183,7 @@ describe('commands from any node', () => {
     [{}, 'deadline-exceeded', 1],
     [{ replyParts: true }, 'deadline-exceeded', 0],
   ] as const) {
-    it(`end with ${end} after a single reply with more, for the product ${JSON.stringify(policy)}`, async () => {
+    it(`end with ${end} after a single reply with the more flag, for the product ${JSON.stringify(policy)}`, async () => {
       const warnings: string[] = [];
       const logger = { ...silentLogger, warn: (...line: unknown[]) => void warnings.push(JSON.stringify(line)) };
       const { fleet, cluster, devices } = await startFleet({ policy, options: { logger } });
@@ -203,7 +203,7 @@ describe('commands from any node', () => {
     });
   }
 
-  it('are refused as overloaded when too many are kept', async () => {
+  it('are refused as overloaded when too many are queued', async () => {
     const { cluster, devices } = await startFleet();
     const ends: unknown[] = [];
     for (let at = 0; at <= 16; at += 1) {
@@ -212,13 +212,13 @@ describe('commands from any node', () => {
     assert.deepEqual(ends.slice(15), ['kept', 'overloaded']);
   });
 
-  it('take their times with units', () => {
+  it('accept durations with units', () => {
     const { order, keepMs } = planCommand('fan', 1, { timeout: '2s', ifOffline: 'keep', keep: '3h' });
     assert.deepEqual([order.timeoutMs, keepMs], [2000, 10_800_000]);
     assert.throws(() => planCommand('fan', 1, { timeout: '2s', timeoutMs: 5 }), { code: 'invalid-options' });
   });
 
-  it('still work on their topics, and a node that hangs does not hide what the device said', async () => {
+  it('also work as bus requests, and a hanging node does not mask the error of the device', async () => {
     const { fleet, cluster, node } = await startFleet();
     fleet.connect('n2', 'p/a').subscribe();
     const { value, source } = await cluster.settle(node.bus.request('/device/p/a/command/fan', 1));
@@ -228,7 +228,7 @@ describe('commands from any node', () => {
     await assert.rejects(cluster.settle(node.bus.request('/device/p/a/command/refuse', 'no')), { code: 'remote' });
   });
 
-  it('fail with no-responders for a device that is connected nowhere, also while a gateway stands still', async () => {
+  it('fail with no-responders for a device that is not connected, even while a gateway is stalled', async () => {
     const { fleet, cluster, node } = await startFleet();
     fleet.connect('n2', 'p/a').subscribe();
     cluster.kill('n3', 'silent');
@@ -262,7 +262,7 @@ describe('commands from any node', () => {
     assert.equal((await cluster.settle(node.bus.request('/device/p/b/command/fan', 1))).value, 'mine');
   });
 
-  it('are kept until the device returns; the newest of a name wins, and they outlive their sender', async () => {
+  it('are queued until the device returns; the newest of a name wins, and they outlive their sender', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     const results = watchTopics(node, '/device/p/a/command-result');
     const ids = [];
@@ -288,7 +288,7 @@ describe('commands from any node', () => {
     assert.deepEqual([fleet.received, results.length], [[2, 3], 4]);
   });
 
-  it('are kept in each half of a partition, so a device that visits both gets one twice @slow', async () => {
+  it('are queued on each side of a partition, so a device that visits both gets one twice @slow', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     await cluster.settle(devices.command('p/a', 'fan', 1, { ifOffline: 'keep' }));
     const { owner = '' } = (await node.parts.placement()).explain('devices', 'p/a');

@@ -38,7 +38,7 @@ describe('the device directory', () => {
     });
   });
 
-  it('survives the loss of a node without data folders, but no restart of all nodes', async () => {
+  it('survives the loss of a node without data directories, but not a restart of all nodes', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const names = Array.from({ length: 20 }, (_, index) => `p/${index}`);
     const count = async (): Promise<number> => (await cluster.settle(cluster.node('n1').devices.count())).unknown;
@@ -52,7 +52,7 @@ describe('the device directory', () => {
     assert.equal(await count(), 0);
   });
 
-  it('admits a device without a secret only if its product takes unknown devices, and then with any password', async () => {
+  it('admits a device without a secret only if its product accepts unknown devices, and then with any password', async () => {
     const { cluster, devices } = await startFleet();
     const answers: Record<string, readonly string[]> = {};
     for (const ifUnknown of [undefined, 'refuse', 'accept', 'register'] as const) {
@@ -67,7 +67,7 @@ describe('the device directory', () => {
     assert.deepEqual(answers, { usual: [], refuse: [], accept: ['new', 'open'], register: ['new', 'open'] });
   });
 
-  it('announces the removal of a child without its parent, which gets no message', async () => {
+  it('announces the removal of a child without naming or notifying its parent', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     fleet.connect('n2', 'p/hub').subscribe();
     await cluster.settle(devices.put('p/child', { parent: 'p/hub' }));
@@ -83,7 +83,7 @@ describe('the device directory', () => {
     });
   });
 
-  it('knows nothing of a refused device without an entry, whose node logs the reason', async () => {
+  it('stores nothing about a refused device without an entry, whose node logs the reason', async () => {
     const reasons: unknown[] = [];
     const warn = (_text: string, fields?: LogFields): void => void reasons.push(fields?.['reason']);
     const options = { logger: { ...silentLogger, warn } };
@@ -99,7 +99,7 @@ describe('the device directory', () => {
     assert.equal((await cluster.settle(devices.get('p/a'))).state, 'online');
   });
 
-  it('gets an event for each report, also for one that repeats the last values', async () => {
+  it('gets an event for each report, even one that repeats the latest values', async () => {
     const { fleet, cluster, node } = await startFleet();
     const reports = watchTopics(node, '/device/p/a/message/property/report');
     await cluster.pass(100);
@@ -113,7 +113,7 @@ describe('the device directory', () => {
     );
   });
 
-  it('says when a state has begun, and when each value has arrived', async () => {
+  it('reports when a state began, and when each value arrived', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     const startMs = node.parts.clock.wallMs();
     const device = fleet.connect('n2', 'p/a').say('report', { a: 1 });
@@ -146,7 +146,7 @@ describe('the device directory', () => {
   });
 
   for (const ifUnknown of ['refuse', 'register'] as const) {
-    it(`treats a new device as its product says: ${ifUnknown}`, async () => {
+    it(`treats a new device according to the policy of its product: ${ifUnknown}`, async () => {
       const { fleet, cluster, node, devices } = await startFleet({ policy: { ifUnknown } });
       await cluster.settle(devices.put('p/known'));
       const reports = watchTopics(node, '/device/*/*/message/**');
@@ -174,7 +174,7 @@ describe('the device directory', () => {
     });
   }
 
-  it('keeps a burst of messages while it admits their device, within a limit', async () => {
+  it('buffers a burst of messages while it admits their device, up to a limit', async () => {
     const { fleet, cluster, node } = await startFleet({ policy: { ifUnknown: 'register' } });
     const reports = watchTopics(node, '/device/*/*/message/**');
     for (const [name, text, kept] of [
@@ -189,7 +189,7 @@ describe('the device directory', () => {
   });
 
   for (const ifUnreachable of ['refuse', 'accept'] as const) {
-    it(`lets known devices in without a majority; where the record is missing: ${ifUnreachable} @slow`, async () => {
+    it(`admits known devices without a majority, with ifUnreachable: ${ifUnreachable} for missing records @slow`, async () => {
       const { cluster, devices } = await startFleet({ policy: { ifUnknown: 'refuse', ifUnreachable } });
       const names = Array.from({ length: 40 }, (_, index) => `p/${index}`);
       const answers = async (user = ''): Promise<unknown> =>
@@ -210,7 +210,7 @@ describe('the device directory', () => {
     });
   }
 
-  it('has the latest values at once and after the death of their node, within limits', async () => {
+  it('returns the latest values immediately and after their node has died, within limits', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const device = fleet
       .connect('n2', 'p/a')
@@ -276,7 +276,7 @@ describe('the device directory', () => {
     }
   });
 
-  it('gives each device a name of its own', () => {
+  it('gives each device a unique name', () => {
     const part = fc.string({ minLength: 1, unit: fc.constantFrom('/', '%', '2F', '25', '\0', '\u0085', 'a', '温') });
     fc.assert(
       fc.property(part, part, (product, id) =>
@@ -285,7 +285,7 @@ describe('the device directory', () => {
     );
   });
 
-  it('merges entries: a whole side stays, then the later one, and a dropped one is reported', () => {
+  it('merges entries: a complete side wins, then the later one, and a dropped one is reported', () => {
     const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
     const side = (site: string | undefined, revision: number, isPartial = false) => {
       const record =
@@ -303,7 +303,7 @@ describe('the device directory', () => {
     assert.deepEqual(merge(side('same', 1), side('same', 2)), ['same', false]);
   });
 
-  it('opens a record of format 1', () => {
+  it('reads a record of format 1', () => {
     const { record: hex } = JSON.parse(readFileSync('test/features/devices/directory/format-1.json', 'utf8')) as {
       record: string;
     };

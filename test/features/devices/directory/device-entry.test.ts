@@ -6,7 +6,7 @@ const texts = (length: number, text = 'v'): Record<string, string> =>
   Object.fromEntries(Array.from({ length }, (_, at) => [at.toString(36), text]));
 
 describe('the number of fields for a device', () => {
-  it('is refused before a value is read', () => {
+  it('is checked before any value is read', () => {
     const labels = Object.defineProperty(texts(6000), 'last', { enumerable: true, get: () => assert.fail('read') });
     const list = Array.from({ length: 18_001 }, () => 0);
     for (const entry of [{ labels }, { secrets: labels }, { settings: { deep: [labels] } }, { settings: { list } }]) {
@@ -14,7 +14,7 @@ describe('the number of fields for a device', () => {
     }
   });
 
-  it('lets one change replace all of a full entry @slow', () => {
+  it('is high enough for one change to replace a full entry @slow', () => {
     const list = Array.from({ length: 8150 }, () => 0);
     const change = { labels: texts(1750, ''), settings: { list } };
     checkEntry('meter/1', change);

@@ -22,7 +22,7 @@ async function start(others: Readonly<Record<string, StreamSettings>>) {
 }
 
 describe('devices.history with a history', () => {
-  it('has each report once, also those from before the oldest record of a stream', async () => {
+  it('returns each report once, including those from before the oldest record of a stream', async () => {
     const plant = new Plant(1, ['a']);
     const node = await plant.add('a', { data: 'data', history: true });
     const startMs = plant.simulator.wallMs();
@@ -49,7 +49,7 @@ describe('devices.history with a history', () => {
     assert.deepEqual(whole?.properties, { t: 3, mode: 'm6' });
   });
 
-  it('has the reports that the partition of the device has deleted, while another one has older records', async () => {
+  it('returns reports that the partition of the device has deleted, while another partition has older records', async () => {
     const plant = new Plant(1, ['a']);
     const node = await plant.add('a', { data: 'data', history: true });
     const settings = { topics, partitions: 2, retention: { events: 4 } };
@@ -69,7 +69,7 @@ describe('devices.history with a history', () => {
 });
 
 describe('devices.history without a history', () => {
-  it('is not hidden by a table of latest values or by a queue', async () => {
+  it('is not shadowed by a table of latest values or by a queue', async () => {
     const { read } = await start({
       latest: { topics, retention: { eventsPerTopic: 1 } },
       orders: { topics, retention: { untilAcknowledged: true } },
@@ -77,13 +77,13 @@ describe('devices.history without a history', () => {
     assert.deepEqual(await read(), [1, 2]);
   });
 
-  it('names two streams that could both be meant, and reads the one that is chosen', async () => {
+  it('lists both candidates if the stream is ambiguous, and reads the one that is chosen', async () => {
     const { read } = await start({ audit: { topics } });
     await assert.rejects(read(), /the streams audit, reports record .*: choose one with the option stream/);
     assert.deepEqual([await read({ stream: 'reports' }), await read({ stream: 'audit' })], [[1, 2], [2]]);
   });
 
-  it('does not name the streams of the operator for the device of a tenant', async () => {
+  it("does not reveal the operator's streams for the device of a tenant", async () => {
     const all = { topics: ['/$tenant/acme/device/**'] };
     const { plant, node } = await start({ audit: all, billing: all });
     await assert.rejects(

@@ -47,7 +47,7 @@ describe('the list of devices', () => {
     );
   });
 
-  it('finds a label of a CSV file by a filter whatever the case of its title, and by a right only in its own case', async () => {
+  it('matches a label from a CSV file case-insensitively in a filter, and case-sensitively in a permission', async () => {
     const { cluster, devices } = site;
     const north: ScopedQuery[] = [{ labels: { site: 'north' } }, { scope: ['site=north'] }, { scope: ['Site=north'] }];
     for (const [title, value, found] of [
@@ -63,7 +63,7 @@ describe('the list of devices', () => {
     assert.deepEqual([labels, secretNames], [{ last: '1', Site: 'north', SITE: 'south' }, ['password']]);
   });
 
-  it('asks each node once, for a page and for the counts', async () => {
+  it('queries each node once, for a page and for the counts', async () => {
     const calls: string[] = [];
     for (const own of queries) {
       const [list, listOwned, countOwned] = [own.list.bind(own), own.listOwned.bind(own), own.countOwned.bind(own)];
@@ -76,7 +76,7 @@ describe('the list of devices', () => {
     assert.deepEqual(calls, ['list', 'list', 'list', 'count', 'count', 'count']);
   });
 
-  it('reads few devices that do not fit into its page', async () => {
+  it('fetches few devices beyond those on its page', async () => {
     let readCount = 0;
     for (const own of queries) {
       const listOwned = own.listOwned.bind(own);
@@ -90,7 +90,7 @@ describe('the list of devices', () => {
     assert.ok(devices.length === 40 && readCount < 2 * 40, `${readCount} devices`);
   });
 
-  it('is complete when a node cannot answer for all its slots at once', async () => {
+  it('is complete when a node cannot serve all its slots in one request', async () => {
     const older = must(queries[1], 'a second node');
     older.listOwned = older.countOwned = (): Promise<never> => Promise.reject(new Error('unknown method'));
     assert.deepEqual(await listAll({ limit: 100 }), names);
@@ -125,7 +125,7 @@ describe('the list of many devices in few slots', () => {
     assert.equal(await find({ search: 'cellar', scope: ['p/cellar'] }), 'p/cellar');
   });
 
-  it('gives exactly the devices that match, however rare they are', async () => {
+  it('returns exactly the devices that match, however rare they are', async () => {
     const { cluster, devices } = await startFleet({ slots: 4 });
     await cluster.settle(Promise.all(entries.map(({ device, labels }) => devices.put(device, { labels }))));
     const cases: ScopedQuery[] = [
@@ -150,7 +150,7 @@ describe('the list of many devices in few slots', () => {
 });
 
 describe('a list of disconnected devices', () => {
-  it('has those that left or lost their power, and no silent one that is connected', async () => {
+  it('includes those that left or lost power, but no silent one that is connected', async () => {
     const { fleet, cluster, devices } = await startFleet({ policy: { silentAfterMs: 1000 } });
     const ends = ['silent', undefined, undefined, undefined, 'left', 'silent'] as const;
     for (const [index, end] of ends.entries()) {

@@ -7,11 +7,11 @@ import { RecordIndex } from '../../../../src/features/devices/directory/record-i
 import { guessesOf } from '../../../../src/host/node-guesses.js';
 import { startFleet } from './fleet-fixture.js';
 
-describe('logins by a token', () => {
+describe('token logins', () => {
   const find = Reflect.get(RecordIndex.prototype, 'find');
   afterEach(() => void (RecordIndex.prototype.find = find));
 
-  it('share their questions to the nodes, if wrong tokens come together or again', async () => {
+  it('share their queries to the nodes if wrong tokens arrive together or repeatedly', async () => {
     const { cluster, node, devices } = await startFleet();
     await cluster.settle(devices.put('p/a', { secrets: { accessToken: 'right' } }));
     const authenticate = limitGuesses(guessesOf(node), 'devices', (attempt) => devices.authenticate(attempt));
@@ -39,7 +39,7 @@ describe('logins by a token', () => {
     assert.ok(questions <= 3 * 30, `${questions} questions at three nodes`);
   });
 
-  it('are limited for a client with a certificate too, which then goes on to the next login', async () => {
+  it('are rate-limited for a client with a certificate too, which then falls through to the next login', async () => {
     const { cluster, node, devices } = await startFleet();
     await cluster.settle(devices.put('p/a', { secrets: { accessToken: 'right' } }));
     const login = createTokenLogin({ node } as unknown as LoginDeps, ['thingsboard']);

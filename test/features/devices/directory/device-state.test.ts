@@ -59,13 +59,13 @@ describe('the state of a device', () => {
     });
   }
 
-  it('is reported once for thousands of devices, a few in each callback, and costs no responder @slow', async () => {
+  it('is reported once for thousands of devices, a few per callback, and needs no responder per device @slow', async () => {
     const { reported, states, events, responders, eventsPerCallbackMax } = await loseNode(4500, 4);
     assert.deepEqual([reported, states, events, responders], [1500, 1500, 1500, 3]);
     assert.ok(eventsPerCallbackMax <= 200, `${eventsPerCallbackMax} events in one callback`);
   });
 
-  it('is made from the events of a node of the first release', async () => {
+  it('is derived from the events of a node that runs the first release', async () => {
     const { cluster, node, devices } = await startFleet();
     const seen = watchStates(node);
     const { bus } = await cluster.settle(cluster.start('old'));
@@ -79,7 +79,7 @@ describe('the state of a device', () => {
     assert.deepEqual(seen, ['p/a online', 'p/a offline node-lost']);
   });
 
-  it('is offline for the other half of a partition, until the halves meet @slow', async () => {
+  it('is offline for the other side of a partition, until it heals @slow', async () => {
     const { fleet, cluster, node } = await startFleet();
     const [far, near] = [watchStates(node), watchStates(cluster.node('n3'))];
     const raw = watchTopics(node, '/device/*/*/*');
@@ -114,7 +114,7 @@ describe('the state of a device', () => {
     assert.equal(await cluster.settle(endOf(devices.command('p/a', 'fan'))), 'silent');
   });
 
-  it('is silent while a connected device says nothing', async () => {
+  it('is silent while a connected device sends nothing', async () => {
     const { fleet, cluster, node } = await startFleet({ policy: { silentAfterMs: 2000 } });
     const seen = watchStates(node);
     const device = fleet.connect('n2', 'p/a').subscribe();
@@ -124,7 +124,7 @@ describe('the state of a device', () => {
     assert.deepEqual(seen, ['p/a online', 'p/a silent', 'p/a online']);
   });
 
-  it('is offline when the device says so at another node', async () => {
+  it('is offline when the device reports that on another node', async () => {
     const { fleet, cluster, node } = await startFleet();
     const seen = watchStates(node);
     fleet.connect('n2', 'p/a').subscribe();
@@ -134,7 +134,7 @@ describe('the state of a device', () => {
     assert.deepEqual(seen, ['p/a online', 'p/a offline reported']);
   });
 
-  it('follows the parent, unless the child has its own time', async () => {
+  it('follows the parent, unless the child has its own timeout', async () => {
     const via = { product: 'p', id: 'hub' };
     const json = new JsonProtocol();
     const protocol: DeviceProtocol = {
@@ -155,7 +155,7 @@ describe('the state of a device', () => {
     assert.deepEqual(seen.slice(2), ['p/child offline parent-offline', 'p/own silent silent']);
   });
 
-  it('is not online for a child that has never sent, whose kept command waits for its first message', async () => {
+  it('is not online for a child that has never sent, whose queued command waits for its first message', async () => {
     const [device, via] = [nameToRef('p/child'), nameToRef('p/hub')];
     const json = new JsonProtocol();
     const protocol: DeviceProtocol = {
@@ -210,7 +210,7 @@ describe('the state of a device', () => {
     );
   });
 
-  it('has a checker that finds repeated states, stale states and false reasons', () => {
+  it('has a checker that finds duplicate states, stale states and wrong reasons', () => {
     const online = { device: 'p/a', state: 'online' } as const;
     assert.equal(findWatchFaults([online, online], new Set(['p/b'])).length, 3);
     const facts = {

@@ -10,7 +10,7 @@ describe('the throttle of the directory', () => {
     [25, 100],
     [1000, 256],
   ] as const) {
-    it(`works on ${expected} devices after a turn of ${turnMs} ms`, async () => {
+    it(`processes ${expected} devices after a turn of ${turnMs} ms`, async () => {
       const clock = new Simulator({ seed: 1 });
       const setTimer = clock.setTimer.bind(clock);
       clock.setTimer = (_, run) => setTimer(after(clock.now(), turnMs), run);

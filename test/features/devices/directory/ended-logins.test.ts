@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { deviceRevocationsOf } from '../../../../src/features/devices/api/directory.js';
 import { startFleet } from './fleet-fixture.js';
 
-describe('a node that was out of reach', () => {
-  it('ends the logins of a device that got a new secret meanwhile, and no others', async () => {
+describe('a node that was unreachable', () => {
+  it('revokes the logins of a device that got a new secret meanwhile, and no others', async () => {
     const { cluster, devices } = await startFleet();
     for (const password of ['first', 'second']) {
       for (const name of ['p/a', 'p/b']) await cluster.settle(devices.put(name, { secrets: { password } }));

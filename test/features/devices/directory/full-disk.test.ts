@@ -3,7 +3,7 @@ import { soundDisk } from '../../../../src/testing/sim-disk.js';
 import { startFleet, watchStates } from './fleet-fixture.js';
 
 describe('the directory of devices on full disks', () => {
-  it('reports what has happened meanwhile when there is space', async () => {
+  it('reports the missed changes once there is space again', async () => {
     const { fleet, cluster, node, devices } = await startFleet({ options: { data: 'data' } });
     const setDisks = (totalBytes: number): void => {
       for (const name of cluster.running) cluster.disk(name).faults.totalBytes = totalBytes;

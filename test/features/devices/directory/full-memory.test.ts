@@ -26,8 +26,8 @@ async function start() {
   return { cluster, fleet, devices, fill };
 }
 
-describe('records of devices that fill the memory @slow', () => {
-  it('take no further settings and commands, also after a restart, until some are removed', async () => {
+describe('device records that fill the memory @slow', () => {
+  it('accept no further settings or commands, even after a restart, until some are removed', async () => {
     const { cluster, fleet, devices: first, fill } = await start();
     await fill(0.5);
     await cluster.settle(first.command('p/a', 'one', long, keep));
@@ -62,7 +62,7 @@ describe('records of devices that fill the memory @slow', () => {
     assert.equal(await cluster.settle(devices.remove('p/b')), true);
   });
 
-  it('take further values and answers much longer, and then still states and values that need no capacity', async () => {
+  it('accept values and replies much longer, and after that still states and values that need no extra space', async () => {
     const { cluster, fleet, devices, fill } = await start();
     const kept = await cluster.settle(devices.command('p/a', 'one', long, keep));
     assert.ok(kept.status === 'kept');

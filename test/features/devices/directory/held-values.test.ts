@@ -5,8 +5,8 @@ import type { ValueLog } from '../../../../src/features/devices/directory/backup
 import type { Owners } from '../../../../src/features/devices/directory/directory-calls.js';
 import type { DirectoryContext } from '../../../../src/features/devices/directory/directory-context.js';
 
-describe('the backup of last values', () => {
-  it('confirms none after its stop, because it would not keep them', async () => {
+describe('the backup of latest values', () => {
+  it('confirms none after it has stopped, because it would not store them', async () => {
     const context = { members: new Map([['b', 1]]), self: { name: 'c' } } as unknown as DirectoryContext;
     const saved = { keys: () => [] } as unknown as SavedValues;
     const log = { takeFound: () => [], close: () => Promise.resolve() } as unknown as ValueLog;

@@ -5,10 +5,10 @@ import { KeptCommands } from '../../../../src/features/devices/directory/kept/ke
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
-describe('devices whose kept commands make their records large', () => {
+describe('devices whose queued commands make their records large', () => {
   afterEach(() => mock.restoreAll());
 
-  it('are read a few in a turn, by questions, lists and counts', async () => {
+  it('are read a few per turn by queries, lists and counts', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.startAll({});
     const { devices } = cluster.node('a');
@@ -33,7 +33,7 @@ describe('devices whose kept commands make their records large', () => {
     assert.ok(readsByTime.size > 0 && Math.max(...readsByTime.values()) <= 2, [...readsByTime.values()].join());
   });
 
-  it('come online and go offline a few in a turn, also in one slot', async () => {
+  it('come online and go offline a few per turn, even in one slot', async () => {
     const cluster = new SimCluster(1, ['a']);
     cluster.deviceSlots = 1;
     const fleet = new SimFleet(cluster);
@@ -63,7 +63,7 @@ describe('devices whose kept commands make their records large', () => {
     assert.ok(counts.length > 0 && Math.max(...counts) <= 3, counts.join());
   });
 
-  it('take one large command in a turn', async () => {
+  it('accept one large command per turn', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.startAll({});
     const { devices } = cluster.node('a');
@@ -74,7 +74,7 @@ describe('devices whose kept commands make their records large', () => {
     assert.equal(times.size, 4);
   });
 
-  it('keep a large command in a later turn than that of its caller', async () => {
+  it('store a large command in a later turn than that of its caller', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.startAll({});
     const { devices } = cluster.node('a');
@@ -90,7 +90,7 @@ describe('devices whose kept commands make their records large', () => {
     assert.ok(times.encoded > 0 && times.kept > times.encoded);
   });
 
-  it('decode only the command that is sent, and only the answer that is asked for', async () => {
+  it('decode only the command that is sent, and only the reply that is requested', async () => {
     const cluster = new SimCluster(1, ['a']);
     const fleet = new SimFleet(cluster);
     await cluster.settle(fleet.start('a'));

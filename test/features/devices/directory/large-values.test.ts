@@ -6,20 +6,20 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { startFleet } from './fleet-fixture.js';
 
 describe('latest values above their limits', () => {
-  it('are found without a list of all indexes', () => {
+  it('are detected without enumerating all indexes', () => {
     const list = new Proxy(Array.from({ length: 5000 }), { ownKeys: () => assert.fail('all indexes were listed') });
     assert.equal(isSmall('wave', { list }), false);
     assert.deepEqual(findGoodValues({ properties: list }), {});
   });
 
-  it('are not copied for the quality of a heavy report', () => {
+  it('are not copied to filter an oversized report by quality', () => {
     const [quality, text] = [{ a: 'bad' }, 'x'.repeat(2_000_000)];
     assert.deepEqual(findGoodValues({ properties: { a: 1, b: 2 }, quality }), { b: 2 });
     assert.deepEqual(findGoodValues({ properties: { text } }), { text });
     assert.equal(findGoodValues({ properties: { text }, quality }), undefined);
   });
 
-  it('are given up with a line in the log of the device, before and after they were stored', async () => {
+  it('are dropped with a line in the log of the device, before and after they were stored', async () => {
     const { cluster, node, devices } = await startFleet();
     const directory = await cluster.settle(loadDevices(node));
     assert.ok(directory instanceof NodeDevices);

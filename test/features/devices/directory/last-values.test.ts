@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { startFleet } from './fleet-fixture.js';
 
-describe('the last values of many devices that report often', () => {
-  it('are stored after a second, so they survive their node @slow', async () => {
+describe('the latest values of many devices that report often', () => {
+  it('are stored after a second, so they survive the loss of their node @slow', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const names = Array.from({ length: 100 }, (_, at) => `p/${at}`);
     const all = names.map((name) => fleet.connect('n2', name).say('report', { t: 1 }));

@@ -127,7 +127,7 @@ describe('the search of a node for a page of devices', function search() {
     assert.ok(after.slots.length < before.slots.length);
   });
 
-  it('pauses soon if records nearly have a label at each byte', () => {
+  it('pauses early if records nearly match a label at every byte', () => {
     const sieve = new RecordSieve({ labels: { site: 'a'.repeat(15) } });
     const block = new Uint8Array(100_000).fill('a'.charCodeAt(0));
     assert.equal(sieve.passesRecord('p/1', { block, start: 0, length: block.length }, false), false);
@@ -160,20 +160,20 @@ describe('the search of a node for a page of devices', function search() {
       assert.deepEqual(new Set(reading.mock.calls.map(({ arguments: [name] }) => name)), new Set(['p/1']));
     });
 
-    it('gives the present desired state before the records have it', async () => {
+    it('returns the current desired state before the records have it', async () => {
       mock.method(OwnedRecords.prototype, 'walk', () => new Promise(() => undefined));
       await cluster.settle(devices.want('floor=2', { on: 5 }));
       assert.deepEqual(await list({ wanted: 'pending' }), ['p/1', 'p/2']);
     });
 
-    it('gives the present desired state after a walk has failed', async () => {
+    it('returns the current desired state after a scan has failed', async () => {
       const reviewing = mock.method(WantedRecords.prototype, 'revise', () => assert.fail('no review'));
       await cluster.settle(devices.want('floor=2', { on: 5 }));
       await cluster.until(() => reviewing.mock.callCount() >= 8);
       assert.deepEqual(await list({ wanted: 'pending' }), ['p/1', 'p/2']);
     });
 
-    it('gives the present desired state directly after a model has changed', async () => {
+    it('returns the current desired state right after a model has changed', async () => {
       addProduct(cluster, { name: 'p', properties: { on: { type: 'integer', max: 1 } } });
       assert.deepEqual(await list({ wanted: 'refused' }), ['p/1']);
     });

@@ -52,7 +52,7 @@ describe('the latest values of a device', () => {
     });
   }
 
-  it('follow it to a node that has not heard of the connection at a clock that was ahead', async () => {
+  it('follow it to a node that missed its connection to a node whose clock was ahead', async () => {
     const { cluster, fleet, read } = await start();
     await cluster.settle(cluster.stop('b'));
     cluster.network.machine('a').loop.setWallClock(hourMs);

@@ -87,7 +87,7 @@ const lasting = {
 for (const how of ['stop', 'kill'] as const) {
   describe(`the states of devices after a ${how} of their node`, () => {
     for (const names of [['n1'], ['n1', 'n2', 'n3']]) {
-      it(`are what they were, unless they needed a connection (${names.length} nodes) @slow`, async () => {
+      it(`are unchanged, unless they depended on a connection (${names.length} nodes) @slow`, async () => {
         const { cluster, list, restart } = await start(names);
         assert.deepEqual(await list(), {
           ...lasting,
@@ -109,7 +109,7 @@ for (const how of ['stop', 'kill'] as const) {
       });
     }
 
-    it('show no change of a device that is online for a time, which counts from its last message @slow', async () => {
+    it('do not change for a device with onlineFor, which counts from its last message @slow', async () => {
       const { cluster, report, reader, restart } = await start(['n1', 'n2', 'n3']);
       const seen = watchStates(reader(), { devices: ['timed/b'] });
       const events = watchTopics(reader(), '/device/timed/b/online', '/device/timed/b/offline');
@@ -127,7 +127,7 @@ for (const how of ['stop', 'kill'] as const) {
       );
     });
 
-    it('keep the rest of their time through two long outages, and are silent after it', async () => {
+    it('keep their remaining online time through two long outages, and then become silent', async () => {
       const { cluster, list, reader, restart } = await start(['n1']);
       const nowMs = cluster.simulator.wallMs();
       await restart(how, 2 * onlineForMs);
@@ -186,12 +186,12 @@ for (const how of ['stop', 'kill'] as const) {
   });
 }
 
-describe('a device that is online for a time, while its node is cut off', () => {
+describe('a device with onlineFor, while its node is cut off', () => {
   for (const [where, node] of [
     ['stays', 'n1'],
     ['moves', 'n2'],
   ] as const) {
-    it(`is online all the time, and in the end at the node of its last message (it ${where}) @slow`, async () => {
+    it(`stays online throughout, and ends up on the node of its last message (it ${where}) @slow`, async () => {
       const { cluster, report, reader } = await start(['n1', 'n2', 'n3']);
       const names = Array.from({ length: 12 }, (_, index) => `timed/d${index}`);
       const first = names.map((name) => report(name));

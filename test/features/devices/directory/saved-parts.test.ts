@@ -10,7 +10,7 @@ function toPart(since: number, ...values: LastValue[]): SavedPart {
   return { claim: undefined, since, activity: { values, log: [] } };
 }
 
-describe('the parts that earlier stops have saved of a device', () => {
+describe('the parts of a device that were saved at earlier shutdowns', () => {
   for (const [title, earlier, next, expected] of [
     ['lose what is replaced', toPart(1, ['a', 1, 1], ['b', 1, 1]), toPart(2, ['a', 2, 2]), toPart(1, ['b', 1, 1])],
     ['go when all is replaced', toPart(1, ['a', 1, { x: 1 }, true]), toPart(2, ['a', 2, { x: 2 }, true]), undefined],
@@ -25,7 +25,7 @@ describe('the parts that earlier stops have saved of a device', () => {
     });
   }
 
-  it('lose the oldest ones beyond 128 KiB, and say so', () => {
+  it('lose the oldest ones beyond 128 KiB, and report the truncation', () => {
     const earlier = Array.from({ length: 40 }, (_, at) => toPart(at, [`p${at}`, at, 'x'.repeat(4000)]));
     assert.deepEqual(findNeededParts(earlier, toPart(40), codec), { parts: earlier.slice(-32), isCut: true });
   });

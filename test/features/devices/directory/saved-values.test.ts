@@ -12,7 +12,7 @@ function keepNow(device: AttachedDevice | undefined, properties: Record<string, 
   device?.keep({ properties, timeMs, isPartial: false, order: device.nextOrder(undefined) });
 }
 
-describe('the last values that the last node of a cluster has saved at its stop', function () {
+describe('the latest values that the last node of a cluster has saved at shutdown', function () {
   this.timeout(180_000);
 
   let cluster: SimCluster;
@@ -73,7 +73,7 @@ describe('the last values that the last node of a cluster has saved at its stop'
     assert.deepEqual(await read('same'), [{ level: 2 }]);
   });
 
-  it('of two stops stay apart, so that a removal between them ends only the earlier ones @slow', async () => {
+  it('from two shutdowns stay separate, so that a removal between them discards only the earlier ones @slow', async () => {
     await start(...names);
     for (const id of ['again', 'same']) await cluster.settle(cluster.node('a').devices.put(`p/${id}`));
     await stop('a', 'c');
@@ -88,7 +88,7 @@ describe('the last values that the last node of a cluster has saved at its stop'
     assert.deepEqual(await read('again', 'same'), [{ second: 2 }, { first: 1, second: 2 }]);
   });
 
-  it('of many stops stay apart too @slow', async () => {
+  it('from many shutdowns stay separate too @slow', async () => {
     await start(...names);
     await cluster.settle(cluster.node('a').devices.put('p/again'));
     await stop('a', 'c');
@@ -106,7 +106,7 @@ describe('the last values that the last node of a cluster has saved at its stop'
     assert.deepEqual(await read('again'), [expected]);
   });
 
-  it('stay if their node hears late of a removal that came before them @slow', async () => {
+  it('survive if their node learns late of a removal that preceded them @slow', async () => {
     const removedMs = cluster.network.machine('b').clock.wallMs();
     await start('b');
     await save(['again'], { level: 2 });
@@ -118,7 +118,7 @@ describe('the last values that the last node of a cluster has saved at its stop'
     assert.deepEqual(await read('again'), [{ level: 2 }]);
   });
 
-  it('make the record of a new device that has said that it is offline @slow', async () => {
+  it('create the record of a new device that has reported itself offline @slow', async () => {
     await cluster.settle(fleet.start('b', withCopies(names)));
     const { host } = await cluster.settle(loadDevices(cluster.node('b')));
     const attached = host.attach({ product: 'p', id: 'new' }, port);
@@ -129,7 +129,7 @@ describe('the last values that the last node of a cluster has saved at its stop'
     assert.deepEqual(await read('new'), [{ level: 2 }]);
   });
 
-  it('make the record of a new device, and do not bring a removed one back @slow', async () => {
+  it('create the record of a new device, and do not resurrect a removed one @slow', async () => {
     await start(...names);
     await cluster.settle(cluster.node('a').devices.put('p/removed'));
     await stop('a', 'c');
@@ -145,7 +145,7 @@ describe('the last values that the last node of a cluster has saved at its stop'
   });
 });
 
-describe('the last values that wait at a node which hears late of a removal', () => {
+describe('the latest values that are pending on a node that learns late of a removal', () => {
   for (const [title, connections, expected, drops] of [
     ['stay if their connection began after it', ['after'], { after: 1 }, 0],
     ['end if their connection began before it', ['before'], {}, 0],
@@ -175,10 +175,10 @@ describe('the last values that wait at a node which hears late of a removal', ()
   }
 });
 
-describe('the last values that only backups have', function () {
+describe('the latest values that only backups have', function () {
   this.timeout(180_000);
 
-  it('are read when a device that was online for long has left its dead node @slow', async () => {
+  it('are readable when a device that was online for a long time has left its dead node @slow', async () => {
     const five = [...names, 'd', 'e'];
     const cluster = new SimCluster(1, five);
     const fleet = new SimFleet(cluster);

@@ -4,8 +4,8 @@ import type { DirectoryContext } from '../../../../src/features/devices/director
 import { UpdateOutbox } from '../../../../src/features/devices/directory/update-outbox.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
-describe('heavy latest values that wait for their records', () => {
-  it('go first and have a limit, which leaves usual reports alone and frees itself', async () => {
+describe('large latest values that wait to be written to their records', () => {
+  it('are sent first and have a limit, which does not affect ordinary reports and frees up again', async () => {
     const clock = new Simulator({ seed: 1 });
     const told: string[] = [];
     const dropped = new Set<string>();
@@ -42,7 +42,7 @@ describe('heavy latest values that wait for their records', () => {
 });
 
 describe('the latest values of many devices without a backup', () => {
-  it('share the write of their slot, and wait no longer for that', async () => {
+  it('are batched into one write per slot, without extra delay', async () => {
     const clock = new Simulator({ seed: 1 });
     const calls: number[] = [];
     const call = async (_slot: number, _method: string, updates: readonly DirectoryUpdate[]): Promise<[]> => {

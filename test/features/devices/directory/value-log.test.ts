@@ -50,7 +50,7 @@ describe('the log of latest values', function () {
     return Buffer.concat(files.flatMap(([, bytes]) => (bytes === undefined ? [] : [bytes]))).toString('latin1');
   }
 
-  it('keeps them through a power cut of all nodes, also for a device without a record @slow', async () => {
+  it('keeps them through a power cut of all nodes, even for a device without a record @slow', async () => {
     await begin();
     const known = names.map((name) => fleet.connect(name, `p/${name}`));
     for (const device of known) await report(device, { old: 1, level: 1 });
@@ -97,7 +97,7 @@ describe('the log of latest values', function () {
     assert.deepEqual(await read('one'), [{ waiting: 2 }]);
   });
 
-  it('is on two of five nodes, for which a report is encoded once', async () => {
+  it('is written on two of five nodes, and a report is encoded once for both', async () => {
     const five = [...names, 'd', 'e'];
     await begin(five);
     await start(five.slice(3));
@@ -112,7 +112,7 @@ describe('the log of latest values', function () {
     assert.deepEqual([encoded.length, five.filter((name) => readLog(name).includes('level'))], [1, ['b', 'c']]);
   });
 
-  it('stays on its node while all answers become slow, because another one would need all values', async () => {
+  it('stays on its node while all responses become slow, because another node would need all values', async () => {
     await begin();
     const device = fleet.connect('a', 'p/one');
     for (const delayMs of [1, 200, 550]) {
@@ -127,7 +127,7 @@ describe('the log of latest values', function () {
 
   for (const withGateway of [names, ['a', 'b']]) {
     for (const [sick, fault] of ['a', 'b'].flatMap((node) => diskFaults.map((one) => [node, one] as const))) {
-      it(`is on another disk if that of node ${sick} is ${fault}, with ${withGateway.length} gateways @slow`, async () => {
+      it(`moves to another disk if that of node ${sick} is ${fault}, with ${withGateway.length} gateways @slow`, async () => {
         await begin(withGateway);
         const { simulator } = cluster;
         const [device, early] = [fleet.connect('a', 'p/one'), fleet.connect('a', 'p/early')];
@@ -169,7 +169,7 @@ describe('the log of latest values', function () {
     });
   }
 
-  it('lets its node start when it is damaged @slow', async () => {
+  it('lets its node start even if it is corrupt @slow', async () => {
     await begin();
     const device = fleet.connect('a', 'p/one');
     for (const level of [1, 2, 3]) await report(device, { level });
@@ -185,7 +185,7 @@ describe('the log of latest values', function () {
     assert.deepEqual(await read('one'), [{ level: 3 }]);
   });
 
-  it('does not keep a refused report @slow', async () => {
+  it('does not store a refused report @slow', async () => {
     await begin();
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/device/**'] }));
     const device = fleet.connect('a', 'p/one');
@@ -196,7 +196,7 @@ describe('the log of latest values', function () {
     assert.deepEqual(await read('one'), [{ level: 1 }]);
   });
 
-  it('forgets a removed device, and brings nothing old back from a restored folder @slow', async () => {
+  it('forgets a removed device, and resurrects nothing from a restored data directory @slow', async () => {
     await begin();
     const [gone, newer] = [fleet.connect('a', 'p/gone'), fleet.connect('a', 'p/newer')];
     for (const device of [gone, newer]) await report(device, { level: 1 });

@@ -13,7 +13,7 @@ const join = (parts: readonly Activity[]): Activity =>
   parts.reduce((one, other) => mergeActivity(one, other), noActivity);
 
 describe('values by path', () => {
-  it('are the same wherever the reports are cut into parts, and if a part arrives twice', () => {
+  it('are the same wherever the reports are split into parts, and if a part arrives twice', () => {
     const fields = fc.dictionary(fc.constantFrom('a', 'b', 'c'), fc.nat(9), { noNullPrototype: true });
     fc.assert(
       fc.property(fc.array(fc.tuple(fields, fc.boolean()), { minLength: 1 }), fc.nat(), (reports, place) => {
@@ -31,7 +31,7 @@ describe('values by path', () => {
     );
   });
 
-  it('have a mean in a period, which one missing value does not cost', () => {
+  it('are averaged over a period, ignoring missing values', () => {
     const period = new PeriodValues();
     period.add({ ENERGY: { Power: 100, Phases: [1, 2], Since: 'a' }, rows: [{ n: 1 }] });
     period.add({ ENERGY: { Power: Number.NaN } });
@@ -40,7 +40,7 @@ describe('values by path', () => {
     deepEqual(period.toFields(), { ENERGY: { Power: 200, Phases: [2, 4], Since: 'b' }, rows: [{ n: 2 }] });
   });
 
-  it('are left out if their quality is not good', () => {
+  it('are omitted if their quality is not good', () => {
     deepEqual(goodValues({ a: 1, b: 2, M: { r: 3, s: 4 } }, { a: 'bad', 'M.r': 'stale' }), { b: 2, M: { s: 4 } });
   });
 });

@@ -60,8 +60,8 @@ async function startGateway(isOn = true) {
   return { send, wall, startMs, kept, drops };
 }
 
-describe('the times that a gateway gives to messages', () => {
-  it('differ for the reports and events of a device, also across its connections', async () => {
+describe('the timestamps that a gateway assigns to messages', () => {
+  it('are unique for the reports and events of a device, even across its connections', async () => {
     const { send, wall } = await startGateway();
     assert.deepEqual(await send([report, event, event]), [0, 1, 2]);
     assert.deepEqual(await send([report, { ...report, device: { product: 'p', id: 'other' } }]), [3, 0]);
@@ -69,14 +69,14 @@ describe('the times that a gateway gives to messages', () => {
     assert.deepEqual(await send([report]), [50]);
   });
 
-  it('differ if the clock of the device is not set, and leave a time of its own as it is', async () => {
+  it('are unique if the clock of the device is not set, and do not replace a valid device timestamp', async () => {
     const { send, startMs } = await startGateway();
     const [unset, own] = [5, startMs].map((timeMs) => ({ ...report, timeMs }));
     assert.ok(unset !== undefined && own !== undefined);
     assert.deepEqual(await send([unset, unset, own, own]), [0, 1, 0, 0]);
   });
 
-  it('are those of the clock without a history', async () => {
+  it('are the plain clock time if there is no history', async () => {
     const other = { ...report, device: { product: 'q', id: 'd' } };
     assert.deepEqual(await (await startGateway(false)).send([report, report]), [0, 0]);
     assert.deepEqual(await (await startGateway()).send([other, other]), [0, 0]);
@@ -99,7 +99,7 @@ describe('the times that a gateway gives to messages', () => {
     assert.deepEqual([await send([report, report]), drops], [[-60_000, -59_999], []]);
   });
 
-  it('are no part of the id by which a repetition is known', async () => {
+  it('are not part of the id that detects duplicates', async () => {
     const { send, kept } = await startGateway();
     assert.deepEqual([await send([report], { id: 'm1' }), await send([report], { id: 'm1' })], [[0], [1]]);
     assert.ok(kept[0]?.id !== undefined);

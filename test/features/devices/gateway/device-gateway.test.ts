@@ -18,7 +18,7 @@ import { createPlainHost } from '../plain-host.js';
 import type { GatewayOptions } from '../../../../src/features/devices/api/gateway-options.js';
 
 describe('a device gateway', () => {
-  it('publishes reports and events where rules look for them', async () => {
+  it('publishes reports and events on the topics that rules subscribe to', async () => {
     const { gateway, component, told } = await startGateway();
     const client = component.connect('any name');
     assert.equal(client.say('boiler/b1/report', { temperature: 21.5 }), 'no-subscribers');
@@ -51,7 +51,7 @@ describe('a device gateway', () => {
     );
   });
 
-  it('takes a report whose headers leave no capacity for its order', async () => {
+  it('accepts a report whose headers leave no room for the order header', async () => {
     const { component, cluster } = await startGateway();
     const seen: unknown[] = [];
     cluster.bus('n2').subscribe('/device/*/*/message/**', (event) => void seen.push(event.headers));
@@ -59,7 +59,7 @@ describe('a device gateway', () => {
     assert.deepEqual([component.connect('c').say('boiler/b1/report', {}, { headers }), seen], ['taken', [headers]]);
   });
 
-  it('lets no name from outside become more than one segment of a topic', async () => {
+  it('escapes external names so that each stays one topic segment', async () => {
     const { component, told } = await startGateway();
     const client = component.connect('c');
     client.say('a,b/{x}*%/report', {});
@@ -69,7 +69,7 @@ describe('a device gateway', () => {
     );
   });
 
-  it('says of a message what is wrong with it, and keeps the last one for a person', async () => {
+  it('explains why a message is refused, and keeps the last one for inspection', async () => {
     const { gateway, component } = await startGateway();
     const client = component.connect('c', ({ id }) => id === 'b1');
     assert.equal(client.say('boiler/b1/reprot', {}), 'topic-invalid');
@@ -84,7 +84,7 @@ describe('a device gateway', () => {
     assert.equal(gateway.counters.devices, 0);
   });
 
-  it('refuses what makes a protocol of a user throw, and goes on', async () => {
+  it('refuses a message that makes a custom protocol throw, and keeps running', async () => {
     const { gateway, component } = await startGateway({}, { protocol: new BrokenProtocol() });
     const client = component.connect('c');
     assert.equal(client.say('boiler/b1/bad', {}), 'payload-invalid');
@@ -93,7 +93,7 @@ describe('a device gateway', () => {
     assert.equal(client.say('boiler/b1/report', {}), 'no-subscribers');
   });
 
-  it('goes on, whatever a protocol of the program returns', async () => {
+  it('keeps running, whatever a custom protocol returns', async () => {
     const odd: readonly unknown[] = [
       undefined,
       null,
@@ -167,7 +167,7 @@ describe('a device gateway', () => {
     );
   });
 
-  it('waits for a confirmation if configured, and makes the device repeat unconfirmed messages', async () => {
+  it('waits for a confirmation if configured, and makes the device resend unconfirmed messages', async () => {
     const { component, cluster } = await startGateway({ acknowledge: 'delivered' });
     cluster.bus('n2').subscribe('/device/**', () => undefined);
     const client = component.connect('c');
@@ -179,7 +179,7 @@ describe('a device gateway', () => {
     assert.equal(client.say('boiler/b1/report', {}, { qos: 0 }), 'taken');
   });
 
-  it('does not have a device send again for ever what the bus will never take, at any level of acknowledgement', async () => {
+  it('does not make a device resend forever what the bus will never accept, at any acknowledgement level', async () => {
     for (const acknowledge of ['accepted', 'delivered'] as const) {
       const { gateway, component, cluster } = await startGateway({ acknowledge });
       const client = component.connect('c');
@@ -226,13 +226,13 @@ describe('a device gateway', () => {
       assert.equal((await simulator.settle(answer, 100)).value, undefined);
     });
 
-    it('fail at once when the device is nowhere', async () => {
+    it('fail immediately when the device is not connected', async () => {
       const { component, cluster } = await startGateway();
       component.connect('c').say('boiler/b1/report', {});
       await assert.rejects(cluster.bus('n9').request('/device/boiler/b2/command/fan', 1), { code: 'no-responders' });
     });
 
-    it('fail with what the device said when it refuses', async () => {
+    it('fail with the error of the device when it refuses', async () => {
       const { component, cluster, simulator } = await startGateway();
       const client = component.connect('c');
       client.ask('boiler/b1/command/+');
@@ -242,7 +242,7 @@ describe('a device gateway', () => {
       await assert.rejects(answer, /device boiler\/b1 says: no fan/);
     });
 
-    it('fail at once when the device goes in the middle', async () => {
+    it('fail immediately when the device disconnects before it replies', async () => {
       const { component, cluster, simulator, gateway } = await startGateway();
       const client = component.connect('c');
       client.ask('boiler/b1/command/+');
@@ -257,7 +257,7 @@ describe('a device gateway', () => {
       await assert.rejects(cluster.bus('n9').request('/device/boiler/b1/command/fan', 1), { code: 'no-responders' });
     });
 
-    it('end with the deadline, and a reply after it is counted as late', async () => {
+    it('time out at the deadline, and a reply after it is counted as late', async () => {
       const { component, cluster, simulator, gateway } = await startGateway({ commandTimeoutMs: 5000 });
       const client = component.connect('c');
       client.ask('boiler/b1/command/+');
@@ -284,7 +284,7 @@ describe('a device gateway', () => {
       );
     });
 
-    it('take no reply from another device', async () => {
+    it('accept no reply from another device', async () => {
       const { component, cluster, simulator, gateway } = await startGateway();
       const client = component.connect('c');
       client.ask('boiler/b1/command/+');
@@ -298,7 +298,7 @@ describe('a device gateway', () => {
       assert.equal(gateway.counters.repliesUnknown, 1);
     });
 
-    it('beyond the bound of a device are refused', async () => {
+    it('beyond the per-device limit are refused', async () => {
       const { component, cluster, simulator } = await startGateway({ commandsPerDeviceMax: 2 });
       const client = component.connect('c');
       client.ask('boiler/b1/command/+');
@@ -310,7 +310,7 @@ describe('a device gateway', () => {
       assert.equal(client.sent.length, 2);
     });
 
-    it('whose input is no JSON are refused before anything is sent', async () => {
+    it('whose input is not JSON are refused before anything is sent', async () => {
       const { component, cluster } = await startGateway();
       const client = component.connect('c');
       client.ask('boiler/b1/command/+');
@@ -319,7 +319,7 @@ describe('a device gateway', () => {
     });
   });
 
-  describe('who holds a device', () => {
+  describe('the ownership of a device', () => {
     it('is reported when it starts and ends, with the reason', async () => {
       const { component, told } = await startGateway();
       const client = component.connect('c');
@@ -347,7 +347,7 @@ describe('a device gateway', () => {
       assert.deepEqual([gateway.counters.devices, gateway.counters.offline], [1, 0]);
     });
 
-    it('changes when another client asks for its commands; the old one is closed when it carries nothing else', async () => {
+    it('changes when another client subscribes to its commands; the old one is closed if it has no other device', async () => {
       const { component, told, gateway, cluster } = await startGateway();
       const first = component.connect('first');
       first.ask('boiler/b1/command/+');
@@ -366,7 +366,7 @@ describe('a device gateway', () => {
       assert.deepEqual(cluster.responders(), ['/device/*/*/command/*']);
     });
 
-    it('fails the commands that wait at the old client', async () => {
+    it('fails the commands that are pending at the old client when it changes', async () => {
       const { component, cluster, simulator } = await startGateway();
       const first = component.connect('first');
       first.ask('boiler/b1/command/+');
@@ -394,7 +394,7 @@ describe('a device gateway', () => {
       assert.equal(one.gateway.counters.moved, 1);
     });
 
-    it('stays at one node when two take the device up at the same moment', async () => {
+    it('stays with one node when two claim the device at the same moment', async () => {
       for (const [first, second] of [
         ['n1', 'n2'],
         ['n2', 'n1'],
@@ -410,7 +410,7 @@ describe('a device gateway', () => {
     });
   });
 
-  it('reports every device offline when it stops, and leaves nothing on the bus', async () => {
+  it('ends with an offline event for every device when the gateway stops, and leaves nothing on the bus', async () => {
     const { component, gateway, told, cluster } = await startGateway();
     component.connect('c').ask('boiler/b1/command/+');
     told();
@@ -423,7 +423,7 @@ describe('a device gateway', () => {
     await gateway.stop();
   });
 
-  it('has a device try again when the bus refuses it, and nothing ends', async () => {
+  it('survives a refusal by the bus, which makes the device retry', async () => {
     const { component, gateway, cluster } = await startGateway();
     cluster.refuse = new ClusterError('stopped', 'the bus has stopped');
     const client = component.connect('c');
@@ -433,7 +433,7 @@ describe('a device gateway', () => {
     assert.equal(gateway.counters.devices, 1);
   });
 
-  it('leaves nothing behind when its component cannot start', async () => {
+  it('leaves nothing behind when the component cannot start', async () => {
     const simulator = new Simulator({ seed: 1 });
     const cluster = new PlainCluster(simulator);
     const component = new FakeComponent();

@@ -59,7 +59,7 @@ checkDeviceProtocol({ describe, it }, 'JSON', () => ({
 }));
 
 describe('the JSON protocol', () => {
-  it('allows brackets in texts, however many', () => {
+  it('allows any number of brackets inside strings', () => {
     const payload = JSON.stringify({ text: `${'[{'.repeat(100)}\\"${'['.repeat(100)}` });
     const decoded = new JsonProtocol().decode(message('boiler/b1/report', payload));
     assert.ok(!('fault' in decoded));
@@ -72,7 +72,7 @@ describe('the JSON protocol', () => {
     }
   });
 
-  it('refuses an input that JSON would change, and names the place', () => {
+  it('refuses an input that JSON would change, and reports its path', () => {
     const protocol = new JsonProtocol();
     const loop: Record<string, unknown> = {};
     loop['self'] = loop;
@@ -95,7 +95,7 @@ describe('the JSON protocol', () => {
     assert.equal(bytesToText(dated.payload), '{"id":"k","input":{"at":"1970-01-01T00:00:00.000Z"}}');
   });
 
-  it('takes a reply with an empty error for a success', () => {
+  it('treats a reply with an empty error as a success', () => {
     for (const error of [null, '', false, 0]) {
       const text = JSON.stringify({ id: 'k', output: 'done', error });
       const reply = new JsonProtocol().decode(message('boiler/b1/reply', text));

@@ -61,7 +61,7 @@ async function startGateway(items: readonly DecodedItem[]): Promise<Setup> {
 }
 
 describe('a device gateway with replication', () => {
-  it('times a report until it is kept, unless it needs no acknowledgement', async () => {
+  it('measures the time until a report is stored, unless it needs no acknowledgement', async () => {
     const { simulator, metrics, gateway, client, open } = await startGateway([report]);
     client.say('frame', '', { qos: 0 });
     client.say('frame', '', { qos: 1 });
@@ -78,7 +78,7 @@ describe('a device gateway with replication', () => {
     [[refused, retry], 'retry', 0],
     [[refused, kept], 'payload-invalid', 0],
   ] as const) {
-    it(`says ${expected} to a frame whose reports are ${outcomes.map(({ kind }) => kind).join(' and ')}`, async () => {
+    it(`returns ${expected} for a frame whose reports are ${outcomes.map(({ kind }) => kind).join(' and ')}`, async () => {
       const { gateway, client, open } = await startGateway([report, report, answer]);
       client.say('frame', '', { qos: 1 });
       assert.deepEqual([open.length, client.sent], [2, []]);
@@ -88,7 +88,7 @@ describe('a device gateway with replication', () => {
     });
   }
 
-  it('keeps a copy of a Buffer as a Buffer', async () => {
+  it('copies a Buffer, and keeps it a Buffer', async () => {
     const raw = Buffer.from('abc');
     const { client, values } = await startGateway([{ ...report, properties: { raw } }]);
     client.say('frame', '', { qos: 1 });

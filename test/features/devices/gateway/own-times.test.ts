@@ -22,8 +22,8 @@ async function start(product: object) {
   return { site, node, seen, say: (topic: string, value: unknown) => site.say(client, topic, value) };
 }
 
-describe('the own time of a device', () => {
-  it('is read in each unit, and in the zone of the product unless it names one', () => {
+describe('the timestamp that a device sends', () => {
+  it('is read in any unit, and in the time zone of the product unless it has its own', () => {
     const find = createTimeFinder({ timeField: 'ts', timeZone: 'Europe/Berlin' });
     assert.ok(find !== undefined);
     for (const ts of [thenMs, `${thenMs}`, '2020-07-01 12:00:00', '2020-07-01T10:00Z', '2020-07-01T05:00:00.0-05:00']) {
@@ -34,7 +34,7 @@ describe('the own time of a device', () => {
     assert.deepEqual([find({ ts: 'noon' }), find({ ts: null }), find(3)], [Number.NaN, undefined, undefined]);
   });
 
-  it('is the time of each reading of a list, oldest first, and of an event, and is no property', async () => {
+  it('applies to each reading of a list, oldest first, and to an event, and is not a property', async () => {
     const { site, node, seen, say } = await start({ timeField: 'ts' });
     const readings = Array.from({ length: 250 }, (_, index) => ({ ts: thenMs / 1000 - index, t: index }));
     assert.ok(await say('p/a/report', readings));
@@ -48,7 +48,7 @@ describe('the own time of a device', () => {
     assert.deepEqual(site.warnings, []);
   });
 
-  it('tells the two hours apart when the clocks go back', async () => {
+  it('disambiguates the repeated hour when the clocks go back', async () => {
     const { seen, say } = await start({ timeField: 'ts', timeZone: 'Europe/Berlin' });
     await say(
       'p/a/report',
@@ -99,14 +99,14 @@ describe('the own time of a device', () => {
     }
   });
 
-  it('costs no value if it cannot be read', async () => {
+  it('causes no value to be lost if it cannot be parsed', async () => {
     const { site, seen, say } = await start({ timeField: 'ts' });
     await say('p/a/report', { ts: 'noon', t: 1 });
     assert.deepEqual(seen[0]?.['properties'], { ts: 'noon', t: 1 });
     assert.match(site.warnings.join(), /neither a count since 1970 nor ISO 8601/);
   });
 
-  it('gives a warning if it is ahead, and gives way to the time of arrival if that is more than a day', async () => {
+  it('causes a warning if it is ahead, and is replaced by the arrival time if it is more than a day ahead', async () => {
     const { site, node, seen, say } = await start({ timeField: 'ts' });
     const nowMs = node.parts.clock.wallMs();
     await say('p/a/report', { ts: nowMs + 7_200_000, t: 1 });
@@ -119,7 +119,7 @@ describe('the own time of a device', () => {
     assert.match(site.warnings.join('\n'), /it is ahead; the history keeps that time.*\n.*more than a day ahead/);
   });
 
-  it('gives one warning for each product that ignores it, unless the model lists the field', async () => {
+  it('causes one warning for each product that ignores it, unless the model lists the field', async () => {
     const { site, say } = await start({ properties: { ts: 'time' } });
     for (const device of ['p/a', 'q/a', 'q/b', 'q/a']) await say(`${device}/report`, { ts: thenMs });
     await say('r/a/report', { time: 30 });
@@ -127,5 +127,5 @@ describe('the own time of a device', () => {
     assert.match(site.warnings.join(), /q\/a.*timeField: ts/);
   });
 
-  it('needs a zone that exists', () => assert.rejects(start({ timeZone: 'Mars' }), /timeZone.*Europe\/Berlin/));
+  it('needs a valid time zone', () => assert.rejects(start({ timeZone: 'Mars' }), /timeZone.*Europe\/Berlin/));
 });

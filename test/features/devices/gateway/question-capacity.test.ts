@@ -27,19 +27,19 @@ async function ask(askers: readonly string[], bytes: number, workMs = 10): Promi
 const many = (length: number): string[] => Array.from({ length }, (_, index) => `p/${index}`);
 
 describe('QuestionCapacity', () => {
-  it('lets questions wait above its limits of number and bytes', async () => {
+  it('queues requests above its count and byte limits', async () => {
     const small = await ask(many(600), 1);
     assert.deepEqual([small.most, new Set(small.ends)], [questionLimits.runningMax, new Set(['answered'])]);
     const large = await ask(many(20), questionLimits.bytesMax / 4);
     assert.deepEqual([large.most, new Set(large.ends)], [4, new Set(['answered'])]);
   });
 
-  it('refuses too many questions of one device, and serves the next device', async () => {
+  it('refuses too many requests from one device, and serves the next device', async () => {
     const { ends } = await ask([...Array.from({ length: questionLimits.perDeviceMax + 1 }, () => 'p/1'), 'p/2'], 1);
     assert.deepEqual(ends.slice(-3), ['answered', 'overloaded', 'answered']);
   });
 
-  it('refuses a question that has waited too long', async () => {
+  it('refuses a request that has waited too long', async () => {
     const { ends } = await ask(many(3), questionLimits.bytesMax, 6000);
     assert.deepEqual(ends, ['answered', 'answered', 'overloaded']);
   });

@@ -46,8 +46,8 @@ function check(
 
 const isOwn = ({ device }: DirectoryQuestion): void => assert.deepEqual(device, { product: 'p', id: 'd' });
 
-describe('the parsers of questions, for any payload', () => {
-  it('ask only for the device of the topic in the JSON protocol', () => {
+describe('the parsers of device requests, for any payload', () => {
+  it('create requests only for the device of the topic in the JSON protocol', () => {
     const topics = fc
       .constantFrom('wanted', 'file', 'firmware', 'provision', 'file/1', '')
       .map((name) => `p/d/ask/${name}`);
@@ -55,7 +55,7 @@ describe('the parsers of questions, for any payload', () => {
     check(new JsonProtocol(), topics, payloadsOf(fields), isOwn);
   });
 
-  it('ask only for parts of the own firmware in that of ThingsBoard', () => {
+  it("create requests only for chunks of the device's own firmware in the ThingsBoard protocol", () => {
     const protocol = new ThingsBoardProtocol({ wallMs: () => 0 });
     const chunks = fc.tuple(fc.nat(2), counts).map(([id, chunk]) => `v2/fw/request/${id}/chunk/${chunk}`);
     const sizes = counts.map((size) => textToBytes(String(size)));
@@ -64,7 +64,7 @@ describe('the parsers of questions, for any payload', () => {
     check(protocol, fc.constant('v2/fw/request/download'), payloadsOf(fields), isOwn);
   });
 
-  it('take only texts as key, secret and name for provisioning', () => {
+  it('accept only strings as key, secret and name for provisioning', () => {
     const fields = { provisionDeviceKey: texts, provisionDeviceSecret: texts, deviceName: texts };
     check(
       new ThingsBoardProtocol({ wallMs: () => 0 }),

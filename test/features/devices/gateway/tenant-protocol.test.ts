@@ -96,7 +96,7 @@ describe('the devices of a tenant', function suite() {
     assert.deepEqual(await send(writer, 'meter/m1/report'), ['plain meter/m1']);
   });
 
-  it('take the commands of Tasmota, whose filter looks like that of a JSON device', async () => {
+  it('receive Tasmota commands, whose filter resembles that of a JSON device', async () => {
     const plug = await connect('tenant--acme.tasmota/t1', 't1');
     await subscribe(plug, 'cmnd/t1/#');
     assert.match(await command(plug, 'tenant--acme.tasmota/t1', 'Power'), / cmnd\/t1\/Power/);
@@ -108,7 +108,7 @@ describe('the devices of a tenant', function suite() {
     assert.deepEqual(await send(gateway, 'plant/m1/data'), []);
   });
 
-  it('share no name and no state with those of others', async () => {
+  it('share no name and no state with those of other tenants', async () => {
     const [acme, zeta] = [await connect('admin@acme', 'x'), await connect('admin@zeta', 'x')];
     assert.deepEqual(await send(acme, 'press/b'), ['acme meter/b']);
     assert.deepEqual(await send(zeta, 'press/b'), ['zeta meter/b']);
@@ -168,7 +168,7 @@ describe('the devices of a tenant', function suite() {
     assert.deepEqual(reader.take(), []);
   });
 
-  it('raise offline alarms in their own tenant, also if they left before the rule came', async () => {
+  it('raise offline alarms in their own tenant, even if they disconnected before the rule was applied', async () => {
     const alarms: string[] = [];
     site.node.bus.subscribe('/$tenant/*/alarm/**', ({ topic, value }) => {
       alarms.push(`${topic} ${String(readField(value, 'device'))}`);
@@ -191,7 +191,7 @@ describe('the devices of a tenant', function suite() {
     );
   });
 
-  it('get the warning about the time of a profile from a node that does not run it', async () => {
+  it('get the warning about the timestamps of a profile from a node that does not run it', async () => {
     for (const [product, warning] of [
       ['chirpstack', /readings of chirpstack have/],
       ['other', /through a profile have/],
@@ -201,7 +201,7 @@ describe('the devices of a tenant', function suite() {
     }
   });
 
-  it('get the warning about a rule that ignores their time, and no provisioning key', async () => {
+  it('get the warning about a rule that ignores their timestamps, and no provisioning key', async () => {
     const rule =
       "{ kind: rule, name: mean, from: '/device/chirpstack/{device}/message/**', each: device, window: 1h, to: /out }";
     assert.match(

@@ -18,7 +18,7 @@ const online = (node: string, version: number, session = version): Claim => ({
 const offline = (node: string, version: number): Claim => ({ state: 'offline', node, epoch: 1, version, sinceMs: 0 });
 
 describe('claims about a device', () => {
-  it('let the newest connection stay, and only its node end it', () => {
+  it('let the newest connection win, and only its node end it', () => {
     const claims = [online('b', 12), online('b', 14, 8), offline('b', 12), offline('a', 8), offline('a', 12)];
     assert.deepEqual(
       claims.map((claim) => ruleOn(online('a', 10), claim, () => true)),
@@ -30,13 +30,13 @@ describe('claims about a device', () => {
     );
   });
 
-  it('are merged in favour of the half that had the node', () => {
+  it('are merged in favour of the side of a partition that had the node', () => {
     const claim = online('a', 10);
     assert.deepEqual(mergeClaims(loseNode(claim, 5), claim), { ...claim, version: 11 });
     assert.deepEqual(mergeClaims(claim, loseNode(claim, 5)), { ...claim, version: 11 });
   });
 
-  it('get growing even versions, also from a slow clock', () => {
+  it('get increasing even versions, even from a slow clock', () => {
     const versions = new Versions();
     for (const version of [9001, Infinity, 2 ** 53]) versions.see(version);
     assert.deepEqual([versions.next(1), versions.next(1), versions.next(10)], [9002, 9004, 10_000]);

@@ -29,14 +29,14 @@ const valid = (secrets: SecretTexts, nowMs: number): string[] =>
   ['a', 'b', 'c'].filter((given) => findProof(secrets, ({ password }) => password === given, name, nowMs));
 
 describe('the notes of secrets', () => {
-  it('let a secret be issued again until it is used, and the second of two steps sees the first', () => {
+  it('let a secret be reissued until it is used, and the second of two steps sees the first', () => {
     const twice = change({}, issue('a'), issue('b'), issue('b'));
     assert.deepEqual(valid(twice, 2), ['b']);
     assert.throws(() => change(twice, use('a')), /was replaced/);
     assert.throws(() => change(twice, use('b'), use('b'), issue('c')), /secret of its own/);
   });
 
-  it('count what an older node did: a login, or a new password', () => {
+  it('take into account what an older node did: a login, or a new password', () => {
     const secrets = change({}, issue('a'));
     assert.equal(findEnrolRefusal({ entry: { secrets } }), undefined);
     assert.match(findEnrolRefusal({ entry: { secrets }, claim: { version: 5 } }) ?? '', /of its own/);
@@ -50,7 +50,7 @@ describe('the notes of secrets', () => {
     }
   });
 
-  it('end each old secret at its time, and none after a newer one', () => {
+  it('expire each old secret at its deadline, and never later than a newer one', () => {
     const secrets = change({ password: 'a' }, rotate('b', 10, 100), rotate('b', 10, 100), rotate('c', 20, 200));
     assert.deepEqual(
       [99, 100, 200].map((nowMs) => valid(secrets, nowMs)),
@@ -61,7 +61,7 @@ describe('the notes of secrets', () => {
     assert.throws(() => change({ password: 'a' }, ...many), /4 old secrets/);
   });
 
-  it('go with the secret that a user replaces, and stay if it is given again', () => {
+  it('are removed with a secret that a user replaces, and stay if it is set again', () => {
     const secrets = change({ password: 'a' }, rotate('b', 10, 100));
     assert.deepEqual(withRemovedNotes(secrets, { password: 'b' }), { password: 'b' });
     assert.deepEqual(Object.values(withRemovedNotes(secrets, { password: 'c' })), ['c', '']);

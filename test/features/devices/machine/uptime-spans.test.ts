@@ -8,39 +8,39 @@ function findEnd(spans: readonly Span[], [since, due]: Span, now: number): numbe
   return known.findEndMs(1000 * since, 1000 * due, 1000 * now) / 1000;
 }
 
-describe('a wait for a device', () => {
+describe('the timeout for a device', () => {
   const [first, second, third]: [Span, Span, Span] = [
     [0, 100],
     [500, 550],
     [600, 900],
   ];
 
-  it('grows by each outage before its end, and by no other', () => {
+  it('is extended by each outage before it expires, and by no other', () => {
     assert.equal(findEnd([first, second, third], [50, 250], 900), 700);
     assert.equal(findEnd([first, second, third], [10, 90], 900), 90);
     assert.equal(findEnd([first, second, third], [610, 620], 900), 620);
   });
 
-  it('lasts for 30 s after an outage, also after one of unknown length', () => {
+  it('lasts for 30 s after an outage, even one of unknown length', () => {
     assert.equal(findEnd([first, third], [95, 101], 900), 630);
     assert.equal(findEnd([first], [-500, -400], 100), 30);
   });
 
-  it('does not end during an outage, unless the device was heard in it', () => {
+  it('does not expire during an outage, unless the device was seen during it', () => {
     assert.equal(findEnd([first], [90, 110], 5000), 5030);
     assert.equal(findEnd([first], [200, 220], 5000), 220);
   });
 
-  it('does not grow by a time in which another node has listened', () => {
+  it('is not extended by a period in which another node was listening', () => {
     assert.equal(findEnd([third, first, [80, 610]], [50, 250], 900), 250);
   });
 
-  it('ends although short outages keep coming', () => {
+  it('expires even if short outages keep recurring', () => {
     const spans = Array.from({ length: 90 }, (_, at): Span => [20 * at, 20 * at + 19]);
     assert.equal(findEnd(spans, [0, 60], 1799), 60 + 300 + 18);
   });
 
-  it('grows by the length of queues of logins, up to five minutes, and not for a connected device', () => {
+  it('is extended while logins are queued, by up to five minutes, but not for a connected device', () => {
     const known = new UptimeSpans(0);
     known.add([[0, 900_000]]);
     const ends = (): number[] => [true, false].map((needsLogin) => known.findEndMs(0, 50_000, 900_000, needsLogin));
@@ -50,7 +50,7 @@ describe('a wait for a device', () => {
     assert.deepEqual(ends(), [350_000, 50_000]);
   });
 
-  it('grows by the queue after an outage, which has ended all connections', () => {
+  it('is extended by the login queue after an outage, which has closed all connections', () => {
     const known = new UptimeSpans(0);
     known.add([
       [0, 40_000],

@@ -23,7 +23,7 @@ const open = (document: object) =>
   new CheckedProduct(readProduct(document, 'boiler'), { metrics: noMetrics, logger: silentLogger });
 
 describe('a product', () => {
-  it('converts texts in a copy, and lets unknown fields and null pass', () => {
+  it('converts strings in a copy of the value, and lets unknown fields and null pass', () => {
     const rest = { mode: null, constructor: 1, total: '9007199254740993' };
     const checked = open(boiler).checkReport(Object.freeze({ temperature: '21.5', pipes: [{ open: 1 }], ...rest }));
     deepEqual(checked, {
@@ -33,7 +33,7 @@ describe('a product', () => {
     });
   });
 
-  it('names a wrong value, and refuses it only if it is told to', () => {
+  it('reports an invalid value, and refuses it only if configured to', () => {
     deepEqual(open(boiler).checkReport({ temperature: 900 }), {
       value: { temperature: 900 },
       why: 'temperature is 900, above the maximum 150',
@@ -48,7 +48,7 @@ describe('a product', () => {
     equal(strict.checkEvent('other', 1).isRefused, false);
   });
 
-  it('lets the command, the event and the property of an update through, unless its model defines them', () => {
+  it('allows the command, event and property of a firmware update, unless its model defines them', () => {
     const counted: unknown[] = [];
     const counter = (...given: Parameters<typeof noMetrics.counter>) => {
       counted.push(given[2]);
@@ -71,7 +71,7 @@ describe('a product', () => {
     );
   });
 
-  it('keeps texts as they were typed', async () => {
+  it('keeps strings as they were typed', async () => {
     deepEqual(
       await readProductFiles([
         { file: 'p.yaml', text: 'name: 007\nproperties: { v: { type: text, oneOf: [01, 1.10] } }' },
@@ -80,7 +80,7 @@ describe('a product', () => {
     );
   });
 
-  it('refuses a model that could never work, and takes an empty one of JetLinks', () => {
+  it('refuses a model that could never work, and accepts an empty JetLinks model', () => {
     throws(() => open({ name: 'a/b' }), /without \//);
     throws(() => open({ properties: { t: { unit: 'Cel' } } }), /properties.t: give it a type/);
     throws(() => open({ properties: { t: { type: 'text', oneOf: [] } } }), /at least one choice/);
@@ -105,7 +105,7 @@ describe('a product', () => {
     equal(product.checkCommand('write', { c: { peak: 1 } }).why, 'c.peak is read-only');
   });
 
-  it('checks commands, also read and write', () => {
+  it('checks commands, including read and write', () => {
     const product = open(boiler);
     const wrong: [string, unknown, RegExp][] = [
       ['fna', {}, /no command 'fna'; it has fan/],
@@ -137,7 +137,7 @@ describe('a product', () => {
     );
   });
 
-  it('takes times with units and names in snake_case, but keeps the names of its own values', async () => {
+  it('accepts durations with units and names in snake_case, but preserves the names of its own values', async () => {
     const values = 'properties: { Max_Temp: { type: text, one_of: [007], length_max: 3 }, o: { Type: text } }';
     const text = `if_invalid: refuse\nonlineFor: 25h\nsilent_after_ms: 5000\n${values}`;
     deepEqual(await readProductFiles([{ file: 'b.yaml', text }]), [
@@ -159,7 +159,7 @@ describe('a product', () => {
     throws(() => open({ properties: { t: { type: 'text', min: 1 } } }), /properties.t.min: the type text has no such/);
   });
 
-  it('names file and line of a mistake, and keeps its name as typed', async () => {
+  it('reports the file and line of an error, and keeps its name as typed', async () => {
     await rejects(
       readProductFiles([{ file: 'b.yaml', text: 'properties:\n  t: { type: number, mx: 1 }' }]),
       /b.yaml:2:26: properties.t.mx/,
@@ -170,7 +170,7 @@ describe('a product', () => {
     ]);
   });
 
-  it('is read from JetLinks, also from the export of a whole product', () => {
+  it('is read from JetLinks, including the export of a whole product', () => {
     const metadata = {
       properties: [
         {
@@ -204,7 +204,7 @@ describe('a product', () => {
     deepEqual(readProduct(model, 'other'), model);
   });
 
-  it('has no spaces around its names, and reads the words of access in any case', () => {
+  it('trims spaces around its names, and reads access modes case-insensitively', () => {
     const int = { type: 'int' };
     const integer = { type: 'integer' };
     const jetLinks = { properties: [{ id: ' t ', valueType: int, expands: { type: [' Write '] } }] };

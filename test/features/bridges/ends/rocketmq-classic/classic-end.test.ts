@@ -81,7 +81,7 @@ function message(text: string, properties: Record<string, string> = {}): SimMess
   };
 }
 
-describe('the classic RocketMQ end, as a producer', () => {
+describe('the classic RocketMQ connector, as a producer', () => {
   const faults: Record<string, [begin: (broker: SimBroker) => void, words: RegExp]> = {
     'is killed': [({ server }) => server.set('killed'), /broker-b of the topic readings is offline/],
     'has a full disk': [
@@ -93,7 +93,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     hangs: [({ server }) => server.set('silent'), /no answer of RocketMQ at broker-b:10911/],
   };
   for (const [name, [begin, words]] of Object.entries(faults)) {
-    it(`holds the keys of a broker that ${name}, sends the others, and gives nothing up`, async () => {
+    it(`holds back the keys of a broker that ${name}, sends the others, and drops nothing`, async () => {
       const lab = await new Lab().open();
       await lab.start({
         sendTimeout: '2s',
@@ -115,7 +115,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     });
   }
 
-  it('uses no attempt for the requests that come behind one that hangs @slow', async () => {
+  it('counts no attempt for requests that are queued behind a hanging one @slow', async () => {
     const lab = await new Lab().open();
     await lab.start({
       sendTimeout: '2s',
@@ -130,7 +130,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     assert.deepEqual([droppedOf(info), info.counters.waiting > 2], [0, true]);
   });
 
-  it('leaves the rate to the other broker, however many keys wait @slow', async () => {
+  it('gives the full rate to the other broker, however many keys are blocked @slow', async () => {
     const lab = await new Lab().open();
     await lab.start({ rate: 100, forwards: [{ from: '/plant/**', remoteTopic: 'readings' }] });
     lab.b.server.set('killed');
@@ -147,7 +147,7 @@ describe('the classic RocketMQ end, as a producer', () => {
   });
 
   for (const source of ['the field brokers', 'the name server']) {
-    it(`moves no key if it starts while a broker is offline, with the list of ${source}`, async () => {
+    it(`moves no key if it starts while a broker is offline, with the broker list from ${source}`, async () => {
       const lab = await new Lab().open();
       const more = source === 'the field brokers' ? { brokers: ['broker-b', 'broker-a'] } : {};
       if (source === 'the name server') lab.rocketmq.orderTopicConf = 'broker-a:2;broker-b:2';
@@ -164,7 +164,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     });
   }
 
-  it('remembers the brokers through a lost link, and asks for their list', async () => {
+  it('remembers the brokers across a lost connection, and warns that they should be listed', async () => {
     const lab = await new Lab().open();
     await lab.forward();
     await lab.publish();
@@ -186,7 +186,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     assert.equal(countOf(lab.a), 100);
   });
 
-  it('gives up a message that fails while others pass at its own broker', async () => {
+  it('dead-letters a message that fails while others succeed at the same broker', async () => {
     const lab = await new Lab().open();
     for (const broker of [lab.a, lab.b]) broker.judge = (body) => (body.includes('puzzle') ? 1 : 0);
     await lab.forward();
@@ -196,7 +196,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     lab.assertOrder();
   });
 
-  it('sends again to a busy broker, on the same link', async () => {
+  it('retries a busy broker on the same connection', async () => {
     const lab = await new Lab().open();
     await lab.forward();
     let calls = 0;
@@ -205,7 +205,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     lab.assertOrder();
   });
 
-  it('needs one name server to start, and none to go on', async () => {
+  it('needs one name server to start, and none to keep running', async () => {
     const lab = await new Lab().open();
     const [first, second] = lab.rocketmq.nameServers;
     first.set('silent');
@@ -217,7 +217,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     assert.match(lab.base.logged.join(), /no name server of RocketMQ answers/);
   });
 
-  it('lets only the forward of a missing topic wait', async () => {
+  it('blocks only the forward of a missing topic', async () => {
     const lab = await new Lab().open();
     await lab.start({
       namespace: 'plant',
@@ -235,7 +235,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     assert.equal((await lab.publish(5000)).counters.delivered, 201);
   });
 
-  it('gives up what RocketMQ cannot store, or would take for an order', async () => {
+  it('dead-letters messages that RocketMQ cannot store, or whose headers it would take for instructions', async () => {
     const lab = await new Lab().open();
     await lab.forward();
     const { bus } = lab.base.node;
@@ -250,7 +250,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     lab.assertOrder();
   });
 
-  it('refuses wrong fields, and says what to give', async () => {
+  it('refuses invalid fields, and says what is expected', async () => {
     const lab = await new Lab().open();
     const forward = { from: '/a', remoteTopic: 'a' };
     const cases = [
@@ -264,8 +264,8 @@ describe('the classic RocketMQ end, as a producer', () => {
   });
 });
 
-describe('the classic RocketMQ end, as a consumer', () => {
-  it('stores an offset only after the delivery, and keeps the lock until then', async () => {
+describe('the classic RocketMQ connector, as a consumer', () => {
+  it('commits an offset only after delivery, and holds the lock until then', async () => {
     const lab = await new Lab().open();
     await lab.subscribe();
     let open = (): void => undefined;
@@ -284,7 +284,7 @@ describe('the classic RocketMQ end, as a consumer', () => {
     assert.deepEqual([lab.b.offsets.get('readings/1'), lab.b.locks.size, lab.a.locks.size, lab.got], [2, 0, 2, [1, 2]]);
   });
 
-  it('reads a queue again only when its hand-over has ended, which gives up the lock', async () => {
+  it('reads a queue again only after its handover has finished and released the lock', async () => {
     const lab = await new Lab().open();
     await lab.subscribe();
     let open = (): void => undefined;
@@ -305,7 +305,7 @@ describe('the classic RocketMQ end, as a consumer', () => {
     assert.deepEqual([lab.got, lab.b.locks.has('readings/1')], [[1], true]);
   });
 
-  it('gives back the locks that it gets while it stops', async () => {
+  it('releases the locks that it acquires while stopping', async () => {
     const lab = await new Lab().open();
     lab.a.locks.set('readings/0', 'java');
     await lab.subscribe();
@@ -315,7 +315,7 @@ describe('the classic RocketMQ end, as a consumer', () => {
     assert.deepEqual([...lab.a.locks], []);
   });
 
-  it('waits for the lock of another member, and begins at its offset', async () => {
+  it('waits for the lock of another member, and resumes at its offset', async () => {
     const lab = await new Lab().open();
     lab.a.locks.set('readings/0', 'java');
     lab.a.put('readings/0', message('1'), message('2'));
@@ -330,7 +330,7 @@ describe('the classic RocketMQ end, as a consumer', () => {
   });
 
   for (const state of ['killed', 'silent'] as const) {
-    it(`reads on while one broker is ${state}, and reads that one again later`, async () => {
+    it(`keeps reading while one broker is ${state}, and resumes that broker later`, async () => {
       const lab = await new Lab().open();
       await lab.subscribe();
       lab.a.server.set(state);
@@ -346,7 +346,7 @@ describe('the classic RocketMQ end, as a consumer', () => {
     });
   }
 
-  it("reads what Java's members have given back, also with start: latest", async () => {
+  it('reads the retry topic of Java consumers, even with start: latest', async () => {
     const lab = await new Lab().open();
     lab.rocketmq.topics.add('%RETRY%shop');
     lab.a.put('readings/0', message('1', { TAGS: 'paid' }));
@@ -359,7 +359,7 @@ describe('the classic RocketMQ end, as a consumer', () => {
     assert.deepEqual([lab.got, lab.a.offsets.get('readings/0')], [[2], 1]);
   });
 
-  it('follows a reset of version 4, and reports an offset that the broker does not have', async () => {
+  it('follows an offset reset of version 4, and reports an offset that the broker does not have', async () => {
     const lab = await new Lab().open();
     lab.a.put('readings/0', message('1'), message('2'));
     lab.b.offsets.set('readings/0', 7);
@@ -370,7 +370,7 @@ describe('the classic RocketMQ end, as a consumer', () => {
     assert.match(lab.base.logged.join(), /continues at another offset.*readings\/broker-b\/0","from":7,"to":0/);
   });
 
-  it('makes a dead letter of a body that it cannot unpack, and reads on', async () => {
+  it('dead-letters a body that it cannot decompress, and keeps reading', async () => {
     const lab = await new Lab().open();
     const packed = (body: Uint8Array): SimMessage => ({ body, properties: '', systemFlag: 1 });
     lab.a.put('readings/0', packed(Buffer.from('no zlib')), packed(deflateSync('1')));

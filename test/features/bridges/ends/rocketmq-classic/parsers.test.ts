@@ -41,7 +41,7 @@ function checkDamaged(good: Uint8Array, read: (bytes: Uint8Array) => unknown): v
 }
 
 describe('the frames of RocketMQ', () => {
-  it('are read whole from any pieces, whose memory is used again', () => {
+  it('are reassembled from arbitrary chunks, even if their buffers are reused', () => {
     const frames = fc.array(
       fc.record({
         code: fc.nat(3000),
@@ -70,13 +70,13 @@ describe('the frames of RocketMQ', () => {
     );
   });
 
-  it('are refused by their length, before their bytes come', () => {
+  it('are refused by their length prefix, before their bytes arrive', () => {
     for (const start of ['HTTP', '\u0015\u0003\u0003\0', '\0\0\0\u0003']) {
       assert.throws(() => new FrameSplitter().add(Buffer.from(start)), /not a name server or broker of RocketMQ/);
     }
   });
 
-  it('fail only as a fault of the protocol, with either form of header', () => {
+  it('fail only with a protocol error when corrupt, in either header format', () => {
     const binary = Buffer.from(
       ['000000230100001f', '00130001990000000700000001', '000000026f6b', '000000080001610000000162'].join(''),
       'hex',
@@ -88,7 +88,7 @@ describe('the frames of RocketMQ', () => {
     }
   });
 
-  it('may have JSON with bare numbers as keys, which changes no other JSON', () => {
+  it('may contain JSON with unquoted numeric keys, which does not affect other JSON', () => {
     assert.deepEqual(readJson(Buffer.from('{0:"{1:\\",2:",-1:{}}'), 'test'), { 0: '{1:",2:', '-1': {} });
     fc.assert(
       fc.property(fc.json(), (text) => assert.deepEqual(readJson(Buffer.from(text), 'test'), JSON.parse(text))),
@@ -125,7 +125,7 @@ describe('the stored messages of RocketMQ', () => {
     );
   });
 
-  it('may be a whole batch, and fail only as a fault of the protocol', () => {
+  it('may be a whole batch, and fail only with a protocol error when corrupt', () => {
     const body = batchToBytes(
       ['a', 'b'].map((text) => ({ body: Buffer.from(text), properties: propertiesToBytes([['KEYS', text]]) })),
     );
@@ -142,7 +142,7 @@ describe('the stored messages of RocketMQ', () => {
     checkDamaged(good, (bytes) => readStored(bytes).flatMap(unpack));
   });
 
-  it('are not unpacked beyond the limit', () => {
+  it('are not decompressed beyond the limit', () => {
     const body = deflateSync(Buffer.alloc(frameBytesMax + 1), { level: 1 });
     const [message] = unpack({ offset: 0, systemFlag: 1, body, properties: new Map() });
     assert.match(message?.unreadable ?? '', /cannot be unpacked.*larger than 16777216/);
@@ -155,7 +155,7 @@ describe('the routes of RocketMQ', () => {
     '"orderTopicConf":"a:4;b:8;c:4","queueDatas":[{"brokerName":"b","perm":6,"readQueueNums":8,"writeQueueNums":4},' +
     '{"brokerName":"a","perm":4,"readQueueNums":4,"writeQueueNums":4}]}';
 
-  it('name masters and rights, and fail only as a fault of the protocol', () => {
+  it('list masters and permissions, and fail only with a protocol error when corrupt', () => {
     assert.deepEqual(readRoute(Buffer.from(text)), {
       brokers: [
         { name: 'a', master: undefined, readQueues: 4, writeQueues: 0 },
@@ -167,7 +167,7 @@ describe('the routes of RocketMQ', () => {
     checkDamaged(Buffer.from(text), readRoute);
   });
 
-  it('give a key the same place in every release', () => {
+  it('map a key to the same broker and queue in every release', () => {
     const brokers = ['broker-a', 'broker-b', 'broker-c'].map((name) => ({ name }));
     const places = ['b1', 'b2', 'b3', '锅炉'].map(
       (key) => `${chooseBroker(key, brokers)?.name}/${chooseQueue(key, 8)}`,
@@ -175,7 +175,7 @@ describe('the routes of RocketMQ', () => {
     assert.deepEqual(places, ['broker-b/7', 'broker-a/0', 'broker-a/0', 'broker-b/0']);
   });
 
-  it('move a key only to a broker that is new', () => {
+  it('move a key only to a newly added broker', () => {
     fc.assert(
       fc.property(anyText, fc.uniqueArray(word, { minLength: 2 }), (key, names) => {
         const brokers = names.map((name) => ({ name }));
@@ -186,7 +186,7 @@ describe('the routes of RocketMQ', () => {
     );
   });
 
-  it('give each queue to one member, in runs that grow no longer', () => {
+  it('assign each queue to one member, in ranges of non-increasing length', () => {
     const route = readRoute(Buffer.from(text));
     fc.assert(
       fc.property(fc.uniqueArray(word, { minLength: 1, maxLength: 15 }), (members) => {

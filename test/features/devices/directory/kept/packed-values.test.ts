@@ -34,7 +34,7 @@ function check(value: unknown, added: unknown): void {
   );
 }
 
-describe('inputs and answers that stay encoded', () => {
+describe('inputs and replies that stay encoded', () => {
   it('give a changed record the same values as decoded ones', () => {
     const lengths = [0, 20, 200, 300, 66_000];
     const long = lengths.map((length) => ['x'.repeat(length), Buffer.alloc(length), new Int8Array(length)]);

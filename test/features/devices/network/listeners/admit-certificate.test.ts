@@ -5,7 +5,7 @@ import { defineDeviceProtocol } from '../../../../../src/features/devices/gatewa
 import { admitCertificate } from '../../../../../src/features/devices/listeners/admit-certificate.js';
 import { Site } from './site.js';
 
-describe('the login by the certificate of a device', () => {
+describe('the certificate login of a device', () => {
   it('takes the first name of the form product/id, and refuses a certificate without one', () => {
     const userOf = (...names: string[]): unknown => {
       const attempt = { clientId: '', user: undefined, password: undefined, remote: '127.0.0.1:1' };

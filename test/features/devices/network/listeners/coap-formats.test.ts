@@ -13,7 +13,7 @@ import { hex, Site } from './site.js';
 const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 200) };
 
 describe('CBOR', () => {
-  it('is read as JSON would say it', () => {
+  it('is decoded to its JSON equivalent', () => {
     for (const [bytes, value] of [
       ['a2 6174 f93e00 20 f5', { t: 1.5, '-1': true }],
       ['1b ffffffffffffffff', '18446744073709551615'],
@@ -26,7 +26,7 @@ describe('CBOR', () => {
     }
   });
 
-  it('is refused if it is cut, too deep or too large', () => {
+  it('is refused if it is truncated, too deep or too large', () => {
     for (const [bytes, why] of [
       ['9b 00000000ffffffff 01', /ends too early/],
       ['01 01', /bytes follow/],
@@ -40,7 +40,7 @@ describe('CBOR', () => {
     }
   });
 
-  it('gives back each value, and for any bytes a reason or a value of JSON', () => {
+  it('round-trips every value, and decodes arbitrary bytes to an error or a JSON value', () => {
     const property = fc.property(fc.jsonValue({ maxDepth: 5 }), fc.uint8Array(), (given, bytes) => {
       const value: unknown = JSON.parse(JSON.stringify(given));
       assert.deepEqual(readCbor(valueToCbor(value)), { value });
@@ -85,7 +85,7 @@ describe('SenML', () => {
     assert.equal(readSenml([{ bver: { toString: 1 } }], 0), 'the SenML field bver has a wrong type');
   });
 
-  it('gives a reason or reports with names, whatever its records are', () => {
+  it('yields an error or reports with named properties, for arbitrary records', () => {
     const labels = fc.constantFrom('bn', 'bt', 'bv', 'n', 't', 'v', 's', 'vs', '0', '2');
     const property = fc.property(
       fc.array(fc.dictionary(labels, fc.jsonValue({ maxDepth: 1 }), { maxKeys: 3 })),
@@ -115,7 +115,7 @@ function request(code: string, path: string, payload: Uint8Array | string, ...mo
 
 const inFormat = (format: number): NamedOption => numberOption('Content-Format', format);
 
-describe('formats and late answers of CoAP', function suite() {
+describe('formats and separate responses of CoAP', function suite() {
   this.timeout(120_000);
   let site: Site;
   let socket: Awaited<ReturnType<Site['bind']>>;
@@ -127,7 +127,7 @@ describe('formats and late answers of CoAP', function suite() {
     socket = await site.bind();
   };
 
-  it('let a device report in CBOR and SenML, and get commands as it accepts them @slow', async () => {
+  it('let a device report in CBOR and SenML, and get commands in the format that it accepts @slow', async () => {
     await open();
     const post = async (payload: Uint8Array | string, format: number): Promise<string> =>
       (await ask(request('POST', 'room/r1/report', payload, inFormat(format)))).code;
@@ -162,7 +162,7 @@ describe('formats and late answers of CoAP', function suite() {
     );
   });
 
-  it('leave the bytes alone for a protocol of a user', async () => {
+  it('pass the raw bytes to a custom protocol', async () => {
     await open({
       protocol: defineDeviceProtocol({ decode: (frame) => ({ device: 'd', properties: { first: frame[0] } }) }),
     });
@@ -170,7 +170,7 @@ describe('formats and late answers of CoAP', function suite() {
     assert.deepEqual(site.reports, ['d {"first":161}']);
   });
 
-  it('send an empty ACK while the answer takes time, and repeat the answer until it is acknowledged', async () => {
+  it('send an empty ACK while the response is pending, and retransmit the response until it is acknowledged', async () => {
     await open({
       authenticate: () => sleep(site.simulator, 1500).then(() => ({ kind: 'admitted', allows: () => true })),
     });

@@ -33,7 +33,7 @@ describe('devices on CoAP', function suite() {
     socket = await site.bind();
   });
 
-  it('report once when they repeat a request', async () => {
+  it('report once when they retransmit a request', async () => {
     const report = request('POST', 'room/r1/report', '{}');
     const first = await ask(report);
     assert.deepEqual([first.code, first.ack, await ask(report), site.reports], ['2.04', true, first, ['r1 {}']]);
@@ -61,7 +61,7 @@ describe('devices on CoAP', function suite() {
     assert.deepEqual([await block(0x38, ''), site.reports], ['4.13', ['r1 {"t":1}']]);
   });
 
-  it('observe commands, which are repeated until they acknowledge them', async () => {
+  it('observe commands, which are retransmitted until they acknowledge them', async () => {
     await ask(request('GET', 'room/r1/command', '', option('Observe')));
     const [first, second] = [
       await site.command('room/r1', 'fan', 1, { wait: 'sent' }),
@@ -89,7 +89,7 @@ describe('devices on CoAP', function suite() {
     assert.equal(await result(), 'done');
   });
 
-  it('are served after datagrams that are cut or damaged @slow', async () => {
+  it('are still served after truncated or corrupt datagrams @slow', async () => {
     const random = new SeededRandom(23);
     for (let round = 0; round < 1000; round += 1) {
       const bytes = request(

@@ -19,7 +19,7 @@ const cases: readonly (readonly [Framing, string, readonly string[]])[] = [
 ];
 
 describe('a framer', () => {
-  it('finds the start of each frame behind other bytes, wherever they are cut', () => {
+  it('finds the start of each frame after other bytes, wherever they are split', () => {
     const bytes = Buffer.from('ping#?##2abpong#!##1c#');
     for (let step = 1; step <= bytes.length; step += 1) {
       const framer = new Framer(readOption(framingField, { start: '##', length: { at: 2, digits: 1 } }));
@@ -30,7 +30,7 @@ describe('a framer', () => {
     }
   });
 
-  it('gives the same frames when the bytes are cut at any two positions', () => {
+  it('yields the same frames when the bytes are split at any two positions', () => {
     for (const [framing, text, frames] of cases) {
       readOption(framingField, framing);
       const bytes = Buffer.from(text, 'latin1');
@@ -45,7 +45,7 @@ describe('a framer', () => {
     }
   });
 
-  it('reads any bytes in pieces as it reads them joined, and keeps less than one frame', () => {
+  it('reads arbitrary bytes the same in chunks as joined, and buffers less than one frame', () => {
     const piece = fc
       .array(fc.constantFrom(0, 1, 2, 3, 10, 13, 0x30, 0x31, 0x61, 0x62, 0x7e, 0xff))
       .map((bytes) => Uint8Array.from(bytes));
@@ -56,7 +56,7 @@ describe('a framer', () => {
     fc.assert(property, fuzzRuns(3000));
   });
 
-  it('ends at a wrong length before the frame arrives', () => {
+  it('fails on an invalid length before the frame arrives', () => {
     assert.deepEqual(read({ length: { bytes: 4 } }, [Buffer.alloc(4, 0xff)]), ['a frame has more than 65536 bytes']);
     assert.match(read({ length: { bytes: 1, adds: -1 } }, [Buffer.of(0)]).join(), /less than the header/);
     assert.match(read({ length: { digits: 2 } }, [Buffer.from('-1')]).join(), /digits/);
