@@ -30,7 +30,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
   const options = names.length === 1 ? { data: 'data' } : withCopies(names);
 
   describe(`a full state store ${names.length === 1 ? 'of one node' : 'with copies @slow'}`, () => {
-    it('refuses the growth of objects and shared data until something is deleted', async () => {
+    it('rejects the growth of objects and shared data until something is deleted', async () => {
       const cluster = new SimCluster(1, names);
       const run = <T>(promise: Promise<T>): Promise<T> => cluster.settle(promise);
       const nodes = await cluster.startAll(options);
@@ -77,7 +77,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       assert.deepEqual(reader.payloads, ['before', 'after']);
     });
 
-    it('retains wills and acknowledged QoS 2 messages, and deletes a retained message that a session wants', async () => {
+    it('retains wills and acknowledged QoS 2 messages, and deletes a retained message that a session subscribes to', async () => {
       const brokers = await new SimBrokers(1, names, {}, options).startAll();
       const { cluster } = brokers;
       const createWill = () => ({ topic: 'state', payload: Buffer.from('offline'), qos: 1, retain: true }) as const;
@@ -98,8 +98,8 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
   });
 }
 
-describe('publishAt with copies and a full state store @slow', () => {
-  it('refuses new events until a waiting one is published', async () => {
+describe('publishAt with replication and a full state store @slow', () => {
+  it('rejects new events until a scheduled one is published', async () => {
     const names = ['a', 'b', 'c'];
     const cluster = new SimCluster(1, names);
     await cluster.startAll(withCopies(names));

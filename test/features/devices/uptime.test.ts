@@ -3,7 +3,7 @@ import { uptimeOf } from '../../../src/features/devices/api/uptime.js';
 import { Plant } from '../../state/resources/plant.js';
 
 describe('the uptime for devices', () => {
-  it('lacks the time in which the only gateway admits nobody, but not for a connected device', async () => {
+  it('excludes the time in which the only gateway is overloaded, except for a connected device', async () => {
     const plant = await Plant.of({ a: {}, b: {} });
     const [gateway, other] = [uptimeOf(plant.node('a')), uptimeOf(plant.node('b'))];
     gateway.addGateway();
@@ -17,7 +17,7 @@ describe('the uptime for devices', () => {
     assert.deepEqual([other.findDelayMs(90_000, 0, false), other.awaitsDevices()], [0, false]);
   });
 
-  it('goes on an hour after the last gateway was removed', async () => {
+  it('resumes an hour after the last gateway was removed', async () => {
     const plant = await Plant.of({ a: {} });
     const uptime = uptimeOf(plant.node('a'));
     const remove = uptime.addGateway();

@@ -12,7 +12,7 @@ const prices = defineService('prices', { version: '1.0.0', methods: { find: call
 const secret = defineService('secret', { version: '1.0.0', methods: { read: call<void, string>() } });
 
 describe('calls between an edge and its hub', () => {
-  it('cross in both directions, as far as the account allows', async () => {
+  it('work in both directions, as far as the account allows', async () => {
     const pair = new EdgePair(71, { account: { call: ['prices'], serve: ['machine'] } });
     await pair.start();
     const [hub, edge] = [pair.cluster.node('hub').rpc, pair.cluster.node('edge').rpc];
@@ -56,7 +56,7 @@ describe('calls between an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('register no service whose offer is read after the end of the link', async () => {
+  it('register no service whose offer is read after the link has closed', async () => {
     const pair = new EdgePair(73, {});
     await pair.start();
     const { rpc } = pair.cluster.node('hub');
@@ -74,7 +74,7 @@ describe('calls between an edge and its hub', () => {
     assert.deepEqual([offers.length, registered], [1, []]);
   });
 
-  it('stay in the cluster that has the service itself', async () => {
+  it('stay in the local cluster if it has the service', async () => {
     const pair = new EdgePair(72, { account: { call: ['*'], serve: ['*'] } });
     await pair.start();
     for (const name of ['hub', 'edge']) {

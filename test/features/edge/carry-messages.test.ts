@@ -43,7 +43,7 @@ describe('the messages of an edge at its hub', () => {
     }
   });
 
-  it('reach the subscriptions while the time slice of their link is counted', async () => {
+  it('are delivered to subscriptions within the time slice of their link', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();
     let isCounted = false;
@@ -62,7 +62,7 @@ describe('the messages of an edge at its hub', () => {
     assert.deepEqual(got, sent);
   });
 
-  it('keep their order behind those that have waited, and give their credit back', async () => {
+  it('stay in order behind queued ones, and return their credit', async () => {
     const { sender, queue } = openQueue(4);
     const got: number[] = [];
     queue.push(1);
@@ -76,7 +76,7 @@ describe('the messages of an edge at its hub', () => {
     await receiving;
   });
 
-  it('end with the error of their handler', async () => {
+  it('stop with the error of their handler', async () => {
     const { sender, queue } = openQueue(4);
     const receive = mock.fn(() => assert.fail('it is broken'));
     const receiving = receiveMessages(queue, receive);

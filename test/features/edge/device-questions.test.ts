@@ -50,10 +50,10 @@ async function want(node: string, target: string, values: Record<string, unknown
   await pair.settle(pair.cluster.node(node).devices.want(target, values));
 }
 
-describe('a device behind an edge that asks', function suite() {
+describe('a device that sends requests through an edge', function suite() {
   this.timeout(120_000);
 
-  it('gets the values that the hub wants of its name there, at each node, and then those of the edge', async () => {
+  it('gets the desired values of the hub for its prefixed name, on any node, merged over those of the edge', async () => {
     await start();
     await pair.settle(fleet.start('gateway', { label: 'edge', seeds: ['edge:7700'] }));
     assert.deepEqual(await ask('p/a', 'wanted'), { version: 0, values: {} });
@@ -69,7 +69,7 @@ describe('a device behind an edge that asks', function suite() {
     assert.deepEqual(await askValues('p/b', 'gateway'), { limit: 1, on: true });
   });
 
-  it('gets an error while the hub is away, and not a part of its values', async () => {
+  it('gets an error instead of partial values while the hub is unreachable', async () => {
     await start();
     await want('hub', 'p/*', { limit: 1 });
     pair.cluster.network.faults.partition(['hub'], ['edge']);
@@ -83,7 +83,7 @@ describe('a device behind an edge that asks', function suite() {
     'the right publish': { ...rights, publish: [] },
     'the device in its scope': { ...rights, devices: ['q/*'] },
   })) {
-    it(`gets only the values of an edge that lacks ${lack}`, async () => {
+    it(`gets only the values of the edge if its account is missing ${lack}`, async () => {
       await start(account);
       await want('hub', 'p/*', { limit: 1 });
       await want('edge', 'p/*', { on: true });
@@ -91,7 +91,7 @@ describe('a device behind an edge that asks', function suite() {
     });
   }
 
-  it('cannot be a tenant of the hub, and an edge has a limited number of open questions', async () => {
+  it('cannot act as a tenant of the hub, and an edge has a limited number of pending requests', async () => {
     await start({ publish: ['/**'], answer: ['/**'] });
     await want('hub', 'tenant--acme.p/*', { limit: 1 });
     const hub = hostOf(pair.cluster.node('hub'));

@@ -37,14 +37,14 @@ async function findPauses(lifeMsOf: (connection: number) => number): Promise<rea
   return pauses;
 }
 
-describe('an edge whose hub answers and then drops the link', () => {
-  it('makes longer and longer pauses', async () => {
+describe('an edge whose hub responds and then drops the link', () => {
+  it('backs off between reconnects', async () => {
     const pauses = await findPauses(() => 10);
     assert.ok(pauses.length < 25, `${pauses.length} dials`);
     assert.ok(Math.max(...pauses) <= 15_001);
   });
 
-  it('dials at once after the first loss, and after each connection that has lasted', async () => {
+  it('reconnects immediately after the first loss, and after each stable connection', async () => {
     const pauses = await findPauses((connection) => (connection < 8 ? 10 : 6000));
     assert.ok(pauses.length > 10);
     assert.ok(Math.max(...pauses.slice(0, 1), ...pauses.slice(8)) <= 101);

@@ -20,7 +20,7 @@ async function readHub(cluster: SimCluster): Promise<string[]> {
 }
 
 describe('edges of one hub', () => {
-  it('can be clusters: events and commands cross once, also after a node has failed', async () => {
+  it('can be clusters: events and commands cross the link once, even after a node has failed', async () => {
     const cluster = new SimCluster(1, ['hub']);
     const hub = await cluster.settle(cluster.start('hub', { data: 'data', accounts: { hall: { key, ...rights } } }));
     for (const node of ['e1', 'e2']) await startEdge(cluster, node, 'hall', ['e1:7700']);
@@ -73,7 +73,7 @@ describe('edges of one hub', () => {
     assert.equal((await cluster.settle(hub.bus.request('/two/device/b1/command', 1))).value, 'e2');
   });
 
-  it('leave the work of a group to the side that sent it, while it has a member', async () => {
+  it('deliver the events of a group on the publishing side, as long as it has a member there', async () => {
     const pair = new EdgePair(3, { account: { publish: ['/job'], request: ['/job'] } });
     await pair.start();
     const seen: string[] = [];
@@ -108,7 +108,7 @@ describe('edges of one hub', () => {
     await pair.stop();
   });
 
-  it('go on sending a stream that gets a new definition', async () => {
+  it('keep sending a stream that is redefined', async () => {
     const pair = new EdgePair(4);
     await pair.start();
     await pair.define('hub', 'all', collected);

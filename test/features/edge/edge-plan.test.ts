@@ -56,7 +56,7 @@ class Pair {
 }
 
 describe('the plan of an edge and its hub', () => {
-  it('has every stream that the hub defines, also several in one moment', async () => {
+  it('includes every stream that the hub defines, even several defined concurrently', async () => {
     const pair = new Pair(21);
     await pair.start();
     await pair.define('edge', 'readings');
@@ -71,7 +71,7 @@ describe('the plan of an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('collects a stream once that two sources name, with the topics of both', async () => {
+  it('collects a stream that two sources name only once, with the topics of both', async () => {
     const pair = new Pair(22);
     await pair.start();
     const sources = ['/a', '/b'].map((topic) => ({ edge: '*', stream: 'readings', topics: [topic] }));
@@ -86,7 +86,7 @@ describe('the plan of an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('counts what the hub does not want as sent', async () => {
+  it('counts records that the hub does not collect as sent', async () => {
     const pair = new Pair(23);
     await pair.start();
     await pair.define('hub', 'all', { sources: [{ edge: '*', stream: 'readings', topics: ['/rare'] }] });
@@ -103,7 +103,7 @@ describe('the plan of an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('begins anew with a stream that was removed and defined again, on either side', async () => {
+  it('starts over with a stream that was removed and defined again, on either side', async () => {
     const pair = new Pair(24);
     await pair.start();
     const sources = [{ edge: '*', stream: 'readings' }];
@@ -124,7 +124,7 @@ describe('the plan of an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('keeps what the hub has not stored, before the first connection and from the first moment after a restart', async () => {
+  it('retains what the hub has not stored, before the first connection and immediately after a restart', async () => {
     const pair = new Pair(25);
     await pair.startEdge();
     await pair.define('edge', 'readings', { retention: { untilAcknowledged: true } });
@@ -149,7 +149,7 @@ describe('the plan of an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('keeps what a hub has not stored that lost its disk and defines its streams late', async () => {
+  it('retains unstored records for a hub that lost its disk and defines its streams late', async () => {
     const pair = new Pair(28);
     await pair.start();
     const sources = [{ edge: '*', stream: 'readings' }];
@@ -171,7 +171,7 @@ describe('the plan of an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('keeps the newest event of each topic at the hub, if its stream says so', async () => {
+  it('keeps the newest event of each topic at the hub, if its stream is configured to', async () => {
     const pair = new Pair(26);
     await pair.start();
     await pair.define('hub', 'all', {
@@ -186,7 +186,7 @@ describe('the plan of an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('loses nothing when the edge loses power, with any sync @slow', async () => {
+  it('loses nothing when the edge loses power, in any sync mode @slow', async () => {
     for (const sync of ['interval', 'never'] as const) {
       const pair = new Pair(27);
       await pair.start();

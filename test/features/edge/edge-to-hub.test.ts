@@ -20,7 +20,7 @@ async function readAll(streams: Streams, name: string): Promise<StreamEvent[]> {
 
 describe('an edge', () => {
   for (const retention of [{}, { untilAcknowledged: true }, { events: 5 }]) {
-    it(`loses nothing while its hub is away, with retention ${JSON.stringify(retention)}`, async () => {
+    it(`loses nothing while its hub is unreachable, with retention ${JSON.stringify(retention)}`, async () => {
       const cluster = new SimCluster(7, ['hub', 'edge']);
       const sources = [{ edge: '*', stream: 'readings' }];
       await cluster.settle(cluster.start('hub', hubOptions), 60_000);
@@ -58,7 +58,7 @@ describe('an edge', () => {
     });
   }
 
-  it('is refused with another key, and opens nothing but its own service', async () => {
+  it('is rejected with a wrong key, and can access only its own service', async () => {
     const cluster = new SimCluster(8, ['hub', 'edge']);
     await cluster.settle(cluster.start('hub', hubOptions), 60_000);
     await cluster.settle(

@@ -4,7 +4,7 @@ import { EdgePair } from './edge-pair.js';
 const fromHub = { sources: [{ edge: 'hub', stream: 'config' }] };
 
 describe('a stream that collects from the hub', () => {
-  it('gets each record once and in order, also when either side was away', async () => {
+  it('receives each record once and in order, even after either side was down', async () => {
     const pair = new EdgePair(41, { account: { follow: ['config'] } });
     await pair.start();
     await pair.define('hub', 'config');
@@ -29,7 +29,7 @@ describe('a stream that collects from the hub', () => {
     await pair.stop();
   });
 
-  it('takes the topics that it names, and begins anew when the stream of the hub was removed', async () => {
+  it('collects only the listed topics, and starts over when the stream of the hub was removed', async () => {
     const pair = new EdgePair(42, { account: { follow: ['*'] } });
     await pair.start();
     await pair.define('edge', 'mine', { sources: [{ edge: 'hub', stream: 'config', topics: ['/hall1/**'] }] });
@@ -47,7 +47,7 @@ describe('a stream that collects from the hub', () => {
     await pair.stop();
   });
 
-  it('lets the hub keep what the edge has not stored, and shows there how far it is', async () => {
+  it('makes the hub retain what the edge has not stored, and shows its position there', async () => {
     const pair = new EdgePair(43, { account: { follow: ['config'] } });
     await pair.start();
     await pair.define('hub', 'config', { retention: { untilAcknowledged: true } });
@@ -85,7 +85,7 @@ describe('a stream that collects from the hub', () => {
 });
 
 describe('a stream that collects from others of its cluster', () => {
-  it('gets what matches its patterns once, wherever the streams live', async () => {
+  it('receives the records that match its patterns once, whichever nodes lead the streams', async () => {
     const pair = new EdgePair(45);
     await pair.startHub();
     await pair.settle(pair.cluster.start('edge', { data: 'data' }), 60_000);

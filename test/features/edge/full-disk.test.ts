@@ -20,7 +20,7 @@ async function fillDisk(seed: number): Promise<EdgePair> {
 }
 
 describe('an edge with a full disk', () => {
-  it('sends what it has, and records again when there is space', async () => {
+  it('sends its stored records, and resumes recording when there is space', async () => {
     const pair = await fillDisk(71);
     await pair.cluster.pass(150_000);
     assert.deepEqual(await pair.values('hub', 'all'), [1, 2]);

@@ -24,8 +24,8 @@ const edgeOf = (name: string, hub: string): NodeOptions => ({
   edge: { hub: [`${hub}:7700`], key },
 });
 
-describe('an edge, as its guide says', () => {
-  it('has the rights of the example through its role, and copies the stream of the example', async () => {
+describe('an edge, as documented in its guide,', () => {
+  it('has the permissions of the example through its role, and transfers the stream of the example', async () => {
     const cluster = new SimCluster(1, ['10.0.0.1', 'hall1']);
     const options = await runBlock<NodeOptions>(
       readNamedBlock(page, 'rights'),
@@ -58,7 +58,7 @@ describe('an edge, as its guide says', () => {
     assert.deepEqual(await cluster.settle(Promise.all(answers)), ['hub', 'machine']);
   });
 
-  it('only sends the streams that name it by default, whose records the hub does not publish', async () => {
+  it('by default sends only the streams that the hub collects, and the hub does not publish their records', async () => {
     const pair = new EdgePair(2);
     await pair.start();
     const [hub, edge] = [pair.cluster.node('hub'), pair.cluster.node('edge')];
@@ -108,7 +108,7 @@ describe('an edge, as its guide says', () => {
     assert.deepEqual([texts, listener.stats.received], [['on'], 0]);
   });
 
-  it('runs its own rules while it is cut off, and gets no live traffic of that time and no resource of the hub', async () => {
+  it('runs its own rules while disconnected, and gets neither the missed live traffic nor resources of the hub', async () => {
     const account = { subscribe: ['/news'], answer: ['/ask'] };
     const pair = new EdgePair(3, { account, hubNode: { registry: true } });
     const { cluster } = pair;
@@ -132,7 +132,7 @@ describe('an edge, as its guide says', () => {
     assert.deepEqual([(await pair.settle(hub.bus.request('/ask', 1))).value, seen], [1, []]);
   });
 
-  it('has its own labels and settings of devices, which it can change while it is cut off @slow', async () => {
+  it('has its own device labels and settings, which it can change while disconnected @slow', async () => {
     const pair = new EdgePair(7, { account: { publish: ['/device/**'], answer: ['/device/**'] } });
     const { cluster } = pair;
     await pair.start();
@@ -156,7 +156,7 @@ describe('an edge, as its guide says', () => {
     assert.deepEqual([await read(edge), await read(hub)], [atEdge, ['online', { site: 'hub' }, undefined]]);
   });
 
-  it('reaches another edge through the hub if the rights allow it, and can be a hub itself', async () => {
+  it('reaches another edge through the hub if its permissions allow it, and can be a hub itself', async () => {
     const cluster = new SimCluster(4, ['hub']);
     const accounts = { e1: { key, publish: ['/x'] }, e2: { key, subscribe: ['/x'] }, e3: key };
     const hub = await cluster.settle(cluster.start('hub', { data: 'data', accounts }));
@@ -176,7 +176,7 @@ describe('an edge, as its guide says', () => {
     assert.deepEqual([seen, (await cluster.settle(all.info())).next], [['e2'], 2]);
   });
 
-  it('gives up a silent connection to its only address after 30 to 35 s', async () => {
+  it('drops a silent connection to its only address after 30 to 35 s', async () => {
     const pair = new EdgePair(5);
     await pair.start();
     await pair.define('edge', 'readings');
@@ -191,7 +191,7 @@ describe('an edge, as its guide says', () => {
     assert.deepEqual([await isLostAfter(29_000), await isLostAfter(6500)], [false, true]);
   });
 
-  it('sends 4 MiB before it waits for a confirmation', async () => {
+  it('sends 4 MiB before it waits for an acknowledgement', async () => {
     const window = new SendWindow();
     for (const next of [1, 2, 3, 4]) assert.equal(await window.enter(next, 2 ** 20), true);
     const further = window.enter(5, 1);

@@ -48,10 +48,10 @@ function outcomeOf(items: AsyncIterable<unknown>): Promise<unknown> {
     );
 }
 
-describe('what an edge makes its hub hold', () => {
+describe('the share of a hub that one edge uses', () => {
   afterEach(() => mock.restoreAll());
 
-  it('is no more than half of the calls that the hub can serve', async () => {
+  it('is at most half of the calls that the hub can serve', async () => {
     const { pair, client } = await start(1e9, { rpc: { servedMax: 40 } });
     const outcomes = await pair.settle(
       Promise.all(Array.from({ length: 40 }, () => outcomeOf(client.plan({ offered: [] })))),
@@ -60,7 +60,7 @@ describe('what an edge makes its hub hold', () => {
     assert.ok(count > 0 && count <= 20, `${count} calls`);
   });
 
-  it('is freed when the heap stays full, and the edge opens its live link again later', async () => {
+  it('is freed when the heap stays full, and the edge reopens its live link later', async () => {
     const { pair, collect } = await start(1e9);
     const values: unknown[] = [];
     pair.cluster.node('hub').bus.subscribe('/device/**', ({ value }) => void values.push(value));
@@ -76,7 +76,7 @@ describe('what an edge makes its hub hold', () => {
     assert.deepEqual(values, ['before', 'after']);
   });
 
-  it('counts with the inputs of its open calls', async () => {
+  it('includes the inputs of its pending calls', async () => {
     const { pair, client } = await start(8e6);
     const offered = Array.from({ length: 2000 }, () => ({ stream: 's', log: 'l' }));
     const outcomes = await pair.settle(
@@ -85,7 +85,7 @@ describe('what an edge makes its hub hold', () => {
     assert.deepEqual([outcomes[0], outcomes.at(-1)], ['open', 'overloaded']);
   });
 
-  it('counts with the items that wait in a channel, and not with those that were taken', async () => {
+  it('includes the items queued in a channel, but not those already consumed', async () => {
     const { pair, client } = await start(8e6);
     await pair.define('hub', 'all', { sources: [{ edge: '*', stream: 'kept' }] });
     const padding = Array.from({ length: 4000 }, () => ({}));
@@ -102,7 +102,7 @@ describe('what an edge makes its hub hold', () => {
     await assert.rejects(pair.settle(positions.next()), { code: 'overloaded' });
   });
 
-  it('counts with the devices that it tells of', async () => {
+  it('includes the devices that it reports', async () => {
     const { pair, client } = await start(400_000);
     const states = new PushQueue<object>();
     for (let id = 0; id < 150; id += 1) states.push({ device: `fan/f${id}`, state: 'online' });

@@ -32,8 +32,8 @@ async function start() {
 
 const toCode = (error: unknown): unknown => readField(error, 'code');
 
-describe('what the calls of an edge hold at its hub', () => {
-  it('counts with the items of its streams, until these end or the edge goes', async () => {
+describe('the memory that the calls of an edge use at its hub', () => {
+  it('includes the items of its streams, until these end or the edge disconnects', async () => {
     const { pair, client } = await start();
     const open = async (reader = client) => {
       const items = reader.all(undefined)[Symbol.asyncIterator]();
@@ -51,7 +51,7 @@ describe('what the calls of an edge hold at its hub', () => {
     assert.deepEqual([(await open(again)).outcome, (await open(again)).outcome], ['item', 'item']);
   });
 
-  it('counts with its late handlers, for the edge alone and whatever it puts into via', async () => {
+  it('includes handlers that outlive their timeout, and is charged to that edge only, whatever its via header', async () => {
     const { pair, hub, client, running } = await start();
     const codes: unknown[] = [];
     for (const via of ['a', 'b', 'c', 'd']) {

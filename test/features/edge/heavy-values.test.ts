@@ -55,7 +55,7 @@ describe('a heavy value of an edge @slow', function suite() {
   this.timeout(240_000);
   afterEach(() => mock.restoreAll());
 
-  it('is recorded as the hook onDeliver has changed it', async () => {
+  it('is recorded as modified by the onDeliver hook', async () => {
     const onDeliver = (event: BusEvent): BusEvent => {
       if (event.topic === '/data') Object.assign(event.value ?? {}, { secret: 'hidden' });
       return event;

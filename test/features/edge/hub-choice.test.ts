@@ -67,8 +67,8 @@ async function holdLink(cluster: SimCluster, delaysMs: (node: string) => number)
   await cluster.pass(20_000);
 }
 
-describe('an edge with several addresses of its hub', () => {
-  it('moves on within 10 s when its node of the hub is cut off from the others @slow', async () => {
+describe('an edge with several hub addresses', () => {
+  it('fails over within 10 s when its hub node is partitioned from the others @slow', async () => {
     const { cluster, readings } = await start();
     cluster.network.faults.partition(['a'], ['b', 'c']);
     await cluster.settle(readings.append(1));
@@ -78,7 +78,7 @@ describe('an edge with several addresses of its hub', () => {
   });
 
   for (const absence of ['pause', 'cut'] as const) {
-    it(`sends again within 10 s each time that its node of the hub falls silent (${absence}) @slow`, async () => {
+    it(`resumes sending within 10 s each time its hub node becomes unresponsive (${absence}) @slow`, async () => {
       const { cluster, readings } = await start();
       for (const name of ['a', 'b', 'a']) {
         absences[absence](cluster, name, 12_000);
@@ -92,7 +92,7 @@ describe('an edge with several addresses of its hub', () => {
     });
   }
 
-  it('sends again within 5 s each time that only its own way to a node is cut @slow', async () => {
+  it('resumes sending within 5 s each time only its own route to a node is cut @slow', async () => {
     const { cluster, readings, links } = await start();
     for (let round = 0; round < 5; round += 1) {
       await timeToSend(cluster, readings);
@@ -105,7 +105,7 @@ describe('an edge with several addresses of its hub', () => {
   });
 
   for (const absence of ['pause', 'cut'] as const) {
-    it(`leaves a silent node of a hub with a fixed list within 5 s (${absence}) @slow`, async () => {
+    it(`leaves an unresponsive node of a hub with a fixed node list within 5 s (${absence}) @slow`, async () => {
       const { cluster, links } = await start(addresses, {
         nodes: hubs.map((name) => ({ name, address: `${name}:7700` })),
       });
@@ -114,7 +114,7 @@ describe('an edge with several addresses of its hub', () => {
     });
   }
 
-  it('tries a silent address last when it loses its next node @slow', async () => {
+  it('tries an unresponsive address last when it loses its next node @slow', async () => {
     const { cluster, links } = await start();
     cluster.network.faults.cut('edge', 'a');
     await cluster.until(() => links.length === 2);
@@ -124,20 +124,20 @@ describe('an edge with several addresses of its hub', () => {
   });
 
   for (const delayMs of [1, 300, 900]) {
-    it(`keeps a link that is held up, if new connections have a delay of ${delayMs} ms @slow`, async () => {
+    it(`keeps a stalled link if new connections have a latency of ${delayMs} ms @slow`, async () => {
       const { cluster, links } = await start();
       for (let round = 0; round < 3; round += 1) await holdLink(cluster, () => delayMs);
       assert.deepEqual(links, ['a']);
     });
   }
 
-  it('moves only once if each way is slow while the edge uses it @slow', async () => {
+  it('fails over only once if each route is slow while the edge uses it @slow', async () => {
     const { cluster, links } = await start();
     for (let round = 0; round < 4; round += 1) await holdLink(cluster, (node) => (node === links.at(-1) ? 300 : 1));
     assert.ok(links.length <= 2, links.join());
   });
 
-  it('moves within 10 s although further addresses are silent too @slow', async () => {
+  it('fails over within 10 s even if other addresses are unresponsive too @slow', async () => {
     const { cluster, readings } = await start(['a:7700', 'x:7700', 'y:7700', 'b:7700']);
     for (const name of ['a', 'x', 'y']) cluster.network.faults.cut('edge', name);
     cluster.network.faults.isolate('a');
@@ -147,7 +147,7 @@ describe('an edge with several addresses of its hub', () => {
     assert.equal(upstream?.[0]?.waiting, 0);
   });
 
-  it('gets live events from another node if its silent one took the majority along @slow', async () => {
+  it('receives live events from another node if its own node is unreachable and the quorum is lost @slow', async () => {
     const { cluster } = await start();
     const seen: unknown[] = [];
     cluster.node('edge').bus.subscribe('/news', ({ value }) => seen.push(value));
@@ -158,7 +158,7 @@ describe('an edge with several addresses of its hub', () => {
     assert.deepEqual(seen, ['late']);
   });
 
-  it('keeps its calls while its link is held up, also with two addresses of one node @slow', async () => {
+  it('keeps its pending calls while its link is stalled, even with two addresses of one node @slow', async () => {
     const { cluster } = await start([...addresses, 'a:07700']);
     cluster.node('a').rpc.register(echoOf('a'), { say: (text) => text });
     await cluster.pass(3000);
@@ -170,7 +170,7 @@ describe('an edge with several addresses of its hub', () => {
     assert.equal(await cluster.settle(answer), 'second');
   });
 
-  it('stays with its node while no node has the registry, so that live events go on @slow', async () => {
+  it('stays with its node while the registry is unavailable on all nodes, so that live events continue @slow', async () => {
     const { cluster } = await start();
     const seen: unknown[] = [];
     cluster.node('edge').bus.subscribe('/news', ({ value }) => seen.push(value));

@@ -6,7 +6,7 @@ import { EdgePair } from './edge-pair.js';
 const far = defineService('far', { version: '1.0.0', methods: { echo: call<object, object>() } });
 
 describe('the idle links of an edge', () => {
-  it('keep no value alive at the hub that has crossed them', async () => {
+  it('hold no reference at the hub to a value that they have carried', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/up'], subscribe: ['/down'], call: ['far'] } });
     await pair.start();
     const [hub, edge] = [pair.cluster.node('hub'), pair.cluster.node('edge')];

@@ -21,12 +21,12 @@ function listParts(message: unknown): unknown[] {
 const mebibyte = 1024 * 1024;
 
 describe('a hub', () => {
-  it('takes larger messages from an edge the larger its heap is', () => {
+  it('scales the size limit for messages from an edge with its heap', () => {
     const limits = [256, 512, 4096].map((heap) => shareOfHeap('accountPayload', heap * mebibyte) / mebibyte);
     assert.deepEqual(limits, [18, 32, 64]);
   });
 
-  it('keeps the order of short events and of long ones, which it decodes in slices @slow', async () => {
+  it('keeps the order of small events and of large ones, which it decodes in slices @slow', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();
     const got: unknown[] = [];
@@ -39,7 +39,7 @@ describe('a hub', () => {
     assert.deepEqual(got, sent);
   });
 
-  it('does not encode a long event in one step for its other nodes, and counts its size @slow', async () => {
+  it('does not encode a large event in one step for its other nodes, and counts its size @slow', async () => {
     const pair = new EdgePair(1, {
       account: { publish: ['/data'], quotas: { messageBytesMax: 400_000 } },
       others: ['other'],
@@ -65,7 +65,7 @@ describe('a hub', () => {
     assert.deepEqual(got, sent);
   });
 
-  it('passes long values of an edge on without encoding them in one step @slow', async function pass() {
+  it('forwards large values from an edge without encoding them in one step @slow', async function pass() {
     this.timeout(120_000);
     const [all, key] = [['/**'], 'the key of the other edge'];
     const rights = { publish: all, subscribe: all, request: all, answer: ['/edge'], call: ['*'] };
@@ -111,7 +111,7 @@ describe('a hub', () => {
     assert.deepEqual(got.at(-1), ['new', ...sent.slice(1)]);
   });
 
-  it('with a small heap drops a message above that size, and goes on @slow', async () => {
+  it('with a small heap drops a message above the size limit, and continues @slow', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();
     const sizes: number[] = [];

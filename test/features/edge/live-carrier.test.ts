@@ -37,7 +37,7 @@ async function assertAnswered(cluster: SimCluster): Promise<void> {
   await assert.rejects(cluster.settle(bus.request('/command', 1), 100), /refused/);
 }
 
-describe('the carrier of an edge', () => {
+describe('the node that carries the live link of an edge', () => {
   for (const [name, ways] of Object.entries({
     'the next node has the same node of the hub': { e1: ['a'], e2: ['a'], e3: ['a'] },
     'the next node has another node of the hub': { e1: ['a'], e2: ['b'] },
@@ -74,7 +74,7 @@ describe('the carrier of an edge', () => {
   }
 
   for (const node of ['a', 'b']) {
-    it(`is asked no more within 10 s after its machine has failed, if the next one has node ${node} @slow`, async () => {
+    it(`stops getting requests within 10 s after its machine fails, if its successor uses node ${node} @slow`, async () => {
       const cluster = await start({ e1: ['a'], e2: [node] });
       cluster.kill('e1', 'silent');
       await cluster.pass(10_000);
@@ -82,7 +82,7 @@ describe('the carrier of an edge', () => {
     });
   }
 
-  it('keeps its calls while the way of all nodes is cut @slow', async () => {
+  it('keeps its pending calls while all nodes are cut off from the hub @slow', async () => {
     const cluster = await start({ e1: ['a'], e2: ['a'] });
     for (const cutMs of [4000, 6000, 9000, 12_000]) {
       cluster.network.faults.partition(hubs, ['app', 'e1', 'e2']);
@@ -94,7 +94,7 @@ describe('the carrier of an edge', () => {
     }
   });
 
-  it('goes on in each half of a split edge @slow', async () => {
+  it('runs on each side of a partitioned edge @slow', async () => {
     const cluster = await start({ e1: ['a'], e2: ['b'] });
     const seen: unknown[] = [];
     const { bus, rpc } = cluster.node('c');

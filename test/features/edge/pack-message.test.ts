@@ -6,10 +6,10 @@ import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { inlineByte, plainByte } from '../../../src/io/codec/msgpack-forms.js';
 import { findDecodedSize } from '../../../src/io/codec/sliced-reader.js';
 
-describe('a long message of an edge', () => {
+describe('a large message of an edge', () => {
   const value = { readings: Array.from({ length: 1000 }, (_, at) => ({ at: 200 + at })) };
 
-  it('that is an event has its bytes once, and a size for the quota', () => {
+  it('that is an event yields its encoded bytes once, and has a size for the quota', () => {
     const [codec, message] = [createMsgpackCodec(), { kind: 'event', value }];
     finishNow(packMessage(message, true));
     assert.ok(Math.abs((findDecodedSize(value) ?? 0) - codec.encode(value).length) < 20);
@@ -17,7 +17,7 @@ describe('a long message of an edge', () => {
     assert.equal(takePackedPart(message), undefined);
   });
 
-  it('has no records on a hub that may not generate code, unless it has a Map', () => {
+  it('is encoded without msgpack records on a hub that may not generate code, unless it contains a Map', () => {
     const forms = [value, [value, new Map()]].map((given) => {
       const message = { kind: 'item', value: given };
       finishNow(packMessage(message, false));

@@ -4,8 +4,8 @@ import { EdgePair } from './edge-pair.js';
 
 const sources = [{ edge: '*', stream: 'kept' }];
 
-describe('a hub that gets a record with too many parts for its heap', () => {
-  it('stores a gap in its place, reports the loss, and lets the edge go on @slow', async () => {
+describe('a hub that receives a record too heavy for its heap', () => {
+  it('stores a gap in its place, reports the loss, and lets the edge continue @slow', async () => {
     const pair = new EdgePair(1);
     await pair.start();
     await pair.define('hub', 'all', { sources });
@@ -24,7 +24,7 @@ describe('a hub that gets a record with too many parts for its heap', () => {
 });
 
 describe('a hub that collects records on the topics of a tenant', () => {
-  it('keeps them in the collecting stream, away from the streams and subscribers of that tenant', async () => {
+  it('stores them in the collecting stream, isolated from the streams and subscribers of that tenant', async () => {
     const pair = new EdgePair(1);
     await pair.start();
     const { bus } = pair.cluster.node('hub');
@@ -43,8 +43,8 @@ describe('a hub that collects records on the topics of a tenant', () => {
   });
 });
 
-describe('a hub that collects from an edge with the right devices', () => {
-  it('keeps the records of a labelled device after a restart at which nothing has started its directory', async () => {
+describe('a hub that collects from an edge with a `devices` scope', () => {
+  it('stores the records of a labelled device after a restart, even if nothing has started the directory', async () => {
     const pair = new EdgePair(1, { account: { devices: ['site=north'] } });
     await pair.start();
     await pair.define('hub', 'all', { sources });
@@ -60,7 +60,7 @@ describe('a hub that collects from an edge with the right devices', () => {
     await pair.stop();
   });
 
-  it('keeps an alarm whose value names a device of the edge, and goes on behind a refused last record', async () => {
+  it('stores an alarm whose value names a device of the edge, and advances past a rejected last record', async () => {
     const pair = new EdgePair(1, { account: { devices: ['fan/f1'] } });
     await pair.start();
     await pair.define('hub', 'all', { sources });

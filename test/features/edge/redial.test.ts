@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { EdgePair } from './edge-pair.js';
 
-describe('an edge whose only way to its hub is cut', () => {
+describe('an edge whose only route to its hub is cut', () => {
   for (const dead of [[], ['x'], ['x', 'y']]) {
-    it(`is back within 15 s after the way is, however long the cut was, with ${dead.length} dead addresses @slow`, async () => {
+    it(`reconnects within 15 s after the route heals, after any outage, with ${dead.length} dead addresses @slow`, async () => {
       const pair = new EdgePair(1, { edge: { hub: ['hub', ...dead].map((name) => `${name}:7700`) }, others: dead });
       await pair.start();
       const { cluster } = pair;

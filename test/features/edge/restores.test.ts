@@ -72,7 +72,7 @@ for (const way of ways) {
   const { source, target } = way;
 
   describe(`${way.text} @slow`, () => {
-    it('delivers each record once that comes after a restore', async () => {
+    it('delivers each record appended after a restore exactly once', async () => {
       const transfer = new Transfer(81, way);
       await transfer.begin();
       await transfer.append([1, 2]);
@@ -87,7 +87,7 @@ for (const way of ways) {
       await transfer.finish([1, 2, 3, 4, 5, 6, 7, 8]);
     });
 
-    it('delivers what it appends over several starts after a restore, while the other side is away', async () => {
+    it('delivers what it appends over several restarts after a restore, while the other side is down', async () => {
       const transfer = new Transfer(82, way);
       await transfer.begin({}, ['/wanted']);
       await transfer.append([1], '/wanted');
@@ -109,7 +109,7 @@ for (const way of ways) {
       await transfer.finish([1, 2, 3, 4, 5, 6, 7]);
     });
 
-    it('delivers each record once that comes after its file has lost its end', async () => {
+    it('delivers each record appended after its file was truncated exactly once', async () => {
       const transfer = new Transfer(83, way);
       await transfer.begin();
       await transfer.append([1]);
@@ -123,7 +123,7 @@ for (const way of ways) {
       await transfer.finish([1, 2, 3, 4, 5, 6]);
     });
 
-    it('delivers again what the restored other side lacks, over several starts', async () => {
+    it('redelivers what the restored other side is missing, over several restarts', async () => {
       const transfer = new Transfer(84, way);
       await transfer.begin();
       await transfer.append([1]);
@@ -139,8 +139,8 @@ for (const way of ways) {
   });
 }
 
-describe('an edge whose file has lost its end', () => {
-  it('keeps its new records for the hub, although they have sequences that were sent', async () => {
+describe('an edge whose file was truncated', () => {
+  it('retains its new records for the hub, although they reuse sequences that were already sent', async () => {
     const transfer = new Transfer(88, { text: '', source: 'edge', target: 'hub', edge: '*' });
     await transfer.begin({ retention: { untilAcknowledged: true } });
     await transfer.append([1]);
@@ -158,7 +158,7 @@ describe('an edge whose file has lost its end', () => {
   });
 });
 
-describe('two edges from one disk image', () => {
+describe('two edges cloned from one disk image', () => {
   it('deliver all their records, and those of the image once', async () => {
     const key = 'the key of both sites';
     const pair = new EdgePair(85, { hubNode: { accounts: { north: key, south: key } } });
@@ -185,7 +185,7 @@ describe('two edges from one disk image', () => {
 describe('a hub of two nodes', () => {
   const accounts = { edge1: 'the key of the first edge' };
 
-  it('gets from a quiet edge what a restore of its other node has taken', async () => {
+  it('gets from an idle edge the records that a restore of its other node has rolled back', async () => {
     const pair = new EdgePair(86, { others: ['home'] });
     const startLeader = (): Promise<unknown> =>
       pair.settle(pair.cluster.start('home', { data: 'data', accounts }), 60_000);

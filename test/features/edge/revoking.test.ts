@@ -8,7 +8,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const key = 'the key of the edge';
 
-describe('an edge whose account loses a right', () => {
+describe('an edge whose account loses a permission', () => {
   for (const purpose of ['link', 'exchange'] as const) {
     it(`loses a connection that it has opened as ${purpose}`, async () => {
       const cluster = new SimCluster(1, ['hub', 'edge']);

@@ -66,12 +66,12 @@ function screenValues(values: readonly Uint8Array[]): ReturnType<typeof screen> 
 }
 
 describe('the records that an edge sends to its hub', () => {
-  it('need no right to publish, and pass as they are', () => {
+  it('need no publish permission, and pass unchanged', () => {
     const { refused, isCopied } = screen(['/device/p/d/x', '/device-state/p/d', '/audit/own', '']);
     assert.deepEqual([refused, isCopied], [0, false]);
   });
 
-  it('are left out beyond the scope, and the others keep their sequences and times', () => {
+  it('are skipped if outside the scope, and the others keep their sequences and timestamps', () => {
     const own = '/device/boiler/b1/x';
     const topic = fc.constantFrom(own, '/device/boiler/b2/x', '/$tenant/acme/x', '/audit/console', 'x');
     fc.assert(
@@ -88,7 +88,7 @@ describe('the records that an edge sends to its hub', () => {
     );
   });
 
-  it('become gaps if their values are too heavy or have the form of a link, and may have long texts', () => {
+  it('become gaps if their values are too heavy or in the link encoding, but may contain long strings', () => {
     const text = codec.encode('x'.repeat(2_000_000));
     const heavy = codec.encode(Array.from({ length: 70_000 }, () => ({})));
     const { events, gaps } = screenValues([heavy, text, new Uint8Array(text).fill(2, 0, 1), codec.encode(4)]);
@@ -120,12 +120,12 @@ describe('the records that an edge sends to its hub', () => {
     fc.assert(property, fuzzRuns(50));
   });
 
-  it('are stored in batches that a reader takes in one turn', () => {
+  it('are stored in batches that a reader can process in one event loop turn', () => {
     const { batches, events } = screenValues(Array.from({ length: 9 }, () => codec.encode('x'.repeat(60_000))));
     assert.deepEqual([batches.map(({ first }) => first), events.length], [[1, 5, 9], 9]);
   });
 
-  it('have a topic of the system only below a prefix, or where a source names it', () => {
+  it('may have a system topic only below a prefix, or if a source lists it', () => {
     const cases = [{}, { named: ['/**'] }, { named: ['/audit/**'] }, { account: { prefix: '/hall' } }];
     assert.deepEqual(
       cases.map((one) => screen(['/audit/console'], one).refused),
@@ -133,7 +133,7 @@ describe('the records that an edge sends to its hub', () => {
     );
   });
 
-  it('lose the headers of the system, and keep the edge that has recorded them first', () => {
+  it('lose their system headers, and keep the edge that first recorded them', () => {
     const [event] = screen(['/a'], { headers: { 'scalebus-user': 'root', via: 'first' } }).events;
     assert.deepEqual([event?.headers, event?.edge, event?.id, event?.key], [{ via: 'first' }, 'first', 'i', 'k']);
   });

@@ -7,7 +7,7 @@ import { seededSecrets } from '../../../src/testing/sim-cluster.js';
 import { EdgePair } from './edge-pair.js';
 
 describe('a hub that closes the silent links of an edge', () => {
-  it('keeps a quiet RSocket client that has the account of the edge', async () => {
+  it('keeps an idle RSocket client that uses the account of the edge', async () => {
     const pair = new EdgePair(1, {
       account: { call: ['echo'] },
       hubNode: { authenticate: () => Promise.resolve({ account: 'edge1' }) },

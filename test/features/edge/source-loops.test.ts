@@ -17,7 +17,7 @@ async function refusal(pair: EdgePair, node: string, name: string, definition: S
 }
 
 describe('a stream that would collect its own records', () => {
-  it('is refused in one cluster, with the path', async () => {
+  it('is rejected within one cluster, with the path of the cycle', async () => {
     const pair = new EdgePair(51);
     await pair.startHub();
     assert.match(await refusal(pair, 'hub', 'a', collect('a')), /a -> a/);
@@ -28,7 +28,7 @@ describe('a stream that would collect its own records', () => {
     await pair.stop();
   });
 
-  it('is refused by the edge that closes the circle', async () => {
+  it('is rejected by the edge that closes the cycle', async () => {
     const pair = new EdgePair(52, { account: { follow: ['*'] } });
     await pair.start();
     await pair.define('hub', 'all', collect('readings', '*'));
@@ -39,7 +39,7 @@ describe('a stream that would collect its own records', () => {
     await pair.stop();
   });
 
-  it('is refused by the hub that closes the circle', async () => {
+  it('is rejected by the hub that closes the cycle', async () => {
     const pair = new EdgePair(53, { account: { follow: ['*'] } });
     await pair.start();
     await pair.define('edge', 'config', collect('orders', 'hub'));
@@ -50,7 +50,7 @@ describe('a stream that would collect its own records', () => {
     await pair.stop();
   });
 
-  it('copies nothing when both halves were defined while the hub was away', async () => {
+  it('transfers nothing if both halves of the cycle were defined while the hub was unreachable', async () => {
     const pair = new EdgePair(54, { account: { follow: ['*'] } });
     await pair.start();
     await pair.define('hub', 'a', collect('b', '*'));

@@ -19,8 +19,8 @@ async function sendAsClone(pair: EdgePair, source: string, target: string): Prom
   await pair.settle(clientOf(target).transfer({ stream: 'all', log, from: 1, chunk }));
 }
 
-describe('a transfer that needs a person', () => {
-  it('is shown when the account may not follow a stream, and goes on when it may', async () => {
+describe('a transfer that needs manual intervention', () => {
+  it('is reported when the account may not follow a stream, and resumes when it may', async () => {
     const account = { follow: ['news'] };
     const pair = new EdgePair(91, { account });
     await pair.start();
@@ -41,7 +41,7 @@ describe('a transfer that needs a person', () => {
     await pair.stop();
   });
 
-  it('is shown when the hub refuses the key', async () => {
+  it('is reported when the hub rejects the key', async () => {
     const pair = new EdgePair(92, { edge: { key: 'another key than the hub has' } });
     await pair.start();
     await pair.define('edge', 'readings');
@@ -53,7 +53,7 @@ describe('a transfer that needs a person', () => {
     await pair.stop();
   });
 
-  it('is shown at the hub when records would go in a circle', async () => {
+  it('is reported at the hub when records would loop', async () => {
     const pair = new EdgePair(93, { account: { follow: ['*'] } });
     await pair.startHub();
     await pair.define('hub', 'all', collectAll);
@@ -69,7 +69,7 @@ describe('a transfer that needs a person', () => {
     await pair.stop();
   });
 
-  it('is shown when the hub has records that a clone of the running edge has sent @slow', async () => {
+  it('is reported when the hub has records that a clone of the running edge has sent @slow', async () => {
     const pair = new EdgePair(95);
     await pair.start();
     await pair.define('hub', 'all', collectAll);
@@ -87,7 +87,7 @@ describe('a transfer that needs a person', () => {
     await pair.stop();
   });
 
-  it('stays shown when a source that was behind its follower grows', async () => {
+  it('is still reported when a source that was behind its follower grows', async () => {
     const pair = new EdgePair(96, { account: { follow: ['*'] } });
     await pair.start();
     await pair.define('hub', 'readings');
@@ -103,7 +103,7 @@ describe('a transfer that needs a person', () => {
     await pair.stop();
   });
 
-  it('is not shown while the hub is only away', async () => {
+  it('is not reported while the hub is merely unreachable', async () => {
     const pair = new EdgePair(94, { account: { follow: ['*'] } });
     await pair.start();
     await pair.define('hub', 'all', collectAll);

@@ -52,8 +52,8 @@ async function store(messages: readonly ChannelMessage[]): Promise<readonly Tran
   return stored;
 }
 
-describe('the parts that a hub gets', () => {
-  it('are stored together when they follow each other, and in order', async () => {
+describe('the chunks that a hub receives', () => {
+  it('are stored in order, and together if they are consecutive', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.record({ gap: fc.boolean(), count: fc.integer({ min: 1, max: 9 }) })),
@@ -78,7 +78,7 @@ describe('the parts that a hub gets', () => {
     );
   });
 
-  it('are refused when they are malformed, packed in an unknown way, or not opened', async () => {
+  it('are rejected if they are malformed, use an unknown compression, or have no opening message', async () => {
     const chunk = Uint8Array.of(1, 9, 9);
     const { chunk: good } = { chunk: chunkToBytes({ batches: [], next: 2 }) };
     for (const messages of [
@@ -92,7 +92,7 @@ describe('the parts that a hub gets', () => {
     }
   });
 
-  it('are refused when they have more batches or records than an edge reads at once', async () => {
+  it('are rejected if they have more batches or records than an edge reads at a time', async () => {
     const gap = { kind: 'gap', first: 1, next: 2, reason: 'removed' } as const;
     const chunk = chunkToBytes({ batches: Array.from({ length: 65_537 }, () => gap), next: 2 });
     await assert.rejects(store([opening, { kind: 'part', from: 1, chunk }]), { code: 'protocol' });
@@ -100,7 +100,7 @@ describe('the parts that a hub gets', () => {
     assert.equal((await store([opening, recordsPart(65_536)])).length, 1);
   });
 
-  it('are stored or refused as malformed, whatever their bytes are', async () => {
+  it('are stored or rejected as malformed, whatever their bytes are', async () => {
     const good = recordsPart(3, 5);
     assert.ok(good.kind === 'part');
     const changed = fc
@@ -116,7 +116,7 @@ describe('the parts that a hub gets', () => {
     await fc.assert(property, fuzzRuns());
   });
 
-  it('take the capacity of their edge, however many channels it opens, and give it back', async () => {
+  it('use the capacity of their edge, however many channels it opens, and release it', async () => {
     const ends: (() => void)[] = [];
     const open = () => (): Promise<number> => new Promise((resolve) => void ends.push(() => resolve(2)));
     const deps = { open, compressor: deflate, capacity: new EdgeCapacity() };
@@ -132,7 +132,7 @@ describe('the parts that a hub gets', () => {
     await Promise.all(channels);
   });
 
-  it('are unpacked up to a limit', async () => {
+  it('are decompressed up to a size limit', async () => {
     const bytes = new Uint8Array(100_000);
     for (const compressor of [deflate, deflateAtOnce]) {
       const packed = await compressor.pack(bytes);

@@ -24,7 +24,7 @@ function read(metrics: ProcessMetrics, name: string): number {
 }
 
 describe('the transfer from an edge to its hub', () => {
-  it('has many parts on a long way at once @slow', async () => {
+  it('keeps many chunks in flight on a high-latency link @slow', async () => {
     const pair = new EdgePair(61);
     await pair.startEdge();
     await pair.define('edge', 'readings', { sync: 'never' });
@@ -41,7 +41,7 @@ describe('the transfer from an edge to its hub', () => {
     await pair.stop();
   });
 
-  it('compresses what gets shorter, and stays below the rate that was set', async () => {
+  it('compresses data if that makes it smaller, and stays below the configured rate', async () => {
     const metrics = new ProcessMetrics();
     const pair = new EdgePair(62, { edge: { bytesPerSecond: 20_000 }, edgeNode: { metrics } });
     await pair.start();
@@ -62,7 +62,7 @@ describe('the transfer from an edge to its hub', () => {
     await pair.stop();
   });
 
-  it('says how much waits in records, bytes and time, also before the hub was ever there', async () => {
+  it('reports its lag in records, bytes and time, even before the first connection to the hub', async () => {
     const metrics = new ProcessMetrics();
     const pair = new EdgePair(63, { edgeNode: { metrics } });
     await pair.startEdge();

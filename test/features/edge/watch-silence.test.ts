@@ -53,7 +53,7 @@ class Site {
 }
 
 describe('watchSilence', () => {
-  it('waits longer only after a second late answer within a minute', async () => {
+  it('extends its timeout only after a second late response within a minute', async () => {
     const simulator = new Simulator({ seed: 1 });
     let bytes = 0;
     let isSilent = false;
@@ -69,8 +69,8 @@ describe('watchSilence', () => {
   });
 });
 
-describe('an idle edge with two addresses of its hub', () => {
-  it('opens no further connection on a fast way @slow', async () => {
+describe('an idle edge with two hub addresses', () => {
+  it('opens no extra connection on a low-latency route @slow', async () => {
     const site = await new Site().start();
     assert.equal(await site.countConnections(), 0);
   });
@@ -89,7 +89,7 @@ describe('an idle edge with two addresses of its hub', () => {
     });
   }
 
-  it('moves within 20 s if its way is cut and all ways are slow @slow', async () => {
+  it('fails over within 20 s if its route is cut and all routes are slow @slow', async () => {
     const site = await new Site().start();
     site.delay(600);
     await site.cluster.pass(120_000);
@@ -97,7 +97,7 @@ describe('an idle edge with two addresses of its hub', () => {
     assert.ok(tookMs <= 20_000, `${tookMs} ms`);
   });
 
-  it('moves within 5 s again when its way has been fast for some minutes @slow', async () => {
+  it('fails over within 5 s again once its route has been fast for some minutes @slow', async () => {
     const site = await new Site().start();
     site.delay(600);
     await site.cluster.pass(60_000);

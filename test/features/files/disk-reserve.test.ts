@@ -35,13 +35,13 @@ async function checkRecovered(): Promise<void> {
   await sim.settle(sim.node('b').files.put('small', makeBytes(1000)));
 }
 
-describe('the reserve that files leave on the disks', () => {
+describe('the disk reserve of the file store', () => {
   for (const [limited, message] of [
     [three, /file huge was not stored: the disk of node [abc] /],
     [['b'], /the disk of node b /],
     [['c'], /the disk of node c /],
   ] as const) {
-    it(`ends an upload of unknown size before it fills ${limited.join(', ')} @slow`, async () => {
+    it(`aborts an upload of unknown size before it fills ${limited.join(', ')} @slow`, async () => {
       await start(limited);
       const putting = sim.node('a').files.put('huge', inPieces(huge));
       assert.equal(await getsShort(putting), false);
@@ -50,7 +50,7 @@ describe('the reserve that files leave on the disks', () => {
     });
   }
 
-  it('refuses a known size before the first byte', async () => {
+  it('rejects an upload of known size before the first byte', async () => {
     await start(['c']);
     let sent = 0;
     const putting = sim.node('a').files.put('huge', huge, { onProgress: (count) => void (sent = count) });
@@ -59,7 +59,7 @@ describe('the reserve that files leave on the disks', () => {
     await checkRecovered();
   });
 
-  it('holds for many uploads at once through all nodes @slow', async () => {
+  it('is respected by many concurrent uploads through all nodes @slow', async () => {
     await start(three);
     const puts = three.flatMap((node) =>
       Array.from({ length: 6 }, (_, at) => sim.node(node).files.put(`${node}${at}`, inPieces(huge))),
@@ -71,7 +71,7 @@ describe('the reserve that files leave on the disks', () => {
     await checkRecovered();
   });
 
-  it('holds for the copy that replaces a lost one, which is made when there is space @slow', async () => {
+  it('is respected by the replica that replaces a lost one, which is created when there is space @slow', async () => {
     sim = new SimCluster(1, three);
     await sim.settle(Promise.all(three.map((name) => sim.start(name, { data: '/data', registry: { voters } }))));
     await sim.pass(3000);
@@ -88,7 +88,7 @@ describe('the reserve that files leave on the disks', () => {
     await sim.until(() => hasFile(spare), 200_000);
   });
 
-  it('holds for many lost copies that are replaced at once @slow', async () => {
+  it('is respected when many lost replicas are replaced concurrently @slow', async () => {
     sim = new SimCluster(1, three);
     const open = (name: string): Promise<unknown> =>
       sim.start(name, { data: '/data', registry: { voters: voters.slice(0, 1) } });
@@ -103,7 +103,7 @@ describe('the reserve that files leave on the disks', () => {
     assert.ok(sim.disk('c').names.usedBytes > diskBytes / 2, 'the copies have begun');
   });
 
-  it('lets an upload go on without a replica that does not answer @slow', async () => {
+  it('lets an upload continue without a replica that does not respond @slow', async () => {
     await start(three);
     const source = inPieces(huge.subarray(0, 4 * mebibyte), (offset) => {
       if (offset > 2 * mebibyte && sim.running.includes('c')) sim.kill('c', 'silent');

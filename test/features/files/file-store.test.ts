@@ -43,8 +43,8 @@ async function findLeft(): Promise<readonly string[]> {
   return [...logs.flat().filter((name) => name.includes('scalebus-file')), ...keys];
 }
 
-describe('the store of files', () => {
-  it('gives back what was put, whole and in ranges, and lists and removes it', async () => {
+describe('the file store', () => {
+  it('returns a stored file, whole and in ranges, and lists and removes it', async () => {
     await startOne();
     assert.equal(hostOf(sim.node('a')).find(filesRef), undefined);
     const file = await put('fw/one.bin', inPieces(bytes));
@@ -70,7 +70,7 @@ describe('the store of files', () => {
     assert.deepEqual(await findLeft(), []);
   });
 
-  it('refuses wrong names and sources, and says what a cluster lacks', async () => {
+  it('rejects invalid names and sources, and reports what the cluster is missing', async () => {
     await startOne();
     for (const name of ['', '../a', 'a//b', '/a', 'a b', 'a/.b', 'x'.repeat(201)]) {
       await assert.rejects(put(name, small), { code: 'invalid-options' }, name);
@@ -106,7 +106,7 @@ describe('the store of files', () => {
     ['one node', startOne],
     ['three nodes with copies', () => startThree(withCopies(three))],
   ] as const) {
-    it(`says that the disk is full, and frees it again, with ${kind} @slow`, async () => {
+    it(`reports a full disk, and frees the space again, with ${kind} @slow`, async () => {
       await start();
       await put('one', small);
       const before = await findLeft();
@@ -122,7 +122,7 @@ describe('the store of files', () => {
     });
   }
 
-  it('deletes the upload of a node that was killed, also on nodes that were never asked @slow', async () => {
+  it('deletes the upload of a killed node, even on nodes that never received a request @slow', async () => {
     await startThree();
     let sent = 0;
     const source = inPieces(bytes, (offset) => offset > 2.5 * mebibyte && never);
@@ -138,7 +138,7 @@ describe('the store of files', () => {
     assert.deepEqual(await findLeft(), []);
   });
 
-  it('warns once on a lone node that files have no copy', async () => {
+  it('warns once on a single node that files are not replicated', async () => {
     const warned: unknown[] = [];
     await startOne({ logger: { ...silentLogger, warn: (text) => void warned.push(text) } });
     for (const name of three) await put(name, small);
@@ -178,7 +178,7 @@ describe('the store of files', () => {
     ['with', withCopies(three)],
   ] as const) {
     for (const step of ['upload', 'download']) {
-      it(`survives the loss of the node with the bytes during the ${step}, ${kind} replication @slow`, async () => {
+      it(`survives the loss of the node that stores the content during the ${step}, ${kind} replication @slow`, async () => {
         sim = new SimCluster(2, [...three, 'client']);
         await sim.settle(Promise.all([...three.map((name) => sim.start(name, options)), sim.start('client')]));
         await sim.pass(3000);
@@ -202,7 +202,7 @@ describe('the store of files', () => {
     }
   }
 
-  it('has at most 2.1 MiB of a file on their way, in both directions @slow', async () => {
+  it('has at most 2.1 MiB of a file in flight, in both directions @slow', async () => {
     await startOne();
     const large = makeBytes(12 * mebibyte);
     const disk = sim.disk('a');
@@ -228,7 +228,7 @@ describe('the store of files', () => {
     assert.equal(served, 2 * mebibyte);
   });
 
-  it('never mixes two contents, and keeps tickets if the same bytes are put again', async () => {
+  it('never mixes two contents, and keeps signed URLs valid if the same bytes are put again', async () => {
     await startOne();
     await put('one', bytes);
     const { ticket } = await sim.settle(at('a').sign('one'));
@@ -243,7 +243,7 @@ describe('the store of files', () => {
     assert.equal((await findLeft()).length, 2);
   });
 
-  it('signs for an hour, or for up to 365 days', async () => {
+  it('signs URLs for an hour by default, and for at most 365 days', async () => {
     await startOne();
     await put('one', small);
     const { expiresMs } = await sim.settle(at('a').sign('one'));
@@ -252,7 +252,7 @@ describe('the store of files', () => {
     await assert.rejects(sim.settle(at('a').sign('one', { expiresIn: '366d' })), { code: 'invalid-options' });
   });
 
-  it('opens a file only for a whole ticket, and only until it expires', async () => {
+  it('opens a file only for an unmodified signed URL, and only until it expires', async () => {
     await startOne();
     await put('one', small);
     const { ticket, url } = await sim.settle(at('a').sign('one', { expiresIn: '10s' }));
@@ -270,7 +270,7 @@ describe('the store of files', () => {
     await assert.rejects(fetch(ticket), { code: 'unauthorized' });
   });
 
-  it('keeps to its quota, also if several nodes take the space at once @slow', async () => {
+  it('enforces its quota, even if several nodes upload concurrently @slow', async () => {
     await startThree({ ...withoutReplication, files: { bytesMax: 2500, countMax: 3 } });
     const results = await sim.settle(Promise.allSettled(three.map((name) => at(name).put(name, inPieces(small)))));
     const refused = results.flatMap((one) => (one.status === 'rejected' ? String(one.reason) : []));
@@ -280,7 +280,7 @@ describe('the store of files', () => {
     await assert.rejects(put('fourth', new Uint8Array()), /may have 3 files/);
   });
 
-  it('takes a name of 200 letters, digits and marks', async () => {
+  it('accepts a name of 200 letters, digits and punctuation marks', async () => {
     await startOne();
     const name = 'A-z/0_9+.'.padEnd(200, 'x');
     assert.equal((await put(name, small)).name, name);
@@ -292,7 +292,7 @@ describe('the store of files', () => {
     await assert.rejects(put('one', makeBytes(1000, 3)), { code: 'too-large' });
   });
 
-  it('has space for 1,000 files by default @slow', async () => {
+  it('allows 1,000 files by default @slow', async () => {
     await startOne();
     await put('one', small);
     const { registry } = sim.node('a');
@@ -305,7 +305,7 @@ describe('the store of files', () => {
     await assert.rejects(put('more', small), { code: 'too-large', message: /1000 files/ });
   });
 
-  it('gives a tenant 256 MiB and 100 files @slow', async () => {
+  it('limits a tenant to 256 MiB and 100 files @slow', async () => {
     await startOne();
     await sim.settle(sim.node('a').resources.apply([{ file: 'a.yaml', text: '{ kind: tenant, name: acme }' }]));
     await sim.pass(1000);
@@ -317,7 +317,7 @@ describe('the store of files', () => {
     await assert.rejects(put('tenant--acme.last', new Uint8Array()), { code: 'too-large', message: /100 files/ });
   });
 
-  it('takes a repeated call once, and refuses a gap and the upload of another name', async () => {
+  it('applies a duplicate call once, and rejects a gap and the upload id of another file', async () => {
     await startOne();
     const { rpc } = sim.node('a');
     const { upload } = await sim.settle(ask(rpc, wires.begin, { name: 'one' }, {}));

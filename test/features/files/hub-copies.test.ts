@@ -61,7 +61,7 @@ const fetchParts = (ticket: string, node = 'edge'): Promise<string> =>
 const countCopies = async (): Promise<number> => (await pair.settle(pair.cluster.node('edge').streams.list())).length;
 
 describe('the files of a hub at its edge', () => {
-  it('cross the link once for all devices, tickets and nodes, and are served while the hub is away', async () => {
+  it('cross the link once for all devices, signed URLs and nodes, and are served while the hub is down', async () => {
     const signed = await start();
     await pair.settle(pair.cluster.start('gateway', { label: 'edge', seeds: ['edge:7700'] }));
     watchLink();
@@ -79,7 +79,7 @@ describe('the files of a hub at its edge', () => {
     await assert.rejects(fetchParts('A'.repeat(32)), { code: 'unavailable' });
   });
 
-  it('have no address in an order if the edge has no port, and need a right ticket', async () => {
+  it('have no URL in an order if the edge has no file port, and require a valid signature', async () => {
     const signed = await start({});
     const foreign = { ...signed, url: 'http://other/one.bin' };
     assert.equal((await order(foreign)).url, foreign.url);
@@ -89,7 +89,7 @@ describe('the files of a hub at its edge', () => {
     assert.equal(await fetchParts(signed.ticket), sha256);
   });
 
-  it('have the address of the edge in the commands of all protocols, which the hub does not see', async () => {
+  it('have the URL of the edge in the commands of all protocols, which the hub does not see', async () => {
     const { url = '', ticket } = await start({ listen: 'edge:80', hubBytesMax: 2 * mebibyte });
     const own = url.replace('//hub', '//edge');
     const got: unknown[] = [];
@@ -121,7 +121,7 @@ describe('the files of a hub at its edge', () => {
     assert.equal(await countCopies(), 0);
   });
 
-  it('cross the link in no stream, in either direction', async () => {
+  it('are never transferred as a collected stream, in either direction', async () => {
     await fetchParts((await start()).ticket);
     for (const [from, edge, to] of [
       ['hub', 'hub', 'edge'],
@@ -138,7 +138,7 @@ describe('the files of a hub at its edge', () => {
     }
   });
 
-  it('go on where the link was lost @slow', async () => {
+  it('resume where the link was lost @slow', async () => {
     const { ticket } = await start();
     watchLink(() => (crossed === mebibyte / 4 ? pair.cluster.kill('hub', 'reset') : undefined));
     const fetching = hashParts(pair.cluster.node('edge'), ticket);
@@ -149,7 +149,7 @@ describe('the files of a hub at its edge', () => {
     assert.equal(crossed, bytes.length);
   });
 
-  it('give no device the end of a content that has changed on the way, and are fetched again later @slow', async () => {
+  it('are never served completely if they were corrupted in transit, and are fetched again later @slow', async () => {
     const { ticket } = await start();
     watchLink((part) => (crossed === mebibyte ? void part.fill(0) : undefined));
     await assert.rejects(pair.settle(askPart(pair.cluster.node('edge'), ticket, mebibyte, 5)), { code: 'damaged' });
@@ -158,7 +158,7 @@ describe('the files of a hub at its edge', () => {
     assert.equal(await fetchParts(ticket), sha256);
   });
 
-  it('keep to their space, and end with the file at the hub @slow', async () => {
+  it('stay within their size limit, and are deleted with the file at the hub @slow', async () => {
     const first = await start({ hubBytesMax: 2 * mebibyte });
     const [second, large] = [await store('two', bytes), await store('three', makeBytes(2 * mebibyte + 1))];
     await fetchParts(first.ticket);

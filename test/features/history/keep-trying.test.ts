@@ -15,7 +15,7 @@ async function startNode(options: { readonly history?: true } = {}) {
 }
 
 describe('the start of the history of a node', () => {
-  it('reports at once a failure that is no wait for other nodes, and each later reason once', async () => {
+  it('immediately reports a failure other than a wait for other nodes, and each later reason once', async () => {
     const { cluster, node, errors, listConcerns } = await startNode();
     let failure: Error | undefined = new TypeError('first');
     const trying = keepTrying(node, () => (failure === undefined ? Promise.resolve() : Promise.reject(failure)));
@@ -30,7 +30,7 @@ describe('the start of the history of a node', () => {
     assert.deepEqual(listConcerns(), []);
   });
 
-  it('reports a wait for other nodes only if it lasts', async () => {
+  it('reports a wait for other nodes only if it persists', async () => {
     const { cluster, node, errors } = await startNode();
     keepTrying(node, () => Promise.reject(new ClusterError('unavailable', 'node b is away')));
     await cluster.pass(1000);
@@ -39,7 +39,7 @@ describe('the start of the history of a node', () => {
     assert.deepEqual(errors, ['the history does not record: node b is away']);
   });
 
-  it('has ended when the node runs, so that the first report and the first write are stored', async () => {
+  it('is complete when the node is running, so that the first report and the first write are stored', async () => {
     await Promise.all([
       import('../../../src/features/history/start.js'),
       import('../../../src/state/streams/start.js'),

@@ -9,7 +9,7 @@ describe('histories in one apply', () => {
   const diff = (...documents: readonly string[]): Promise<unknown> =>
     plant.settle(plant.resources.diff([{ file: 'plant.yaml', text: documents.join('\n---\n') }]));
 
-  it('are refused if two name the same product, or none', async () => {
+  it('are rejected if two list the same product, or both list none', async () => {
     const one = '{ kind: history, name: one, products: [valve, pump] }';
     await assert.rejects(
       plant.commit(one, '{ kind: history, name: two, products: [boiler, pump] }'),
@@ -22,7 +22,7 @@ describe('histories in one apply', () => {
     assert.deepEqual(await plant.settle(plant.resources.get()), []);
   });
 
-  it('may have other products, and the same ones in other tenants', async () => {
+  it('may have different products, or the same ones in different tenants', async () => {
     await assert.doesNotReject(
       diff(
         '{ kind: tenant, name: acme }',

@@ -17,7 +17,7 @@ describeHistoryStore('the naive store', (check) => {
 });
 
 describe('the naive store', () => {
-  it('gives the summary that a calculation on paper gives', async () => {
+  it('returns the same summary as a calculation by hand', async () => {
     const store = new NaiveStore();
     await store.write(['x', 10, 15, 2, true].map((x, timeMs) => ({ device: 'a/1', timeMs, properties: { x } })));
     const query = { devices: ['a/1'], fromMs: 0, toMs: 9, properties: undefined, startsMs: [0], aggregates: [] };

@@ -58,7 +58,7 @@ describe('a call with an idempotency key', () => {
     await cluster.pass(1000);
   }
 
-  it('gets the first answer at another instance, after a restart of all nodes, and until its time is over', async () => {
+  it('gets the first response from another instance, after a restart of all nodes, and until the key expires', async () => {
     await start();
     work = ({ idempotencyKey }) => of({ idempotencyKey, runs, at: new Date(5), bytes: Buffer.of(1) });
     const first = { idempotencyKey: 'k', runs: 1, at: new Date(5), bytes: Buffer.of(1) };
@@ -72,7 +72,7 @@ describe('a call with an idempotency key', () => {
     assert.deepEqual(await pay('home'), { ...first, runs: 2 });
   });
 
-  it('waits for the first call, also if its caller has given up', async () => {
+  it('waits for the first call, even if its caller has timed out', async () => {
     await start();
     work = slowly;
     assert.deepEqual(await cluster.settle(Promise.all(['a', 'b', 'a', 'b'].map((name) => send(name)))), [1, 1, 1, 1]);
@@ -80,7 +80,7 @@ describe('a call with an idempotency key', () => {
     assert.equal(await pay('b', { idempotencyKey: 'late' }), 2);
   });
 
-  it('gets the first error, and runs an idempotent method again unless the error is declared', async () => {
+  it('gets the first error, and reruns an idempotent method unless the error is declared', async () => {
     await start();
     work = () => Promise.reject(new Error('broken'));
     for (const name of ['a', 'b']) {
@@ -93,7 +93,7 @@ describe('a call with an idempotency key', () => {
     assert.equal(runs, 3);
   });
 
-  it('is refused with an instance whose content cannot be compared', async () => {
+  it('is rejected for a class instance whose content cannot be compared', async () => {
     class Money {
       readonly #cents = 5;
 
@@ -108,7 +108,7 @@ describe('a call with an idempotency key', () => {
     await assert.rejects(pay('home', {}, 'pay', new URL('a:c')), reused);
   });
 
-  it('is refused with another input', async () => {
+  it('is rejected with a different input', async () => {
     await start();
     assert.deepEqual([await pay('a', {}, 'pay', { x: 1, y: 2 }), await pay('b', {}, 'pay', { y: 2, x: 1 })], [1, 1]);
     await assert.rejects(pay('b'), { code: 'invalid-value', details: { idempotency: 'reused' } });
@@ -128,7 +128,7 @@ describe('a call with an idempotency key', () => {
     assert.equal(new Set(values.map((value) => valueToText(value, String))).size, values.length);
   });
 
-  it('does not meet the key of another method or login, and does not pass on with the headers', async () => {
+  it('does not collide with the key of another method or login, and does not propagate it with the headers', async () => {
     await start();
     assert.deepEqual(
       [await pay('a'), await pay('a', {}, 'set'), await pay('a', { headers: { 'scalebus-user': 'ann' } })],
@@ -139,7 +139,7 @@ describe('a call with an idempotency key', () => {
     assert.equal(await pay('a', { idempotencyKey: 'outer' }), 'none');
   });
 
-  it('is refused with another meta or other headers, apart from the trace', async () => {
+  it('is rejected with different meta or headers, apart from the trace context', async () => {
     await start();
     assert.equal(await within({ tenantId: 'x' }), 1);
     await assert.rejects(within({ tenantId: 'y' }), reused);
@@ -149,7 +149,7 @@ describe('a call with an idempotency key', () => {
     await assert.rejects(as('bob', '1'), reused);
   });
 
-  it('belongs to the scope that its service names, and compares all of the meta without one', async () => {
+  it('belongs to the scope that its service defines, and compares the whole meta without one', async () => {
     await start();
     const handlers = { pay: handle, set: handle, note: handle };
     cluster.node('home').rpc.register(till, handlers, { keyScope: ({ meta }) => meta['tenant'] });
@@ -162,7 +162,7 @@ describe('a call with an idempotency key', () => {
   });
 
   for (const context of [true, false]) {
-    it(`lets its handler call on after the caller has given up, ${context ? 'with' : 'without'} contexts`, async () => {
+    it(`lets its handler make nested calls after the caller has timed out, ${context ? 'with' : 'without'} contexts`, async () => {
       await start({ ...home, context });
       serve('home');
       work = async ({ method, signal }) => {
@@ -175,7 +175,7 @@ describe('a call with an idempotency key', () => {
     });
   }
 
-  it('gives up a handler that never ends after five minutes, and marks the kept error', async () => {
+  it('abandons a hanging handler after five minutes, and marks the stored error as replayed', async () => {
     await start();
     const signals: AbortSignal[] = [];
     work = ({ signal }) => new Promise(() => signals.push(signal));
@@ -204,7 +204,7 @@ describe('a call with an idempotency key', () => {
     assert.equal(signals[0]?.reason.code, 'stopped');
   });
 
-  it('tells other nodes which instances have asked to keep answers', async () => {
+  it('advertises to other nodes which instances store responses', async () => {
     await start();
     const { rpc } = cluster.node('home');
     rpc.register(till, { pay: handle, set: handle, note: handle });
@@ -212,12 +212,12 @@ describe('a call with an idempotency key', () => {
     assert.deepEqual(asking.toSorted(), ['a', 'b']);
   });
 
-  it('is not answered by a cache of the caller', async () => {
+  it('is not served from a cache of the caller', async () => {
     await start({ ...home, rpc: { clientInterceptors: [cacheCalls({ methods: ['till/pay'], ttlMs: 60_000 })] } });
     assert.deepEqual([await pay('a'), await pay('a', { idempotencyKey: 'other' })], [1, 2]);
   });
 
-  it('runs only an idempotent method again if the node dies in the handler', async () => {
+  it('is rerun only for an idempotent method if the node dies in the handler', async () => {
     await start();
     work = () => new Promise(() => undefined);
     const first = Promise.allSettled([send('a'), send('a', {}, 'set')]);
@@ -229,7 +229,7 @@ describe('a call with an idempotency key', () => {
     assert.equal(await pay('b', {}, 'set'), 3);
   });
 
-  it('stores its answer when the registry is back', async () => {
+  it('stores its response when the registry is back', async () => {
     await start();
     work = () => (cluster.kill('home', 'reset'), runs);
     assert.equal(
@@ -243,14 +243,14 @@ describe('a call with an idempotency key', () => {
     assert.equal(await pay('b'), 1);
   });
 
-  it('does not run again for an answer that was too large', async () => {
+  it('is not rerun if its response was too large to store', async () => {
     await start();
     work = () => 'x'.repeat(20_000);
     assert.equal(await pay('a'), 'x'.repeat(20_000));
     await assert.rejects(pay('b'), { code: 'too-large', details: { idempotency: 'not-kept' } });
   });
 
-  it('is refused without a registry, by an earlier release, and where a key has no meaning', async () => {
+  it('is rejected without a registry, by an earlier release, and where a key has no meaning', async () => {
     await start({});
     await assert.rejects(pay('a'), { code: 'unavailable', ran: false, message: /give the cluster a registry/ });
     const { rpc, parts } = cluster.node('home');
@@ -264,7 +264,7 @@ describe('a call with an idempotency key', () => {
     assert.equal(runs, 0);
   });
 
-  it('is free again after its handler has said that it did nothing', async () => {
+  it('releases the key if its handler reports that it executed nothing', async () => {
     await start();
     work = () => Promise.reject(notExecuted(new ClusterError('no-responders', 'the bank restarts')));
     await assert.rejects(pay('a'), { code: 'no-responders', ran: false });
@@ -273,7 +273,7 @@ describe('a call with an idempotency key', () => {
     assert.deepEqual([await pay('b'), await pay('a')], [3, 3]);
   });
 
-  it('stays taken if its handler only passes on that a nested call did nothing', async () => {
+  it('keeps the key if its handler only rethrows that a nested call was not executed', async () => {
     await start();
     serve('home');
     const refusal = notExecuted(new ClusterError('no-responders', 'the bank restarts'));

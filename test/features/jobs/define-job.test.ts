@@ -20,7 +20,7 @@ describe('defineJob', () => {
     ({ jobs } = sim.node('a'));
   });
 
-  it('gives start the input type of a schema, the handler its output type, and the result a type', async () => {
+  it('infers the types of the start input, the handler input and the result from the schemas', async () => {
     await jobs.define(invoice, {}, ({ input }) => ({ year: input.day.getUTCFullYear() + input.copies }));
     await sim.settle(jobs.start(invoice, { id: 'x', input: { day: '2030-01-01' }, delay: '1s' }));
     const { result } = await sim.settle(jobs.wait(invoice, 'x'));
@@ -29,14 +29,14 @@ describe('defineJob', () => {
     assert.equal((await sim.settle(jobs.list(invoice))).runs[0]?.result?.year, 2031);
   });
 
-  it('works without a schema, and beside the name', async () => {
+  it('works without a schema, and alongside calls by name', async () => {
     await jobs.define(resize, {}, async ({ input }) => input.url.length);
     await sim.settle(jobs.start('resize', { id: 'x', input: { url: 'abc' } }));
     assert.equal((await sim.settle(jobs.wait(resize, 'x'))).result satisfies number | undefined, 3);
     assert.equal(await sim.settle(jobs.start(defineJob<void>('plain'), { id: 'x' })), true);
   });
 
-  it('refuses a wrong input at the start, and before the handler if it was started by name', async () => {
+  it('rejects an invalid input at the start, or before the handler if it was started by name', async () => {
     await jobs.define(invoice, {}, () => assert.fail('the handler ran'));
     // @ts-expect-error -- start takes the input type
     await assert.rejects(jobs.start(invoice, { id: 'x', input: { day: 1 } }), { code: 'invalid-value' });
@@ -50,7 +50,7 @@ describe('defineJob', () => {
     );
   });
 
-  it('keeps a run that an old schema refuses for the new version', async () => {
+  it('keeps a run that an old schema rejects for the new version', async () => {
     const [old, next] = [z.enum(['mail']), z.enum(['mail', 'fax'])].map((input) => defineJob('send', { input }));
     assert.ok(old !== undefined && next !== undefined);
     const worker = await jobs.define(old, {}, () => 'old');
@@ -63,7 +63,7 @@ describe('defineJob', () => {
     assert.equal((await sim.settle(jobs.wait('send', 'x'))).result, 'new');
   });
 
-  it('fails a run with a wrong result, and does not repeat its work', async () => {
+  it('fails a run with an invalid result, and does not retry it', async () => {
     // @ts-expect-error -- the handler returns what the schema takes
     await jobs.define(invoice, { retry: {} }, () => ({ year: 'next' }));
     await sim.settle(jobs.start(invoice, { id: 'x', input: { day: '2030-01-01' } }));
@@ -71,7 +71,7 @@ describe('defineJob', () => {
     assert.match(`${attempt} ${error}`, /^1 .*result of invoice does not fit its schema: year/);
   });
 
-  it('has types that refuse other mistakes, also without a schema', async () => {
+  it('has types that catch other mistakes, even without a schema', async () => {
     // @ts-expect-error -- the handler gets the output type
     await jobs.define(invoice, {}, ({ input }: { input: { day: string } }) => ({ year: input.day.length }));
     // @ts-expect-error -- the result is a number

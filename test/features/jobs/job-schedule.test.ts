@@ -25,7 +25,7 @@ describe('the schedule of a job', () => {
     });
   }
 
-  it('does not make up for times before it was changed', () => {
+  it('does not catch up on times from before it was changed', () => {
     const schedule = new JobSchedule('0 3 * * *', 'UTC', Date.parse('2027-01-01T12:00Z'));
     const old = { plan: '0 2 * * * UTC', untilMs: Date.parse('2027-01-01T02:00Z') };
     assert.equal(schedule.dueAtMs(old, 0), Date.parse('2027-01-02T03:00Z'));

@@ -2,18 +2,18 @@ import assert from 'node:assert/strict';
 import { resolveJobSettings } from '../../../src/features/jobs/job-settings.js';
 
 describe('the options of a job', () => {
-  it('take times with units', () => {
+  it('accept durations with units', () => {
     const { keepMs, lateMsMax, retry } = resolveJobSettings({ keep: '1d', lateMax: '5m', retry: { backoff: '2s' } }, 0);
     assert.deepEqual([keepMs, lateMsMax], [86_400_000, 300_000]);
     assert.deepEqual(retry, { attempts: 3, backoffMs: 2000, backoffMaxMs: 3_600_000 });
   });
 
-  it('give a run one try without retry, and three with an empty one', () => {
+  it('give a run one attempt without retry, and three with an empty one', () => {
     assert.equal(resolveJobSettings({}, 0).retry.attempts, 1);
     assert.equal(resolveJobSettings({ retry: {} }, 0).retry.attempts, 3);
   });
 
-  it('keep a run for a week, and read a schedule in UTC', () => {
+  it('keep a run for a week and read a schedule in UTC by default', () => {
     const { keepMs, takeoversMax, schedule } = resolveJobSettings({ at: '0 2 * * *' }, 0);
     assert.deepEqual([keepMs, takeoversMax], [7 * 86_400_000, 10]);
     assert.equal(schedule?.dueAtMs({ plan: schedule.plan, untilMs: 0 }, 0), 2 * 3_600_000);

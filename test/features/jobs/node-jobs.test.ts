@@ -139,7 +139,7 @@ describeStores('jobs that are started', () => {
     }
   });
 
-  it('are repeated with the same input, and then fail with a report', async () => {
+  it('are retried with the same input, and then fail with a logged error', async () => {
     await startNodes('a');
     await define('a', { retries: 2 }, ({ input }: JobRun<string[]>) => Promise.reject(new Error(input.pop())));
     await start('x', ['no paper']);
@@ -147,7 +147,7 @@ describeStores('jobs that are started', () => {
     assert.deepEqual([state, attempt, error, errors], ['failed', 3, 'no paper', ['a job has failed']]);
   });
 
-  it('are done also if their result cannot be kept', async () => {
+  it('are done even if their result cannot be stored', async () => {
     await startNodes('a');
     await define('a', { retries: 2 }, ({ id }) => (id === 'large' ? 'x'.repeat(20_000) : 1n));
     for (const id of ['large', 'no JSON']) {
@@ -157,7 +157,7 @@ describeStores('jobs that are started', () => {
     }
   });
 
-  it('begin in the order of their arrival, eight at a time, and leave the places of other jobs free', async () => {
+  it('begin in arrival order, eight at a time, and do not use the concurrency of other jobs', async () => {
     await startNodes('a');
     const ids = ['z', 'b', 'y', 'a', 'x', 'c', 'w', 'd', 'v', 'e'];
     for (const id of ids) await start(id);
@@ -169,14 +169,14 @@ describeStores('jobs that are started', () => {
     assert.deepEqual(new Set(runs.map(({ run }) => run.id)), new Set(ids.slice(0, 8)));
   });
 
-  it('are tried once without retry, and a failed id does not start again', async () => {
+  it('get one attempt without retry, and a failed id does not start again', async () => {
     await startNodes('a');
     await define('a', {}, () => assert.fail('no'));
     await start('x');
     assert.deepEqual([(await wait('x')).state, await start('x'), runs.length], ['failed', false, 1]);
   });
 
-  it('hold no place between two tries', async () => {
+  it('do not count towards the concurrency between two attempts', async () => {
     await startNodes('a');
     await define('a', { concurrency: 1, retry: { backoff: '5s' } }, () => assert.fail('no'));
     for (const id of ['x', 'y']) await start(id);
@@ -184,7 +184,7 @@ describeStores('jobs that are started', () => {
     assert.deepEqual([runs.length, (await status('x'))?.state], [2, 'waiting']);
   });
 
-  it('have no time limit, although wait ends after a minute', async () => {
+  it('have no time limit, although wait times out after a minute', async () => {
     await startNodes('a');
     await define('a', {}, workLong);
     await start('x');
@@ -209,7 +209,7 @@ describeStores('jobs that are started', () => {
     assert.equal((await wait('y')).state, 'done');
   });
 
-  it('can be defined while the registry is away, with a warning, and begin when it is back', async () => {
+  it('can be defined while the registry is unavailable, with a warning, and begin when it is back', async () => {
     await startNodes('a');
     await start('x');
     registry.cutOff('a');
@@ -243,7 +243,7 @@ describeStores('jobs that are started', () => {
 });
 
 describeStores('a job whose node fails', () => {
-  it('runs elsewhere with a higher token after a kill', async () => {
+  it('runs on another node with a higher fencing token after a kill', async () => {
     const first = await runOnB();
     sim.kill('b', 'silent');
     await sim.until(() => runs.length === 2, 3100);
@@ -261,7 +261,7 @@ describeStores('a job whose node fails', () => {
     await assert.rejects(save(first), { code: 'conflict' });
   });
 
-  it('moves from a paused process, where it is no longer held before any timer has run', async () => {
+  it('moves away from a paused process, where isHeld is false before any timer has run', async () => {
     const first = await runOnB();
     sim.network.machine('b').loop.pause(20_000);
     assert.equal((await wait('x')).node, 'a');
@@ -269,7 +269,7 @@ describeStores('a job whose node fails', () => {
     await sim.until(() => first.signal.aborted);
   });
 
-  it('gets all of a long drain time, and then moves within 2 s', async () => {
+  it('may use all of a long drain time, and then moves within 2 s', async () => {
     await startNodes('a', 'b');
     await sim.settle(sim.stop('b'));
     await sim.settle(sim.start('b', { registry: { backend: registry, sessionMs: 3000 }, drainMs: 14_000 }));
@@ -293,13 +293,13 @@ describeStores('a job whose node fails', () => {
     assert.equal(runs.length, 1);
   });
 
-  it('ends on a stopping node if it is short', async () => {
+  it('completes on a stopping node if it is short', async () => {
     await runOnB(() => sleep(sim.simulator, 300));
     await sim.settle(sim.stop('b'));
     assert.equal((await wait('x')).node, 'b');
   });
 
-  it('moves from a stopping node, also if the aborted handler returns', async () => {
+  it('moves away from a stopping node, even if the aborted handler returns', async () => {
     const untilAborted: JobHandler = ({ signal }) =>
       new Promise((resolve) => {
         signal.addEventListener('abort', resolve);
@@ -345,7 +345,7 @@ describeStores('an outcome in an outage', () => {
     });
   }
 
-  it('does not keep its job from being defined again, and is given up when its node stops', async () => {
+  it('does not keep its job from being defined again, and is dropped when its node stops', async () => {
     const job = await finishCutOff();
     await sim.settle(job.stop());
     await define('b', {});
@@ -387,7 +387,7 @@ describeStores('an outcome in an outage', () => {
 });
 
 describeStores('a delayed run', () => {
-  it('begins at its time, also after a restart, and takes no place until then', async () => {
+  it('begins on time, even after a restart, and does not count towards the concurrency until then', async () => {
     await startNodes('a', 'b');
     await define('b', { concurrency: 1 });
     const dueAtMs = sim.simulator.wallMs() + 20_500;
@@ -427,7 +427,7 @@ describeStores('a delayed run', () => {
 });
 
 describeStores('cancel and retry', () => {
-  it('end a run that waits, and start it again with its input', async () => {
+  it('end a waiting run, and restart it with its input', async () => {
     await startNodes('a');
     await start('x', 1);
     await delay('y', 1000, 2);
@@ -455,7 +455,7 @@ describeStores('cancel and retry', () => {
     assert.deepEqual([(await status('x'))?.isCancelled, runs.length, errors], [true, 1, []]);
   });
 
-  it('end the pause between two tries for good', async () => {
+  it('end a run permanently during the backoff between two attempts', async () => {
     await runOnB(() => assert.fail('no'), { retry: { backoff: '5s' } });
     await cancel('x');
     await sim.pass(10_000);
@@ -495,7 +495,7 @@ describeStores('cancel and retry', () => {
 });
 
 describeStores('the timeout of a job', () => {
-  it('aborts each attempt, and counts as a failure also if the handler ignores it', async () => {
+  it('aborts each attempt, and counts as a failure even if the handler ignores it', async () => {
     await startNodes('a');
     await define('a', { timeout: '3s', retry: { attempts: 2 } }, workLong);
     await start('x');
@@ -507,7 +507,7 @@ describeStores('the timeout of a job', () => {
     assert.match(error, /not ended within 3000 ms/);
   });
 
-  it('leaves a short run alone', async () => {
+  it('does not affect a short run', async () => {
     await startNodes('a');
     await define('a', { timeout: '3s' }, () => 1);
     await start('x');
@@ -517,7 +517,7 @@ describeStores('the timeout of a job', () => {
 });
 
 describeStores('the list of runs', () => {
-  it('has open runs by their start and then the newest ended ones, by state and in pages', async () => {
+  it('has open runs in start order and then the newest ended ones, filtered by state and paginated', async () => {
     await startNodes('a');
     await define('a', { concurrency: 1 }, ({ id }) => (id === 'bad' ? assert.fail('no') : id === 'long' && workLong()));
     for (const id of ['z', 'bad', 'a/b', 'long', 'next', 'gone']) {
@@ -565,7 +565,7 @@ describeStores('the pause between two tries', () => {
 
 describeStores('a run that kills its worker', () => {
   for (const takeoversMax of [1, 4]) {
-    it(`fails after ${takeoversMax} takeovers, and the runs beside it do not, also those of other jobs`, async () => {
+    it(`fails after ${takeoversMax} takeovers, but the runs on the same worker do not, even those of other jobs`, async () => {
       await startNodes('a', 'b');
       const { jobs } = sim.node('a');
       const good = ['work', 'other'].flatMap((job) => ['1', '2', '3'].map((id) => [job, id] as const));
@@ -597,7 +597,7 @@ describeStores('a run that kills its worker', () => {
     });
   }
 
-  it('begins no run of another job beside it', async () => {
+  it('is retried in isolation, even from the runs of other jobs', async () => {
     await startNodes('a');
     const { jobs, registry: keys } = sim.node('a');
     const record = { format: 1, id: 'x', attempt: 2, failures: 0, handovers: 0 };
@@ -623,7 +623,7 @@ describeStores('a run that kills its worker', () => {
     await sim.until(() => runs.length === 22, 10_000);
   });
 
-  it('holds up the others only for a time, since it may wait for them', async () => {
+  it('blocks other runs only for a limited time, since it may be waiting for them', async () => {
     await startNodes('a');
     for (const id of ['x', 'y']) {
       const record = { format: 1, id, attempt: 2, failures: 0, handovers: 0 };
@@ -651,7 +651,7 @@ describeStores('drain', () => {
     assert.deepEqual([state, node, run.signal.aborted], ['done', 'b', false]);
   });
 
-  it('does not wait for the pause before a next try', async () => {
+  it('does not wait for the backoff before a retry', async () => {
     await runOnB(() => assert.fail('no'), { retry: { backoff: '1h' } });
     await sim.settle(drain('b'), 100);
     assert.deepEqual([(await status('x'))?.state, runs.length], ['waiting', 1]);
@@ -668,7 +668,7 @@ describeStores('drain', () => {
 });
 
 describeStores('jobs with a schedule', () => {
-  it('run each time once, on changing nodes', async () => {
+  it('run once per scheduled time, on varying nodes', async () => {
     await startNodes('a', 'b', 'c');
     for (const name of programs) await define(name, { at: '* * * * * *' });
     await sim.until(() => runs.length === 20, 20_100);
@@ -677,7 +677,7 @@ describeStores('jobs with a schedule', () => {
     assert.equal((await status())?.id, runs.at(-1)?.run.id);
   });
 
-  it('run at once for start, also beside a scheduled run', async () => {
+  it('run immediately on start, even alongside a scheduled run', async () => {
     await startNodes('a');
     await define('a', { at: '* * * * * *' }, workLong);
     await sim.until(() => runs.length === 1);
@@ -685,7 +685,7 @@ describeStores('jobs with a schedule', () => {
     await sim.until(() => runs[1]?.run.id === 'now', 100);
   });
 
-  it('follow a new schedule, and end with a definition that has none', async () => {
+  it('follow a new schedule, and stop when redefined without one', async () => {
     await startNodes('a');
     for (const options of [{ at: '@yearly' }, { at: '*/10 * * * * *' }, {}]) {
       const job = await define('a', options);
@@ -718,7 +718,7 @@ describeStores('jobs with a schedule', () => {
     [{}, 2],
     [{ lateMsMax: 2000 }, 1],
   ] as const) {
-    it(`make up for missed times with ${count - 1} runs, given ${JSON.stringify(options)}`, async () => {
+    it(`catch up on missed times with ${count - 1} runs, given ${JSON.stringify(options)}`, async () => {
       await startNodes('a');
       const job = await define('a', { at: '*/10 * * * * *' });
       await sim.until(() => runs.length === 1);
@@ -766,7 +766,7 @@ describeStores('the input of jobs', () => {
 });
 
 describeStores('a job as a queue', () => {
-  it('starts many runs in their order, and says which are new', async () => {
+  it('starts many runs in order, and reports which are new', async () => {
     await startNodes('a');
     await start('7');
     const ids = Array.from({ length: 80 }, (_none, index) => String(80 - index));
@@ -789,7 +789,7 @@ describeStores('a job as a queue', () => {
     assert.equal(await status('x'), undefined);
   });
 
-  it('begins the highest priority first, and keeps the values of calls', async () => {
+  it('begins with the highest priority, and preserves the value types that calls support', async () => {
     await startNodes('a');
     const input = { at: new Date(5), count: 1n };
     await startMany([-1, 0, 5, 0, 5].map((priority, index) => ({ id: String(index), priority, input })));
@@ -799,7 +799,7 @@ describeStores('a job as a queue', () => {
     assert.deepEqual([runs.map(({ run }) => run.id).join(''), runs[0]?.run.input], ['24130', input]);
   });
 
-  it('keeps a rate limit on all nodes together, and uses it', async () => {
+  it('enforces a rate limit across all nodes, and reaches it', async () => {
     await startNodes('a', 'b');
     const times: number[] = [];
     for (const name of programs) {
@@ -823,7 +823,7 @@ describeStores('a job as a queue', () => {
     assert.deepEqual([ended.attempt, ended.progress, await status('x')], [1, undefined, ended]);
   });
 
-  it('ends the condition of a cancelled run at once, also on a paused node, and of no other', async () => {
+  it('invalidates the write condition of only the cancelled run, immediately and even on a paused node', async () => {
     const first = await runOnB();
     await startMany(['1', '2', '3'].map((id) => ({ id })));
     await sim.until(() => runs.length === 4);
@@ -838,7 +838,7 @@ describeStores('a job as a queue', () => {
     await save(other);
   });
 
-  it('ends the condition with the attempt, whether the handler has read it or not', async () => {
+  it('invalidates the write condition when the attempt ends, whether or not the handler has read it', async () => {
     await startNodes('a');
     await define('a', { concurrency: 1 }, (run) => run.id === 'read' && run.condition);
     await startMany([{ id: 'read' }, { id: 'unread' }]);
@@ -846,7 +846,7 @@ describeStores('a job as a queue', () => {
     for (const { run } of runs) await assert.rejects(save(run), { code: 'conflict' });
   });
 
-  it('lets a proxy change its concurrency, hand a run back and lose it, beside a definition of the program', async () => {
+  it('lets a proxy change its concurrency, hand a run back and lose it, alongside a local definition', async () => {
     await startNodes('a');
     const taken: ProxyRun[] = [];
     const jobs = await sim.settle(hostOf(sim.node('a')).use(jobsFeature));

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { defineObject } from '../../../src/index.js';
 import { ObjectNodes } from './object-nodes.js';
 
-describe('the error of a method of an object', () => {
-  it('names type and method, and has the line of a local or remote caller', async () => {
+describe('the error of an object method', () => {
+  it('names the type and method, and has the stack frame of a local or remote caller', async () => {
     const order = defineObject('order', { state: 0, slots: 16, methods: { pay: () => assert.fail('a bug') } });
     const nodes = await new ObjectNodes(order).start('ab');
     async function checkout(from: string): Promise<void> {

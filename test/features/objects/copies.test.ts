@@ -17,7 +17,7 @@ async function startAll(options: typeof plain) {
 describe('objects and shared data with the option `copies`', function copies() {
   this.timeout(120_000);
 
-  it('are strict, unless a type can merge or says otherwise', async () => {
+  it('are strict, unless a type can merge or opts out', async () => {
     const nodes = await startAll(kept);
     const node = nodes.cluster.node('a');
     const types = { merging: { merge: Math.max }, loose: { strict: false }, single: { copies: 1 } } as const;
@@ -34,7 +34,7 @@ describe('objects and shared data with the option `copies`', function copies() {
     });
   });
 
-  it('are whole after the option was turned on node by node @slow', async () => {
+  it('are intact after the option was enabled node by node @slow', async () => {
     const nodes = await startAll(plain);
     const { cluster } = nodes;
     const addAll = (): Promise<number[]> =>
@@ -62,7 +62,7 @@ describe('objects and shared data with the option `copies`', function copies() {
   });
 
   for (const [fault, limitMs] of Object.entries({ stop: 1000, kill: 3000, pause: 10_000, cut: 10_000 })) {
-    it(`answer within ${limitMs} ms after a ${fault} of each node, and on all nodes after its end @slow`, async () => {
+    it(`respond within ${limitMs} ms after a ${fault} of each node, and on all nodes after it ends @slow`, async () => {
       const nodes = await startAll(kept);
       const { cluster } = nodes;
       const { simulator, network } = cluster;

@@ -39,7 +39,7 @@ describe('keyed objects when nodes fail @slow', function () {
   this.timeout(900_000);
 
   for (const seed of seeds) {
-    it(`fails no call and keeps their order in a rolling restart, seed ${seed}`, async () => {
+    it(`fail no call and keep the call order in a rolling restart, seed ${seed}`, async () => {
       const nodes = await startCounters(seed);
       await nodes.startCaller('d');
       const check = startLoad(nodes, false);
@@ -50,7 +50,7 @@ describe('keyed objects when nodes fail @slow', function () {
       await check();
     });
 
-    it(`counts repeated calls once and in order through kills and pauses, seed ${seed}`, async () => {
+    it(`apply retried calls once and in order through kills and pauses, seed ${seed}`, async () => {
       const nodes = await startCounters(seed);
       await nodes.startCaller('d');
       const check = startLoad(nodes, true);
@@ -64,7 +64,7 @@ describe('keyed objects when nodes fail @slow', function () {
     });
   }
 
-  it('loses nothing of 100,000 objects and shows no older state while each node is killed @slow', async () => {
+  it('lose nothing and return no stale state for 100,000 keys while each node is killed @slow', async () => {
     const nodes = await new ObjectNodes(defineObject('counter', { ...counter.definition, slots: 256 })).start('abc');
     const seen = new Uint8Array(100_000);
     const visit = async (from: string, step: number, count: number): Promise<void> => {
@@ -97,7 +97,7 @@ describe('keyed objects when nodes fail @slow', function () {
     await nodes.settle(visit('b', 1, 0));
   });
 
-  it('counts 200 open calls once when all their answers are lost', async () => {
+  it('apply 200 pending calls once when all their responses are lost', async () => {
     const nodes = await startCounters();
     await nodes.startCaller('d');
     const { owner, other } = nodes.place('k');
@@ -110,7 +110,7 @@ describe('keyed objects when nodes fail @slow', function () {
     assert.deepEqual(await nodes.settle(calls), upTo(200));
   });
 
-  it('takes the longest key for a call that may be repeated', async () => {
+  it('accept the longest key for a call that may be retried', async () => {
     const nodes = await startCounters();
     assert.equal(await nodes.settle(nodes.get('a', 'x'.repeat(4000)).add(1, { repeat: true })), 1);
     await assert.rejects(nodes.settle(nodes.get('a', 'x'.repeat(4096)).add(1, { repeat: true })), {
@@ -118,7 +118,7 @@ describe('keyed objects when nodes fail @slow', function () {
     });
   });
 
-  it('calls through another node when only the link to the owner is down', async () => {
+  it('route calls through another node when only the link to the owner is down', async () => {
     const nodes = await startCounters();
     await nodes.startCaller('d');
     await nodes.settle(nodes.get('d', 'k').value());
@@ -130,7 +130,7 @@ describe('keyed objects when nodes fail @slow', function () {
     assert.equal(nodes.place('k').owner, owner);
   });
 
-  it('hands over an object whose method calls a neighbour in its slot', async () => {
+  it('are handed over even if a method calls another object in the same slot', async () => {
     const gate = createGate();
     let callAll = async (): Promise<unknown> => undefined;
     const methods = { outer: () => gate.opened.then(callAll), inner: () => 1 };
@@ -146,7 +146,7 @@ describe('keyed objects when nodes fail @slow', function () {
     await nodes.settle(stopped);
   });
 
-  it('keeps state and reminders through a power failure of all nodes', async () => {
+  it('keep state and reminders through a power failure of all nodes', async () => {
     const type = defineObject('saver', {
       state: 0,
       slots: 16,
@@ -163,7 +163,7 @@ describe('keyed objects when nodes fail @slow', function () {
     for (const key of keys) assert.equal(await nodes.settle(nodes.get('b', key).add(0)), 11);
   });
 
-  it('begins empty and partial without its owner and copy, and has its state again when one returns', async () => {
+  it('start empty and partial without their owner and replica, and recover their state when one returns', async () => {
     const type = defineObject('partial', {
       ...counter.definition,
       reads: { both: ({ state, isPartial }) => [state, isPartial] },
@@ -187,7 +187,7 @@ describe('keyed objects when nodes fail @slow', function () {
     broken: () => assert.fail('broken'),
   };
   for (const [name, merge] of Object.entries(merges)) {
-    it(`answers in both halves of a partition, and loses no state silently with a ${name} merge`, async () => {
+    it(`respond on both sides of a partition, and lose no state silently with a ${name} merge`, async () => {
       const nodes = await new ObjectNodes(
         defineObject('counter', { ...counter.definition, ...(merge && { merge }) }),
       ).start('abcd');
@@ -212,7 +212,7 @@ describe('keyed objects when nodes fail @slow', function () {
     });
   }
 
-  it('merges the changes of a node that left, ran alone, and comes back with its folder', async () => {
+  it('merge the changes of a node that left, ran alone, and rejoins with its data directory', async () => {
     const options = { data: 'data' };
     const nodes = await new ObjectNodes(counter).start('abc', options);
     const { cluster } = nodes;
@@ -234,7 +234,7 @@ describe('keyed objects when nodes fail @slow', function () {
     assert.deepEqual([new Set(await read('alone')), new Set(await read('others'))], [new Set([1]), new Set([2])]);
   });
 
-  it('stops a strict object in the half without the registry, and continues it with a higher token', async () => {
+  it('stop on the side without the registry if they are strict, and continue with a higher fencing token', async () => {
     const type = defineObject('strict', {
       ...counter.definition,
       strict: true,

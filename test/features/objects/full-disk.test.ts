@@ -13,7 +13,7 @@ const ticker = defineObject('ticker', {
 });
 
 describe('timers while all disks are full', () => {
-  it('end no node: reminders and the expiry of shared entries go on when there is space', async () => {
+  it('crash no node: reminders and the expiry of shared entries resume when there is space', async () => {
     const nodes = await new ObjectNodes(ticker).start('ab', { data: 'data' });
     const { cluster } = nodes;
     const map = cluster.node('a').shared.map('m');

@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { counter, ObjectNodes } from './object-nodes.js';
 
 describe('a handover that does not end in time', () => {
-  it('is a warning that says what follows and what to do', async () => {
+  it('logs a warning with the consequence and the remedy', async () => {
     const warnings: string[] = [];
     const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
     const nodes = await new ObjectNodes(counter).start('ab', { logger, data: 'data' });

@@ -9,8 +9,8 @@ import { anyCharacter } from '../../any-character.js';
 const wire = new ObjectWire(createMsgpackCodec());
 const stored = Buffer.from(readFileSync('test/fixtures/object-format-1/order.hex', 'utf8').trim(), 'hex');
 
-describe('the bytes of keyed objects', () => {
-  it('opens a record of format 1, and refuses a later format', () => {
+describe('the encoding of keyed objects', () => {
+  it('reads a record of format 1, and rejects a later format', () => {
     const reminder = {
       name: 'late',
       method: 'pay',
@@ -33,7 +33,7 @@ describe('the bytes of keyed objects', () => {
     assert.deepEqual(wire.readRecord(record).reminders, [{ ...plain, atMs: 6 }]);
   });
 
-  it('reads calls as they were written, also after later ones were written', () => {
+  it('round-trips calls, even after later ones were written', () => {
     const input = fc.oneof(
       fc.maxSafeInteger(),
       fc.constant(undefined),
@@ -53,7 +53,7 @@ describe('the bytes of keyed objects', () => {
     );
   });
 
-  it('throws only its own errors for a damaged record', () => {
+  it('throws only its own errors for a corrupt record', () => {
     fc.assert(
       fc.property(fc.nat(stored.length), fc.uint8Array(), (at, tail) => {
         const bytes = Buffer.concat([stored.subarray(0, at), tail]);

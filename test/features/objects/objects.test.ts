@@ -30,7 +30,7 @@ async function startLists(first: Step, second: Step = ({ state }, input) => stat
 describe('keyed objects', function () {
   this.timeout(120_000);
 
-  it('answers with one object for each key, also to a node without the type', async () => {
+  it('have one instance per key, which even a node without the type can call', async () => {
     const nodes = await new ObjectNodes(counter).start('abc');
     const { objects } = await nodes.startCaller('d');
     for (const name of 'abcd') await nodes.settle(nodes.get(name, '订单/1').add(2));
@@ -42,7 +42,7 @@ describe('keyed objects', function () {
     await assert.rejects(client.add(Symbol('x')), { code: 'invalid-value' });
   });
 
-  it('names mistakes in definitions and calls', async () => {
+  it('report errors in definitions and calls', async () => {
     const nodes = await new ObjectNodes(counter).start('ab');
     const { objects } = nodes.cluster.node('a');
     const { definition } = counter;
@@ -72,7 +72,7 @@ describe('keyed objects', function () {
     assert.equal(await nodes.settle(objects.get(counter, 'k').value()), 0);
   });
 
-  it('runs one method at a time, and undoes only the method that throws', async () => {
+  it('run one method at a time, and roll back only the method that throws', async () => {
     const { nodes, list } = await startLists(async (object, input) => {
       const before = object.state;
       before.push(input);
@@ -87,7 +87,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), [1, 2, 4, 5, 6]);
   });
 
-  it('sends the input as it was at the call, also while the module loads', async () => {
+  it('send the input as it was at the time of the call, even while the module loads', async () => {
     const { nodes, list } = await startLists(() => undefined);
     await nodes.startCaller('d');
     const input = { n: 0 };
@@ -95,7 +95,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), [{ n: 1 }, { n: 2 }]);
   });
 
-  it('refuses state that cannot be stored, and keeps the earlier state @slow', async () => {
+  it('reject state that cannot be stored, and keep the previous state @slow', async () => {
     const { nodes, list } = await startLists(({ state }, input) =>
       state.push(input === 1 ? () => 1 : new Uint8Array(5_000_000)),
     );
@@ -105,7 +105,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), []);
   });
 
-  it('does not run a method again that throws the refusal of another call', async () => {
+  it('do not rerun a method that throws the rejection of another call', async () => {
     let runs = 0;
     const { nodes, list } = await startLists(() => {
       runs += 1;
@@ -115,7 +115,7 @@ describe('keyed objects', function () {
     assert.equal(runs, 1);
   });
 
-  it('ends a method that hangs, ignores its late changes, and skips calls that have expired', async () => {
+  it('time out a method that hangs, ignore its late changes, and skip expired calls', async () => {
     const gate = createGate();
     const { nodes, list } = await startLists(async (object) => {
       await gate.opened;
@@ -134,7 +134,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), ['next']);
   });
 
-  it('keeps what a method saved before its owner died', async () => {
+  it('keep what a method saved before its owner died', async () => {
     const saved = createGate();
     const { nodes, cluster, list, owner } = await startLists(async (object) => {
       object.state.push('saved');
@@ -150,7 +150,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), ['saved']);
   });
 
-  it('unloads an idle object, and stores nothing for reads and deleted objects', async () => {
+  it('are unloaded when idle, and store nothing for reads and deleted objects', async () => {
     const { nodes, cluster, list, count } = await startLists((object) => object.delete());
     await nodes.settle(list.all());
     assert.deepEqual(await count(), { records: 0, loaded: 1 });
@@ -164,7 +164,7 @@ describe('keyed objects', function () {
   });
 
   for (const kind of ['Timer', 'Reminder'] as const) {
-    it(`repeats a ${kind.toLowerCase()} until it is cleared`, async () => {
+    it(`repeat a ${kind.toLowerCase()} until it is cleared`, async () => {
       const { nodes, cluster, list } = await startLists((object, input) =>
         input === 'on'
           ? object[`set${kind}`]('second', { everyMs: 2000, input: 'x' })
@@ -178,7 +178,7 @@ describe('keyed objects', function () {
     });
   }
 
-  it('moves reminders to the next owner, but not timers or the reminders of a failed method', async () => {
+  it('move reminders to the next owner, but not timers or the reminders of a failed method', async () => {
     const { nodes, cluster, list, owner } = await startLists((object, input) => {
       object.setTimer('second', { afterMs: 5000, input: 'timer' });
       object.setReminder('second', { afterMs: 5000, input, name: String(input) });
@@ -191,7 +191,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), ['reminder']);
   });
 
-  it('expires by a reminder that each call moves, and whose method deletes the state and the other reminders', async () => {
+  it('can expire through a reminder that each call postpones, and that deletes the state and other reminders', async () => {
     const { nodes, cluster, list, count } = await startLists(
       (object, input) => {
         object.state.push(input);
@@ -209,7 +209,7 @@ describe('keyed objects', function () {
     assert.equal((await count()).records, 0);
   });
 
-  it('stays loaded for a timer, which is not tried again after a failure', async () => {
+  it('stay loaded for a timer, which is not retried after a failure', async () => {
     let calls = 0;
     const { nodes, cluster, list, count } = await startLists(
       (object) => object.setTimer('second', { after: '3s' }),
@@ -222,7 +222,7 @@ describe('keyed objects', function () {
     assert.deepEqual([calls, (await count()).loaded], [1, 0]);
   });
 
-  it('makes one call of all missed times of a reminder', async () => {
+  it('coalesce all missed times of a reminder into one call', async () => {
     const { nodes, cluster, list, owner } = await startLists((object) =>
       object.setReminder('second', { every: '20s', input: 'x' }),
     );
@@ -232,7 +232,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), ['x']);
   });
 
-  it('keeps what a method saved before it threw, and runs a reminder of 0s', async () => {
+  it('keep what a method saved before it threw, and run a reminder of 0s', async () => {
     const { nodes, cluster, list } = await startLists(async (object) => {
       object.state.push('saved');
       object.setReminder('second', { after: '0s', input: 'reminded' });
@@ -245,7 +245,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), ['saved', 'reminded']);
   });
 
-  it('gives a call 10 seconds and a method 30, also if it waits for its own object', async () => {
+  it('time out a call after 10 seconds and a method after 30, even if it waits for its own object', async () => {
     let callSelf = async (): Promise<unknown> => undefined;
     const methods = { outer: () => callSelf(), inner: () => 1 };
     const nodes = await new ObjectNodes(defineObject('self', { state: 0, slots: 16, methods })).start('ab');
@@ -259,7 +259,7 @@ describe('keyed objects', function () {
     assert.deepEqual([await nodes.settle(object.inner(undefined, { timeout: '1m' })), seconds()], [1, 30]);
   });
 
-  it('tries a failed reminder again with growing pauses', async () => {
+  it('retry a failed reminder with backoff', async () => {
     const times: number[] = [];
     const lists = await startLists(
       (object) => object.setReminder('second', { afterMs: -5 }),

@@ -4,7 +4,7 @@ import { defineObject, type KeyedObject } from '../../../src/index.js';
 import { ObjectNodes, upTo } from './object-nodes.js';
 
 describe('an owner that stops', () => {
-  it('lets the calls that wait behind a running method begin on the next owner, in their order', async () => {
+  it('moves the calls queued behind a running method to the next owner, in order', async () => {
     let pause = (): Promise<void> => Promise.resolve();
     const methods = { add: (object: KeyedObject<number>) => pause().then(() => (object.state += 1)) };
     const nodes = await new ObjectNodes(defineObject('slow', { state: 0, slots: 16, methods })).start('abc', {
@@ -21,7 +21,7 @@ describe('an owner that stops', () => {
     await nodes.settle(stopped);
   });
 
-  it('loses no waiting call if the next owner is silent', async () => {
+  it('loses no queued call if the next owner is unresponsive', async () => {
     let pause = (): Promise<void> => Promise.resolve();
     const methods = { add: (object: KeyedObject<number>) => pause().then(() => (object.state += 1)) };
     const nodes = await new ObjectNodes(defineObject('slow', { state: 0, slots: 16, methods })).start('abc', {

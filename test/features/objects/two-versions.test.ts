@@ -42,7 +42,7 @@ describe('a method that only the new version of a type has', () => {
   }
 
   for (const from of ['a', 'c']) {
-    it(`holds back no later call of ${from}`, async () => {
+    it(`blocks no later call of ${from}`, async () => {
       const waiting = assert.rejects(call(from, 'double'), { code: 'unavailable' });
       assert.equal(await cluster.settle(call(from, 'add', 3), 1000), 3);
       await cluster.pass(2000);
@@ -56,7 +56,7 @@ describe('a method that only the new version of a type has', () => {
     await assert.rejects(cluster.settle(call('a', 'double', undefined, '2s')), { code: 'unavailable', message });
   });
 
-  it('waits if the caller has not yet heard of the definition', async () => {
+  it('waits if the definition has not yet reached the caller', async () => {
     const { objects } = await cluster.settle(cluster.start('d'));
     const methods = { ...counter.definition.methods, triple: (object: KeyedObject<number>) => (object.state *= 3) };
     const calling = objects
@@ -65,7 +65,7 @@ describe('a method that only the new version of a type has', () => {
     await assert.rejects(cluster.settle(calling), { code: 'unavailable', message: /node d has triple/ });
   });
 
-  it('is known not to have run if the old owner falls silent before the timeout', async () => {
+  it('is known not to have run if the old owner becomes unresponsive before the timeout', async () => {
     const calling = cluster.node('c').objects.get('counter', key)['double']?.(undefined, { timeoutMs: 900 });
     const waiting = assert.rejects(calling ?? assert.fail(), { code: 'unavailable', ran: false });
     await cluster.pass(50);
@@ -79,7 +79,7 @@ describe('a method that only the new version of a type has', () => {
     await assert.rejects(cluster.settle(calling), { code: 'not-found' });
   });
 
-  it('fails when the last node with it has gone, and after a second if none has it', async () => {
+  it('fails when the last node that has it leaves, and after a second if none has it', async () => {
     const missing = { code: 'not-found', message: /has no method \w+; it has add, value \(at a\)$/ };
     await assert.rejects(cluster.settle(call('c', 'triple'), 1500), missing);
     const waiting = assert.rejects(call('c', 'double'), missing);

@@ -73,7 +73,7 @@ async function runBackup(
   }
 }
 
-describe('the command backup', () => {
+describe('the backup command', () => {
   for (const stage of ['starting', 'suspect', 'unlinked', 'stopping', 'withdrawn'] as const) {
     it(`waits for a member that is ${stage}`, async () => {
       const terminal = new KeptTerminal();
@@ -89,7 +89,7 @@ describe('the command backup', () => {
     ['frozen', /would lack b: it does not answer: no answer in time/],
     ['gone', /would lack b: it has left the cluster or failed/],
   ] as const) {
-    it(`fails after its timeout, and says why, if a member stays ${stage}`, async () => {
+    it(`fails with the reason after its timeout if a member stays ${stage}`, async () => {
       const terminal = new KeptTerminal();
       const startedAt = terminal.clock.now();
       await assert.rejects(runBackup(terminal, ['suspect', stage]), { code: 'unavailable', message });
@@ -97,7 +97,7 @@ describe('the command backup', () => {
     });
   }
 
-  it('names a voter that is down, and fails without the majority', async () => {
+  it('reports a voter that is down, and fails without a majority', async () => {
     const [terminal, voters] = [new KeptTerminal(), ['a:7700', 'b:7700', 'c:7700']];
     await assert.rejects(runBackup(terminal, ['gone'], { voters }), /but lacks 2 of 3 voters \(b:7700, c:7700\)/);
     await assert.rejects(runBackup(terminal, ['gone'], { voters: [], needsVoters: true }), /lacks all voters/);
@@ -114,7 +114,7 @@ describe('the command backup', () => {
     assert.deepEqual(terminal.lines, ['copied a: 0 bytes']);
   });
 
-  it('does not wait after an error that cannot pass', async () => {
+  it('does not retry after a permanent error', async () => {
     await assert.rejects(runBackup(new KeptTerminal(), ['refusing', 'ready']), { code: 'unauthorized' });
   });
 });

@@ -5,12 +5,12 @@ import { writeBackup } from '../../../src/features/operations/backup-folder.js';
 import { asOnSystem } from '../../io/nodejs/other-system.js';
 import { makeFolder } from '../../io/storage/real-folder.js';
 
-describe('the folder of a backup', () => {
+describe('a backup directory', () => {
   for (const [system, onDisk] of [
     ['linux', 'stream%2fa.'],
     ['win32', 'stream%2fa%2e'],
   ] as const) {
-    it(`has the names of a data folder on ${system}, also in its sums`, async () => {
+    it(`uses the file names of a data directory on ${system}, also in its checksums`, async () => {
       const { path, remove } = makeFolder();
       const caller = { invoke: () => Promise.resolve([{ path: 'logs/stream%2fa./state', bytes: 0 }]) };
       const target = join(path, 'monday');

@@ -13,7 +13,7 @@ const target = { node: 'a', timeoutMs: 9000 };
 
 describe('a backup', () => {
   for (let seed = 1; seed <= seeds; seed += 1) {
-    it(`of a busy cluster restores objects, streams, registry and sessions as of one moment (seed ${seed})${seed === 1 ? '' : ' @slow'}`, async () => {
+    it(`of a busy cluster restores objects, streams, registry and sessions to one point in time (seed ${seed})${seed === 1 ? '' : ' @slow'}`, async () => {
       const busy = await new BusyCluster(seed).prepare();
       const { cluster, reader, writer } = busy;
       const copies: (readonly [node: string, path: string, pieces: Uint8Array[]])[] = [];
@@ -54,7 +54,7 @@ describe('a backup', () => {
     });
   }
 
-  it('holds writes back, but not for long if its command dies, and then fails', async () => {
+  it('pauses writes, but only briefly if its command dies, and then fails', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.startAll({ data: '/data' });
     const { rpc, streams } = cluster.node('a');
@@ -67,7 +67,7 @@ describe('a backup', () => {
     await assert.rejects(cluster.settle(operate(rpc, target, 'resumeWrites', 'x')), /has ended the backup/);
   });
 
-  it('learns of a stream whose only node is down, until that is declared lost', async () => {
+  it('detects a stream whose only node is down, until that node is declared lost', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.startAll({ data: '/data', registry: { voters: ['a:7700'] } });
     await cluster.settle(cluster.node('b').streams.define('s'));
@@ -82,7 +82,7 @@ describe('a backup', () => {
     );
   });
 
-  it('begins the gap of a quiet stream, in place of its last record', async () => {
+  it('starts the gap of an idle stream at the time of the backup, not at its last record', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.startAll({ data: '/data' });
     const { streams, parts } = cluster.node('a');
@@ -118,7 +118,7 @@ describe('a backup', () => {
     );
   });
 
-  it('refuses a path that leaves its folder', async () => {
+  it('rejects a path that escapes its directory', async () => {
     const caller = { invoke: () => Promise.resolve([{ path: 'logs/../../x', bytes: 0 }]) };
     await assert.rejects(
       copyCluster({ caller, nodes: ['a'], id: 'x', timeoutMs: 1, write: () => assert.fail() }),

@@ -7,8 +7,8 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const concern: Concern = { kind: 'stopped', subject: 'stream a', message: 'the disk is full', remedy: 'make room' };
 
-describe('a concern of a node', () => {
-  it('is in the status that another node asks for, with its remedy, until it is cleared', async () => {
+describe('a warning of a node', () => {
+  it('appears with its remedy in the status that another node requests, until it is cleared', async () => {
     const cluster = new SimCluster(1, ['n1', 'n2']);
     await cluster.settle(
       Promise.all([cluster.start('n1', { data: 'data', registry: { voters: ['n1:7700'] } }), cluster.start('n2')]),
@@ -30,7 +30,7 @@ describe('a concern of a node', () => {
     );
   });
 
-  it('is among the checks of the node, also without a registry @slow', async () => {
+  it('appears in the health checks of the node, even without a registry @slow', async () => {
     const cluster = new SimCluster(1, ['n1']);
     const node = await cluster.settle(cluster.start('n1'));
     concernsOf(node).raise(concern);

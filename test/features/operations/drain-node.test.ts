@@ -17,14 +17,14 @@ function createWork(knownAfterMs: number) {
   return { seen, work: { guest, pause, print: () => undefined, timeoutMs: 2000 } as unknown as GuestWork };
 }
 
-describe('the command drain', () => {
+describe('the drain command', () => {
   it('waits for the services of a member that has just joined', async () => {
     const { seen, work } = createWork(500);
     await drainNode(work, 'b', 0);
     assert.ok(seen.isDrained);
   });
 
-  it('refuses a member without them after its timeout', async () => {
+  it('rejects a member without those services after its timeout', async () => {
     const { seen, work } = createWork(Infinity);
     await assert.rejects(drainNode(work, 'b', 0), /cannot be reached, or its release has no drain/);
     assert.deepEqual(seen, { pausedMs: 2000, isDrained: false });
@@ -61,14 +61,14 @@ function createOldCluster(follower: string | undefined, failures: ErrorCode[] = 
   return { requests, work };
 }
 
-describe('the command drain, for a node of 0.2.0 in a cluster with partitions', () => {
+describe('the drain command, for a 0.2.0 node in a cluster with partitions,', () => {
   it('checks the replicas itself, and lets the node skip its check', async () => {
     const { requests, work } = createOldCluster('a');
     await drainNode(work, 'b', 60_000);
     assert.deepEqual(requests, [{ waitMs: 0 }]);
   });
 
-  it('asks a busy node again, and leaves the checks to the node if its login may not ask', async () => {
+  it('retries a busy node, and leaves the checks to the node if its login is not authorized for them', async () => {
     for (const [failure, waitMs] of [
       ['deadline-exceeded', 0],
       ['unauthorized', 60_000],
@@ -79,7 +79,7 @@ describe('the command drain, for a node of 0.2.0 in a cluster with partitions', 
     }
   });
 
-  it('keeps the node running while a partition lacks a replica that no node reports', async () => {
+  it('keeps the node running while a partition is missing a replica that no node reports', async () => {
     const { requests, work } = createOldCluster(undefined);
     await assert.rejects(
       drainNode(work, 'b', 1),
@@ -110,13 +110,13 @@ async function drainWhileCopying(staying: readonly string[], copyingMs: number):
   return notes;
 }
 
-describe('the command drain, after the node has stopped', () => {
-  it('says what the other nodes still lack', async () => {
+describe('the drain command, after the node has stopped,', () => {
+  it('reports what the other nodes are still missing', async () => {
     const notes = await drainWhileCopying(['a', 'b'], Infinity);
     assert.match(notes.join(), /^c has stopped, but on a slots of devices are being copied: keep its data directory/);
   });
 
-  it('says nothing if they settle soon, or if only one is left', async () => {
+  it('reports nothing if they catch up soon, or if only one is left', async () => {
     assert.deepEqual(await drainWhileCopying(['a', 'b'], 2000), []);
     assert.deepEqual(await drainWhileCopying(['a'], Infinity), []);
   });

@@ -33,7 +33,7 @@ describe('drain @slow', () => {
     });
   }
 
-  it('of two nodes at the same moment stops only the one that the registry can spare', async () => {
+  it('of two nodes concurrently stops only the one that the registry can lose', async () => {
     const { cluster } = await new BusyCluster(1).prepare();
     const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')];
     const drains = ['a', 'b'].map((node) => operate(c.rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 }));
@@ -57,7 +57,7 @@ describe('drain @slow', () => {
     }
   });
 
-  it('lets a module in a group, such as a rule or a bridge, take the events on their way and in its queue', async () => {
+  it('lets a module in a group, such as a rule or a bridge, process its in-flight and queued events', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c', 'p']);
     await cluster.startAll({});
     const taken: unknown[] = [];
@@ -95,7 +95,7 @@ describe('drain @slow', () => {
     assert.equal(Math.round((cluster.simulator.now() - startMs) / 1000), 2);
   });
 
-  it('of all nodes at the same moment ends', async () => {
+  it('of all nodes concurrently completes', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     await cluster.startAll({});
     await cluster.pass(2000);
@@ -108,7 +108,7 @@ describe('drain @slow', () => {
     await cluster.until(() => all.every(({ state }) => state === 'stopped'));
   });
 
-  it('keeps a node running while a stream has no second copy, unless it is forced', async () => {
+  it('keeps a node running while a stream has no second replica, unless it is forced', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.startAll({ data: '/data' });
     const a = cluster.node('a');
@@ -135,7 +135,7 @@ describe('drain with a partitioned stream', () => {
     await cluster.settle(cluster.node('a').streams.define('s', { copies: 2, partitions: 2 }));
   });
 
-  it('stops a node when each partition has an in-sync replica, and otherwise names those that lack one', async () => {
+  it('stops a node when each partition has an in-sync replica, and otherwise lists those without one', async () => {
     await drain('b');
     await cluster.until(() => cluster.node('b').state === 'stopped');
     await assert.rejects(drain('a'), /because on a stream s\.part-0 lacks .*; on a stream s\.part-1 lacks/);
@@ -158,8 +158,8 @@ describe('drain with three replicas', () => {
   });
 });
 
-describe('the key of a cluster', () => {
-  it('changes by three rounds of restarts', async () => {
+describe('the cluster key', () => {
+  it('is rotated in three rolling restarts', async () => {
     const [old, next] = ['the old key of the cluster', 'the new key of the cluster'];
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.startAll({ key: old });

@@ -29,7 +29,7 @@ async function startReplicas(cluster: SimCluster, ...names: readonly string[]): 
 }
 
 describe('a node that is declared lost', () => {
-  it('is no longer waited for, and the operator is told before what that gives up', async () => {
+  it('is no longer waited for, and the operator first sees what will be lost', async () => {
     const { cluster, lose } = await prepare();
     const add = (): Promise<number> => cluster.settle(cluster.node('v').objects.get(counter, 'x').add());
     await cluster.settle(cluster.node('a').streams.define('plain'));
@@ -56,7 +56,7 @@ describe('a node that is declared lost', () => {
     assert.equal((await cluster.settle(plain.append(1))).sequence, 1);
   });
 
-  it('is named for a strict stream that waits, also if it only had the copy', async () => {
+  it('has a blocked strict stream listed among its losses, even if it was only a follower', async () => {
     const { cluster, lose } = await prepare();
     const stream = await cluster.settle(cluster.node('a').streams.define('strict', { strict: true }));
     await cluster.settle(stream.append(1));
@@ -67,7 +67,7 @@ describe('a node that is declared lost', () => {
     assert.deepEqual((await lose('c', false)).givesUp, []);
   });
 
-  it('must be away, and counts again when its name returns', async () => {
+  it('must be offline, and counts again when a node with its name rejoins', async () => {
     const { cluster, lose } = await prepare();
     const { registry } = cluster.node('v');
     await assert.rejects(lose('a', true), { code: 'conflict' });

@@ -10,7 +10,7 @@ function judge(machines: string): string {
     .join();
 }
 
-describe('the concern about the option copies', () => {
+describe('the warning about the `copies` option', () => {
   it('counts machines, unless all processes share one', () => {
     assert.match(judge('aabb'), /only on these machines: a, b\.$/);
     assert.deepEqual([judge('aabbcc'), judge('aaa')], ['', '']);

@@ -21,7 +21,7 @@ async function start(options = withCopies(names)): Promise<SimCluster> {
 describe('the status of a cluster', function status() {
   this.timeout(120_000);
 
-  it('names each dead voter and the missing copies, until the node is back', async () => {
+  it('reports each dead voter and the missing replicas, until the node is back', async () => {
     const cluster = await start();
     await cluster.settle(cluster.node('a').streams.define('orders', {}));
     for (const [name, through] of [
@@ -43,7 +43,7 @@ describe('the status of a cluster', function status() {
     }
   });
 
-  it('says what has stopped without a majority, and without any voter @slow', async () => {
+  it('reports what has stopped without a majority, and without any voter @slow', async () => {
     const { copies: _copies, ...plain } = withCopies(names);
     const cluster = await start(plain);
     await cluster.settle(cluster.start('d'));
@@ -59,7 +59,7 @@ describe('the status of a cluster', function status() {
     assert.match(await readConcerns(cluster, 'd'), /^session with the registry stopped/m);
   });
 
-  it('names neither a removed voter nor a removed stream, also when their node returns @slow', async () => {
+  it('reports neither a removed voter nor a removed stream, even when their node returns @slow', async () => {
     const cluster = await start();
     await cluster.settle(cluster.start('d'));
     await cluster.settle(cluster.node('c').streams.define('orders', {}));
@@ -75,7 +75,7 @@ describe('the status of a cluster', function status() {
     assert.match(await readConcerns(cluster, 'a'), /^(?:option registry at-risk.*\n?)+$/);
   });
 
-  it('names a rule whose events or actions keep failing, until it works, is replaced or is deleted @slow', async () => {
+  it('reports a rule whose events or actions keep failing, until it works, is replaced or is deleted @slow', async () => {
     const cluster = new SimCluster(1, ['a']);
     const node = await cluster.settle(cluster.start('a', { data: 'data', registry: { voters: ['a:7700'] } }));
     const apply = async (fields: string): Promise<void> => {

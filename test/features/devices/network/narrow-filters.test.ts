@@ -3,7 +3,7 @@ import { limitFilter, NarrowFilters } from '../../../../src/features/devices/net
 import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
 
 describe('narrow filters', () => {
-  it('find every topic that a large answer has lost, and none of them has a large answer', () => {
+  it('find every topic missing from a truncated result, and each match only a few topics', () => {
     const devices = Array.from({ length: 100 }, (_, number) => `d${number}`);
     const entities = Array.from({ length: 12 }, (_, number) => `e${number}`);
     const configs = devices.flatMap((device) => entities.map((name) => `ha/sensor/${device}/${name}/config`));
@@ -20,7 +20,7 @@ describe('narrow filters', () => {
     assert.deepEqual([narrow.topics, largest], [retained.length, 100]);
   });
 
-  it('are not made of topics that are too long or not valid', () => {
+  it('are not derived from topics that are too long or invalid', () => {
     const narrow = new NarrowFilters();
     const isNew = [`a/${'b'.repeat(65_533)}`, 'a/#/b', 'a/b+'].map((topic) => narrow.add(topic));
     const filters = Array.from({ length: 5 }, () => narrow.next());

@@ -7,7 +7,7 @@ import { defaultLimits } from '../../../../src/features/devices/listeners/listen
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('the clients of an HTTP or CoAP listener', () => {
-  it('must try again while 32 MiB of them all wait, and are read again after that', async () => {
+  it('must retry while 32 MiB of their messages are queued in total, and are accepted again afterwards', async () => {
     const clock = new Simulator({ seed: 1 });
     const context = new ComponentContext(
       { clock, random: clock.random, logger: silentLogger },

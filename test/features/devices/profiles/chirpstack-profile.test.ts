@@ -1,11 +1,11 @@
 import { deepEqual } from 'node:assert/strict';
 import { speak } from '../protocols/speaker.js';
 
-describe("ChirpStack's profile", () => {
+describe('the ChirpStack profile', () => {
   const base = 'application/a1/device/0102030405060708';
   const device = 'chirpstack/0102030405060708';
 
-  it('reads uplinks with their times, and sends downlinks', async () => {
+  it('reads uplinks with their timestamps, and sends downlinks', async () => {
     const { hear, command } = await speak('chirpstack');
     const time = '2024-07-18T09:34:15.775023242+00:00';
     deepEqual(hear(`${base}/event/up`, { time, fPort: 2, data: 'qg==', object: { t: 1 } }), [

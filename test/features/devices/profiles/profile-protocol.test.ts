@@ -26,7 +26,7 @@ describe('a profile', () => {
     }
   });
 
-  it('marks the parts of a reply that are not the last one', async () => {
+  it('marks every part of a reply except the last', async () => {
     const { protocol } = await speak(profile(`\n  - { topic: 'r/{device}', reply: value.id, more: value.left > 0 }`));
     const marks = [1, 0].map((left) => {
       const payload = Buffer.from(JSON.stringify({ id: 'c', left }));
@@ -93,7 +93,7 @@ describe('a profile', () => {
     ]);
   });
 
-  it('reads several children with their times from one message, and leaves out missing values', async () => {
+  it('reads several children with their timestamps from one message, and omits missing values', async () => {
     const { hear } = await speak(
       profile(`
   - { topic: 'gw/{via}', each: value, device: item.id, time: timestamp(item.at), report: { t: item.?t } }`),
@@ -110,7 +110,7 @@ describe('a profile', () => {
     );
   });
 
-  it('names the place of each mistake', async () => {
+  it('reports the location of each error', async () => {
     const mistakes: [string, RegExp][] = [
       ['a/{device}\n    reprot: value', /p.yaml:4:13: topics\[0\].reprot: there is no such field/],
       ['a/{device}\n    event: alarm', /p.yaml:4:12: .*a string is written with quotes of its own/],
@@ -135,7 +135,7 @@ describe('a profile', () => {
     deepEqual(hear('a', '9007199254740993'), [['report', 'p/007', { large: '9007199254740993', small: 5 }]]);
   });
 
-  it('remembers names of different topics for its commands', async () => {
+  it('remembers placeholder values from different topics for its commands', async () => {
     const topics = "[{ topic: 'a/{site}/{device}', online: true }, { topic: 'b/{line}/{device}', online: true }]";
     const { hear, command } = await speak(profile(` ${topics}\ncommands: [{ topic: '{site}/{line}' }]`));
     hear('a/north/d', '');
@@ -143,7 +143,7 @@ describe('a profile', () => {
     deepEqual(command('p/d', 'go')[0], 'north/two');
   });
 
-  it('answers any payload with messages or a fault @slow', async () => {
+  it('decodes any payload into messages or an error @slow', async () => {
     const { hear } = await speak(['tasmota', 'zigbee2mqtt', 'shelly', 'things-stack', 'jetlinks', 'homeassistant']);
     const topics = [
       'stat/t/RESULT',
@@ -184,7 +184,7 @@ describe('a profile', () => {
 });
 
 describe('an unreadable item of a list', () => {
-  it('costs no other item, whatever is wrong with it', async () => {
+  it('does not affect the other items, whatever is wrong with it', async () => {
     const { hear } = await speak(
       profile(' [{ topic: a, each: value, device: item.id, time: item.?at, report: item.v }]'),
     );
@@ -210,7 +210,7 @@ describe('a subscription to the commands of a profile', () => {
   const topics =
     " [{ topic: 'up/{site}/{device}', report: value }]\ncommands: [{ topic: 'do/{site}/{device}/{name}' }]";
 
-  it('names the device of the client, with the other names of its topic', async () => {
+  it('identifies the device of the client, and sets the other placeholders of its topic', async () => {
     const other = {
       file: 'q.yaml',
       text: "product: q\ntopics: [{ topic: 'do/q/#' }, { topic: 'do/{device}/d1/up', report: value }]",
@@ -223,27 +223,27 @@ describe('a subscription to the commands of a profile', () => {
     deepEqual(command('p/d1', 'go')[0], 'do/north/d1/go');
   });
 
-  it('names no device if it also gets the reports', async () => {
+  it('identifies no device if it also matches the reports', async () => {
     const both = " [{ topic: 'p/{device}/up', report: value }]\ncommands: [{ topic: 'p/{device}/do/{name}' }]";
     const { protocol, client } = await speak(profile(both));
     const targets = ['p/d1/#', 'p/d1/do/#'].map((filter) => protocol.findCommandTarget(filter, client));
     deepEqual(targets, [undefined, { product: 'p', id: 'd1' }]);
   });
 
-  it('leaves a device with onlineFor to its messages', async () => {
+  it('identifies no device if the profile has onlineFor', async () => {
     const { protocol, client } = await speak(profile(`${topics}\nonlineFor: 1h`));
     deepEqual(protocol.findCommandTarget('do/north/d1/#', client), undefined);
   });
 });
 
-describe('a field that a payload lacks', () => {
+describe('a field that is missing from a payload', () => {
   const topics = `
   - { topic: 'up/{device}', time: value.ts, report: { t: value.t, power: { battery: value.bat } } }
   - { topic: 'all/{device}', each: value, report: { t: item.t } }
 commands:
   - { topic: 'down/{device}', payload: { a: input.a, b: input.b } }`;
 
-  it('costs one value or the time, and the log gets the remedy', async () => {
+  it('drops only one value or the timestamp, and the remedy is logged', async () => {
     const { hear } = await speak(profile(topics));
     const [report, note] = hear('up/d', { t: 21, ts: 1_767_225_600_000 });
     deepEqual(report, ['report', 'p/d', { t: 21 }, 1_767_225_600_000]);
@@ -251,13 +251,13 @@ commands:
     deepEqual(hear('up/d', { bat: 9 })[0], ['report', 'p/d', { power: { battery: 9 } }]);
   });
 
-  it('costs no other item of a list', async () => {
+  it('does not affect the other items of a list', async () => {
     const { hear } = await speak(profile(topics));
     const kinds = hear('all/d', [{ t: 1 }, {}, { t: 3 }]).map(([kind]) => kind);
     deepEqual(kinds, ['report', 'unreadable', 'report']);
   });
 
-  it('still refuses a message without any value, and a command', async () => {
+  it('still fails a message without any value, and a command', async () => {
     const { hear, command } = await speak(profile(topics));
     match(hear('up/d', { other: 1 }).join(), /^payload-invalid,value.t: No such key/);
     match(command('p/d', 'set', { a: 1 }).join(), /No such key: b/);

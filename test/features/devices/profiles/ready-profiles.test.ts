@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, rejects } from 'node:assert/strict';
 import { speak } from '../protocols/speaker.js';
 
-describe('ready profiles', () => {
+describe('built-in profiles', () => {
   // Messages from the page "MQTT" of Tasmota's documentation.
   it('tasmota reads telemetry, availability and results', async () => {
     const { hear } = await speak('tasmota');
@@ -28,7 +28,7 @@ describe('ready profiles', () => {
     deepEqual(hear('tele/t/SENSOR', ''), []);
   });
 
-  it('tasmota gives each channel a number of its own, and keeps the list', async () => {
+  it('tasmota reports each channel as a separate number, and keeps the list', async () => {
     const { hear } = await speak('tasmota');
     const sensor = { ENERGY: { Power: [23.5, 67], Voltage: 230 } };
     const report = ['report', 'tasmota/t', { ENERGY: { ...sensor.ENERGY, Power1: 23.5, Power2: 67 } }];
@@ -36,7 +36,7 @@ describe('ready profiles', () => {
     deepEqual(hear('stat/t/STATUS10', { StatusSNS: sensor })[0], report);
   });
 
-  it('keep the time of a message, unless the clock of the device is not set', async () => {
+  it('keep the timestamp of a message, unless the clock of the device is not set', async () => {
     const { hear } = await speak(['things-stack', 'shelly']);
     const uplink = { received_at: '2026-01-05T09:00:00.123456789Z', uplink_message: { decoded_payload: { t: 1 } } };
     equal(hear('v3/farm/devices/d/up', uplink)[0]?.[3], Date.UTC(2026, 0, 5, 9, 0, 0, 123));
@@ -53,7 +53,7 @@ describe('ready profiles', () => {
     deepEqual(hear('p/d/report', '{"t":1}\0x'), [['payload-invalid', 'not JSON']]);
   });
 
-  it('tasmota writes commands, and a value cannot add one', async () => {
+  it('tasmota encodes commands, and a value cannot inject another one', async () => {
     const { command } = await speak('tasmota');
     deepEqual(command('tasmota/t', 'Power', 'TOGGLE'), ['cmnd/t/Power', 'TOGGLE', 'next']);
     deepEqual(command('tasmota/t', 'Power'), ['cmnd/t/Power', '', 'next']);
@@ -68,7 +68,7 @@ describe('ready profiles', () => {
   });
 
   // Messages from the page "MQTT Topics and Messages" of Zigbee2MQTT's documentation.
-  it('zigbee2mqtt has children of the bridge, whose names may have slashes', async () => {
+  it('zigbee2mqtt treats devices as children of the bridge, and allows slashes in their names', async () => {
     const { hear, command, protocol } = await speak('zigbee2mqtt');
     const light = 'zigbee2mqtt/kitchen/floor_light';
     for (const state of [
@@ -104,7 +104,7 @@ describe('ready profiles', () => {
   });
 
   // NotifyStatus is the first example of the page "Notifications" of Shelly's documentation.
-  it('shelly reads both generations on one connection, and commands each in its own way', async () => {
+  it('shelly reads both generations on one connection, and sends commands in the format of each', async () => {
     const { hear, command } = await speak('shelly');
     const src = 'shellypro4pm-f008d1d8b8b8';
     const status = { 'switch:0': { id: 0, output: true, source: 'button' } };
@@ -166,7 +166,7 @@ describe('ready profiles', () => {
     ]);
   });
 
-  it('tasmota reads the other usual FullTopic, and any that it is given', async () => {
+  it('tasmota reads the other common FullTopic, and any configured one', async () => {
     const usual = await speak('tasmota');
     deepEqual(usual.hear('t/tele/LWT', 'Connecté'), [['online', 'tasmota/t']]);
     equal(usual.command('tasmota/t', 'Power', 'ON')[0], 't/cmnd/Power');
@@ -179,7 +179,7 @@ describe('ready profiles', () => {
     for (const name of ['tasmota:%topic%', 'zigbee2mqtt:a/#', "shelly:a'b"]) await rejects(speak(name), /give levels/);
   });
 
-  it('tasmota commands a device on the FullTopic of its latest message, but not on that of an old will', async () => {
+  it('tasmota sends commands to the FullTopic of the latest message, but not to that of an old will', async () => {
     const { hear, command } = await speak('tasmota');
     const topicAfter = (topic: string, text: string) => (hear(topic, text), command('tasmota/t', 'Power')[0]);
     deepEqual(
@@ -205,7 +205,7 @@ describe('ready profiles', () => {
     equal(command('zigbee2mqtt/attic/bridge', 'restart')[0], 'attic/bridge/request/restart');
   });
 
-  it('shelly makes one event of a press that is repeated, also after a retained one and on a new connection', async () => {
+  it('shelly emits one event for a duplicated press, even after a retained message or a reconnect', async () => {
     const { hear, protocol, client } = await speak('shelly');
     const topic = 'shellies/b/input_event/0';
     const press = (count: number, isRetained = false) =>
@@ -234,12 +234,12 @@ describe('ready profiles', () => {
     });
   }
 
-  it('things-stack takes the name of the product, to keep two applications apart', async () => {
+  it('things-stack accepts a product name, to keep two applications apart', async () => {
     const { hear } = await speak('things-stack:farm');
     deepEqual(hear('v3/farm@ttn/devices/d1/up', { uplink_message: {} }), [['online', 'farm/d1']]);
   });
 
-  it('beside JSON, the group topic of Tasmota is no device', async () => {
+  it('the group topic of Tasmota is not treated as a device of the JSON protocol', async () => {
     const { protocol, client } = await speak(['json', 'homeassistant', 'shelly', 'tasmota']);
     equal(protocol.findCommandTarget('cmnd/tasmotas/#', client), undefined);
     equal(protocol.grantsFilter?.('cmnd/tasmotas/#', client), true);

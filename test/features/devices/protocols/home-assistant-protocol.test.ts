@@ -2,7 +2,7 @@ import { deepEqual, match } from 'node:assert/strict';
 import { speak } from './speaker.js';
 
 describe('Home Assistant discovery', () => {
-  it('follows an entity with short names from its announcement to its removal', async () => {
+  it('tracks an entity with abbreviated keys from its announcement to its removal', async () => {
     const { hear, command } = await speak('homeassistant');
     const config = 'homeassistant/switch/relay/config';
     deepEqual(
@@ -53,7 +53,7 @@ describe('Home Assistant discovery', () => {
     deepEqual(hear('hub', 'online'), [['offline', 'homeassistant/room']]);
   });
 
-  it('asks a client once to announce itself, and takes no announcement for a device of others', async () => {
+  it('prompts a client once to announce itself, and rejects an announcement for a device it may not act for', async () => {
     const { hear, protocol, client } = await speak('homeassistant');
     protocol.grantsFilter?.('homeassistant/status', client);
     deepEqual(hear('a', '1'), [['send', 'homeassistant/status', 'online']]);
@@ -61,7 +61,7 @@ describe('Home Assistant discovery', () => {
     match(hear('a', '1').join(), /^topic-invalid/);
   });
 
-  it('reads a state and an availability that came before their announcement, but repeats no event', async () => {
+  it('applies a state and an availability that arrived before their announcement, but replays no event', async () => {
     const { hear } = await speak('homeassistant');
     for (const [topic, payload] of Object.entries({ 'porch/status': 'online', door: 'ON', bell: 'ring' })) {
       hear(topic, payload);
@@ -73,7 +73,7 @@ describe('Home Assistant discovery', () => {
     ]);
   });
 
-  it('does not take the availability of an earlier connection for a confirmation', async () => {
+  it('does not treat the availability from an earlier connection as a confirmation', async () => {
     const { hear, protocol, client } = await speak('homeassistant');
     hear('homeassistant/sensor/s/config', { stat_t: 's', avty: [{ t: 'hub' }, { t: 'up' }] });
     deepEqual([hear('up', 'online', true), hear('hub', 'online', true)], [[], [['online', 'homeassistant/s']]]);
@@ -81,7 +81,7 @@ describe('Home Assistant discovery', () => {
     deepEqual(protocol.decode(message, { ...client }), []);
   });
 
-  it('gives no client the state that another one has sent', async () => {
+  it('does not give a client the state that another client has sent', async () => {
     const { hear, protocol, client } = await speak('homeassistant');
     protocol.decode({ topic: 'safe', payload: Buffer.from('1234'), qos: 0, headers: {} }, { ...client });
     deepEqual(hear('homeassistant/sensor/s/config', { stat_t: 'safe' }), []);
@@ -155,7 +155,7 @@ describe('Home Assistant discovery', () => {
     deepEqual(read('ON'), { e: true, e_sensor: 'ON' });
   });
 
-  it('loses only the value of a template that fails, and says so once', async () => {
+  it('drops only the value of a failing template, and reports the failure once', async () => {
     const { hear } = await announce('fan', {
       stat_t: 's',
       pct_stat_t: 's',
@@ -168,7 +168,7 @@ describe('Home Assistant discovery', () => {
     deepEqual([hear('s', 'ON'), hear('s', 'ON')], [[report, fault], [report]]);
   });
 
-  it('gives the templates of one message 100,000 steps, and still reads the entities without one', async () => {
+  it('limits the templates of one message to 100,000 steps, and still reads entities without a template', async () => {
     const { hear } = await announce('sensor', { stat_t: 's' });
     const template = '{{ range(20000) | length }}';
     for (const name of 'abc') hear(`homeassistant/sensor/d/${name}/config`, { stat_t: 's', val_tpl: template });
@@ -179,7 +179,7 @@ describe('Home Assistant discovery', () => {
     ]);
   });
 
-  it('makes no event of a state that has no type of event', async () => {
+  it('emits no event for a state without an event type', async () => {
     const { hear } = await announce('event', {
       stat_t: 's',
       val_tpl: "{{ {'event_type': value_json.action | default('')} | to_json }}",
@@ -190,7 +190,7 @@ describe('Home Assistant discovery', () => {
     );
   });
 
-  it('takes another prefix', async () => {
+  it('supports a custom prefix', async () => {
     const { hear } = await speak('homeassistant:ha/found');
     hear('ha/found/sensor/t/config', { stat_t: 's' });
     deepEqual(hear('s', '1'), [['report', 'homeassistant/t', { t: 1 }]]);

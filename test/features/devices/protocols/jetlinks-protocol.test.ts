@@ -1,8 +1,8 @@
 import { deepEqual, equal } from 'node:assert/strict';
 import { speak } from './speaker.js';
 
-describe("JetLinks' protocol", () => {
-  it('reads reports, events and replies, and tells the time', async () => {
+describe('the JetLinks protocol', () => {
+  it('reads reports, events and replies, and responds to time sync requests', async () => {
     const { hear } = await speak('jetlinks');
     deepEqual(hear('/p/d1/properties/report', { timestamp: 5, properties: { t: 1 } }), [
       ['report', 'p/d1', { t: 1 }, 5],
@@ -39,7 +39,7 @@ describe("JetLinks' protocol", () => {
     });
   });
 
-  it('reads topics without the first slash, unless another protocol knows them', async () => {
+  it('reads topics without a leading slash, unless another protocol handles them', async () => {
     const { hear, command, protocol, client } = await speak(['jetlinks', 'json']);
     deepEqual(hear('p/d1/properties/report', { properties: { t: 1 } }), [['report', 'p/d1', { t: 1 }]]);
     equal(command('p/d1', 'read')[0], '/p/d1/properties/read');
@@ -70,7 +70,7 @@ describe("JetLinks' protocol", () => {
     equal(command('p/d1', 'disconnect')[0], '/p/d1/function/invoke');
   });
 
-  it('takes a subscriber for the device only if it has its id', async () => {
+  it('treats a subscriber as the device only if its client id matches', async () => {
     const { protocol, client } = await speak('jetlinks');
     deepEqual(protocol.findCommandTarget('/p/d1/#', client), { product: 'p', id: 'd1' });
     equal(protocol.findCommandTarget('/p/d2/#', client), undefined);

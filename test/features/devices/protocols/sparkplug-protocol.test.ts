@@ -68,7 +68,7 @@ describe('Sparkplug B', () => {
     deepEqual(hear('spBv1.0/g/DDATA/n/d', tahu.ddata)[0], rebirth, 'the sequence number is wrong');
   });
 
-  it('asks for a missing birth at most every five seconds', async () => {
+  it('requests a rebirth at most every five seconds if the birth is missing', async () => {
     const { hear, time } = await speak('sparkplug', 'hex');
     deepEqual(hear('spBv1.0/g/DDATA/n/d', tahu.ddata), [rebirth]);
     match(hear('spBv1.0/g/DDATA/n/d', tahu.ddata).join(), /birth is not known/);
@@ -76,7 +76,7 @@ describe('Sparkplug B', () => {
     match(hear('spBv1.0/g/DDATA/n/d', tahu.ddata).join(), /^send/);
   });
 
-  it('ignores the death of an earlier connection', async () => {
+  it('ignores the death message of an earlier connection', async () => {
     const { hear } = await born();
     deepEqual(hear('spBv1.0/g/NDEATH/n', tahu.death2), []);
     deepEqual(hear('spBv1.0/g/DDEATH/n/d', '1802'), [['offline', pump]]);
@@ -113,7 +113,7 @@ describe('Sparkplug B', () => {
     deepEqual(hear('spBv1.0/g/NDATA/n', motor([])), [['report', 'g/n', { M: { r: -5 } }]]);
   });
 
-  it('marks a template after its birth as partial, and names the paths whose quality is not good', async () => {
+  it('marks a template update after the birth as partial, and lists the paths whose quality is not good', async () => {
     const { protocol, client } = await speak('sparkplug');
     const metric = (name: string, value: number[], quality: bigint) => [
       ...writeField(1, Buffer.from(name)),
@@ -137,7 +137,7 @@ describe('Sparkplug B', () => {
     ]);
   });
 
-  it('believes no retained birth or death, and asks the edge node once', async () => {
+  it('ignores a retained birth or death, and requests one rebirth from the edge node', async () => {
     const { hear } = await speak('sparkplug', 'hex');
     const items = [hear('spBv1.0/g/NBIRTH/n', tahu.nbirth, true), hear('spBv1.0/g/NDEATH/n', tahu.death3, true)];
     deepEqual(items, [[rebirth], []]);
@@ -149,7 +149,7 @@ describe('Sparkplug B', () => {
     deepEqual(writeMetricValue(7, 7), [...writeField(11, 7n), ...writeField(10, 7n)]);
   });
 
-  it('reads a large birth in parts, also compressed and among other protocols', async () => {
+  it('reads a large birth in slices, even if compressed or combined with other protocols', async () => {
     const birth = largeBirth(700);
     for (const payload of [birth, compressed(gzipSync(birth)), compressed(deflateSync(birth))]) {
       const { hear, command } = await speak(['json', 'sparkplug'], 'hex');
@@ -167,7 +167,7 @@ describe('Sparkplug B', () => {
     }
   });
 
-  it('refuses a compressed payload that is damaged or grows too much', async () => {
+  it('rejects a compressed payload that is corrupt or expands too much', async () => {
     const { hear } = await born();
     const send = (body: Uint8Array) => hear('spBv1.0/g/NDATA/n', compressed(body).toString('hex')).join();
     match(send(gzipSync(Buffer.alloc(1_000_000))), /100 times/);
@@ -175,7 +175,7 @@ describe('Sparkplug B', () => {
     match(send(gzipSync(largeBirth(9)).subarray(0, 30)), /damaged/);
   });
 
-  it('answers a cut or changed payload with messages or a fault @slow', async () => {
+  it('decodes a truncated or mutated payload into messages or an error @slow', async () => {
     const { hear } = await born();
     const place = fc.nat(tahu.dbirth.length / 2);
     fc.assert(

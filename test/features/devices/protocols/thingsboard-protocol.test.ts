@@ -10,7 +10,7 @@ async function speakAs(user: string | undefined): ReturnType<typeof speak> {
   return speaker;
 }
 
-describe("ThingsBoard's protocol", () => {
+describe('the ThingsBoard protocol', () => {
   it('reads each form of telemetry for the device that has logged in', async () => {
     const { hear } = await speakAs('lamp/l1');
     deepEqual(hear('v1/devices/me/telemetry', '{t:-1.5e+2, on:true, mode:\'a b\', "x:":eco}'), [
@@ -38,7 +38,7 @@ describe("ThingsBoard's protocol", () => {
     equal((await speakAs('l2')).hear('v2/a', {})[0]?.[1], 'thingsboard/l2');
   });
 
-  it('gives calls of a device to the bus, and sends their answers and shared attributes', async () => {
+  it('forwards the RPC calls of a device to the bus, and sends their responses and shared attributes', async () => {
     const { hear, command } = await speakAs('lamp/l1');
     deepEqual(hear('v1/devices/me/rpc/request/7', { method: 'time' }), [
       ['event', 'lamp/l1', 'rpc', { id: 7, method: 'time', params: null }],
@@ -80,7 +80,7 @@ describe("ThingsBoard's protocol", () => {
     equal(hear('v1/gateway/rpc', { id: 1 })[0]?.[0], 'payload-invalid');
   });
 
-  it('reads all JSON unchanged, and answers any payload on any of its topics', async () => {
+  it('parses all JSON unchanged, and handles any payload on any of its topics', async () => {
     const { hear } = await speakAs('hub/g');
     const topics = ['telemetry', 'attributes', 'attributes/request', 'connect', 'rpc', 'claim'].map(
       (what) => `v1/gateway/${what}`,

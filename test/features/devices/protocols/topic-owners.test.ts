@@ -78,7 +78,7 @@ function check(owners: TopicOwners, [topic, selector, sender]: Sample): void {
 
 describe('the device of an MQTT topic', () => {
   for (const name of protocolNames) {
-    it(`is declared by ${name}, also beside all other protocols`, async () => {
+    it(`is declared by ${name}, alone and combined with all other protocols`, async () => {
       const { topics = [], filters = [] } = await loadDeviceProtocol(name);
       const declared = topics.map(({ topic }) => topic.replace(/\{\w+\.{3}\}.*/, '#').replaceAll(/\{\w+\}/g, '+'));
       assert.ok(declared.length > 0);
@@ -94,7 +94,7 @@ describe('the device of an MQTT topic', () => {
     });
   }
 
-  it('follows from the entries of a profile', async () => {
+  it('is derived from the entries of a profile', async () => {
     const text = `
 product: meter
 viaProduct: gateway
@@ -125,18 +125,18 @@ commands:
     assert.deepEqual(owners.listDevices('site/north/+'), ['meter/']);
   });
 
-  it('is none for a plain topic, whatever protocols a broker has', async () => {
+  it('is undefined for a plain topic, whatever protocols a broker has', async () => {
     assert.equal((await open(protocolNames)).findDevice('chat/room'), undefined);
   });
 
-  it('stays that of JSON beside a profile whose topics begin with anything', async () => {
+  it('is still resolved by the JSON protocol beside a profile whose topics begin with a placeholder', async () => {
     const text = "{ product: meter, topics: [{ topic: '{site}/{device}/{what}', report: value }] }";
     const topics = { protocols: [await open({ file: 'meter.yaml', text })] };
     const scope = { devices: createDeviceSet(['meter/*'], () => ({})), topics };
     assert.equal(findOwnMqttTopic(scope, 'boiler/b1/report'), undefined);
   });
 
-  it('is what a protocol of a program declares', async () => {
+  it('is the one that a custom protocol declares', async () => {
     const definition = { filters: ['raw/+'], decode: () => undefined };
     assert.equal((await open(defineDeviceProtocol(definition))).findDevice('raw/m1'), undefined);
     const topics = [{ topic: 'raw/{id}', device: 'meter/{id}' }];

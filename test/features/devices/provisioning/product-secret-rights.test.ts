@@ -9,7 +9,7 @@ const stranger = `p/new:${productSecret}`;
 describe('a client with only the secret of a product', function suite() {
   this.timeout(120_000);
 
-  it('takes no client id and no session at a broker, hears nothing, and leaves no message and no will', async () => {
+  it('takes over no client id or session at a broker, receives nothing, and leaves no message or will', async () => {
     const site = await openSite();
     await site.deploy(product());
     await startBrokers(site, { logins: [{ kind: 'devices' }, { kind: 'anonymous' }] });
@@ -28,7 +28,7 @@ describe('a client with only the secret of a product', function suite() {
     assert.deepEqual([device.state, client.take(), watcher.take(), late.take()], ['connected', [], [], []]);
   });
 
-  it('keeps no device from its client id at an MQTT gateway', async () => {
+  it('does not block the client id of a device at an MQTT gateway', async () => {
     const site = await openSite();
     const node = site.node('a');
     await site.deploy(product());
@@ -51,7 +51,7 @@ describe('a client with only the secret of a product', function suite() {
     assert.deepEqual(await site.settle(site.node('a').devices.log('other/d')), []);
   });
 
-  it('gets no topics of another device by a name with a slash', async () => {
+  it('cannot access the topics of another device through a name with a slash', async () => {
     const site = await openSite();
     await site.deploy(product());
     await startBrokers(site, { logins: [{ kind: 'devices' }, { kind: 'device-tokens' }] });
@@ -68,7 +68,7 @@ describe('a client with only the secret of a product', function suite() {
     assert.deepEqual([await device.say('p/d/event/door'), reader.take()], [[], []]);
   });
 
-  it('gets a token of the product that has its secret, if two products have one key', async () => {
+  it('gets a token of the product whose secret it has, if two products share a key', async () => {
     const site = await openSite();
     const keyed = (name: string): string =>
       product(name, 'devices: any\n  key: K').replace('product-p', `product-${name}`);

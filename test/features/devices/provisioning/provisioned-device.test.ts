@@ -84,7 +84,7 @@ describe('a device with the real services', function suite() {
     );
   });
 
-  it('fetches parts of a file by CoAP with its token, until that is rotated @slow', async () => {
+  it('fetches chunks of a file over CoAP with its token, until the token is rotated @slow', async () => {
     const site = await openWithFile();
     const node = site.node('a');
     await site.listen({ listen: 'coap://a:7000', authenticate: 'tokens' });
@@ -104,7 +104,7 @@ describe('a device with the real services', function suite() {
     assert.deepEqual(codes, ['4.01', '4.03', '2.04']);
   });
 
-  it('opens a WebSocket with its token, which ends with the overlap @slow', async () => {
+  it('opens a WebSocket with its token, which is closed when the rotation overlap ends @slow', async () => {
     const site = await openSite();
     await site.listen({ listen: 'ws://a:7000', authenticate: 'tokens' });
     await put(site, 'p/d', { secrets: { accessToken: 'T1' } });
@@ -126,7 +126,7 @@ describe('a device with the real services', function suite() {
     assert.deepEqual([site.reports, (await open('T1')).status], [['d {"index":1}'], '401']);
   });
 
-  it('keeps its own secret and the end of an old one through a restart @slow', async () => {
+  it('keeps its own secret and the expiry of an old one across a restart @slow', async () => {
     const site = await Site.openWith({ data: 'data' });
     const options = { logins: [{ kind: 'devices' }] } as const;
     await site.deploy(product());

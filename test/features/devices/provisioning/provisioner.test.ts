@@ -14,7 +14,7 @@ import { basic, isAdmitted, knock, openSite, product, productSecret, secretIn } 
 describe('provisioning', function suite() {
   this.timeout(120_000);
 
-  it('gives a device one valid secret, also after a lost answer or a race, and none after it has used one', async () => {
+  it('issues one valid secret per device, even after a lost response or a race, and no more once it is used', async () => {
     const site = await openSite('b');
     await site.deploy(product());
     await startBrokers(site, { logins: [{ kind: 'devices' }, { kind: 'anonymous' }] }, ['a', 'b']);
@@ -45,7 +45,7 @@ describe('provisioning', function suite() {
     assert.deepEqual([one.state, other.state, device.state], ['away', 'away', 'connected']);
   });
 
-  it('takes only devices with an entry unless the product says otherwise, also those of a tenant', async () => {
+  it('accepts only devices with an entry unless the product allows others, including those of a tenant', async () => {
     const site = await openSite();
     await site.deploy([acme, product('p', ''), `${product('q')}\ntenant: acme`].join('\n---\n'));
     await startBrokers(site, { logins: [{ kind: 'devices' }] });
@@ -81,7 +81,7 @@ describe('provisioning', function suite() {
     );
   });
 
-  it('works by HTTP and at an MQTT gateway, and a token alone logs the device in', async () => {
+  it('works over HTTP and at an MQTT gateway, and the device can log in with the token alone', async () => {
     const site = await openSite();
     const node = site.node('a');
     await site.deploy(product());
@@ -101,7 +101,7 @@ describe('provisioning', function suite() {
     assert.deepEqual([site.reports, client.state], [['d {"t":1}'], 'away']);
   });
 
-  it('creates no device whose id reads as a pattern or a path', async () => {
+  it('creates no device whose id looks like a pattern or a path', async () => {
     const site = await openSite();
     await site.deploy(product());
     await startBrokers(site, { logins: [{ kind: 'devices' }] });
@@ -122,7 +122,7 @@ describe('provisioning', function suite() {
     );
   });
 
-  it('refuses a wrong secret in one way, whatever the directory knows of the device', async () => {
+  it('rejects a wrong secret with the same error, whatever the directory knows about the device', async () => {
     const site = await openSite();
     const node = site.node('a');
     await site.deploy(product());
@@ -139,7 +139,7 @@ describe('provisioning', function suite() {
     }
   });
 
-  it('has the true reason of a refusal in the log of the device', async () => {
+  it('records the actual reason for a rejection in the log of the device', async () => {
     const site = await openSite();
     await site.deploy(product());
     await startBrokers(site, { logins: [{ kind: 'devices' }] });
@@ -149,14 +149,14 @@ describe('provisioning', function suite() {
     assert.match(JSON.stringify(await site.settle(site.node('a').devices.log('p/off'))), /"refused".*disabled/);
   });
 
-  it('admits nobody through a hook that asks the directory', async () => {
+  it('admits nobody through a hook that authenticates against the directory', async () => {
     const site = await openSite();
     await site.deploy(product());
     await startBrokers(site, { logins: [site.node('a').devices.authenticate] });
     assert.equal((await knock(site, 'p/d')).state, 'away');
   });
 
-  it('limits and audits guesses that name a new device each time, and still admits devices', async () => {
+  it('rate-limits and audits guesses that name a new device each time, and still admits devices', async () => {
     const site = await openSite();
     await site.deploy(product());
     await startBrokers(site, { logins: [{ kind: 'devices' }] });
@@ -170,7 +170,7 @@ describe('provisioning', function suite() {
     assert.equal((await knock(site, 'p/d')).state, 'connected');
   });
 
-  it('speaks the messages of ThingsBoard by MQTT and HTTP', async () => {
+  it('supports the ThingsBoard messages over MQTT and HTTP', async () => {
     const site = await openSite();
     const protocol = await loadDeviceProtocol('thingsboard');
     await startBrokers(site, { devices: { protocol }, logins: [{ kind: 'thingsboard' }] });
@@ -200,7 +200,7 @@ describe('provisioning', function suite() {
     assert.deepEqual([site.reports, other.take()], [['Lamp 1 {"t":1}', 'two {"t":2}'], []]);
   });
 
-  it('shows the secret in no model and no resource, and refuses settings that would make it useless', async () => {
+  it('exposes the secret in no model or resource, and rejects settings that would make it useless', async () => {
     const site = await openSite();
     await site.deploy(product());
     const shown = [await site.load(site.resources.get()), productsOf(site.node('a')).find('p')?.model];
@@ -217,7 +217,7 @@ describe('provisioning', function suite() {
     }
   });
 
-  it('reads the secret from a variable, except for a tenant', async () => {
+  it('reads the secret from an environment variable, except for a tenant', async () => {
     const site = await openSite();
     const text = product().replace(productSecret, '${PRODUCT_OF_TEST}');
     process.env['PRODUCT_OF_TEST'] = productSecret;

@@ -13,7 +13,7 @@ const logins = [{ kind: 'devices' }, { kind: 'device-tokens' }] as const;
 describe('the rotation of a secret', function suite() {
   this.timeout(120_000);
 
-  it('ends the old secret and only its connections on every node, also without the node that rotated it', async () => {
+  it('revokes the old secret and closes only its connections on every node, even if the rotating node is gone', async () => {
     const site = await openSite('b', 'c');
     await startBrokers(site, { logins }, ['a', 'b']);
     await site.listen({ listen: 'http://a:7000', authenticate: 'directory' });
@@ -41,7 +41,7 @@ describe('the rotation of a secret', function suite() {
     assert.deepEqual(states(), ['away', 'away', 'away', 'away']);
   });
 
-  it('reaches a node that was cut off meanwhile @slow', async () => {
+  it('reaches a node that was partitioned at the time @slow', async () => {
     const site = await openSite('b', 'c');
     const node = site.node('c');
     await site.load(createMqttGateway(node, { listen: 'c:1883', authenticate: node.devices.authenticate }).start());
@@ -59,7 +59,7 @@ describe('the rotation of a secret', function suite() {
     assert.equal(client.state, 'away');
   });
 
-  it('works for a token and for a tenant, and a plain new secret ends the overlap at once', async () => {
+  it('works for a token and for a tenant, and setting a new secret directly ends the overlap immediately', async () => {
     const site = await openSite();
     const { devices } = site.node('a');
     await site.deploy(acme);
@@ -85,7 +85,7 @@ describe('the rotation of a secret', function suite() {
     assert.deepEqual([await isAdmitted(site, `${name}:new`), fresh.state], [false, 'away']);
   });
 
-  it('ends the old secret under each name that has it, as after an import with the column Access token', async () => {
+  it('revokes the old secret under every name that has it, as after an import with the column Access token', async () => {
     const site = await openSite();
     await startBrokers(site, { logins });
     await put(site, 'p/d', { secrets: { password: 'old', accessToken: 'old', other: 'kept' } });
@@ -104,7 +104,7 @@ describe('the rotation of a secret', function suite() {
     );
   });
 
-  it('lasts a day by default, makes a random secret, and sends the device nothing', async () => {
+  it('overlaps for a day by default, generates a random secret, and sends the device nothing', async () => {
     const site = await openSite();
     const { devices, parts } = site.node('a');
     await startBrokers(site, { logins });
@@ -116,7 +116,7 @@ describe('the rotation of a secret', function suite() {
     assert.deepEqual([Math.round((first.oldUntilMs - parts.clock.wallMs()) / 3_600_000), device.take()], [24, []]);
   });
 
-  it('keeps the stored session of a connection that ends with the old secret', async () => {
+  it('keeps the persistent session of a connection that is closed when the old secret expires', async () => {
     const site = await openSite();
     await startBrokers(site, { logins });
     await put(site, 'p/d', { secrets: { password: 'old' } });
@@ -129,7 +129,7 @@ describe('the rotation of a secret', function suite() {
     assert.deepEqual([fresh.state, fresh.newSessionCount], ['connected', 0]);
   });
 
-  it('of a product leaves the passwords of devices, and is undone by an apply of the earlier file', async () => {
+  it('of a product keeps the passwords of devices, and is undone by applying the earlier file', async () => {
     const site = await openSite();
     await site.deploy(product());
     await startBrokers(site, { logins });
@@ -145,7 +145,7 @@ describe('the rotation of a secret', function suite() {
     );
   });
 
-  it('leaves no trace in the fields that a dry run names', async () => {
+  it('leaves no trace in the changed fields that a dry run lists', async () => {
     const site = await openSite();
     const { devices } = site.node('a');
     await put(site, 'p/d', { secrets: { password: 'old' } });
@@ -154,7 +154,7 @@ describe('the rotation of a secret', function suite() {
     assert.deepEqual(changes, ['secrets.password']);
   });
 
-  it('is refused for a device without that secret, and beside a node of an earlier release', async () => {
+  it('is rejected for a device without that secret, and while a node runs an earlier release', async () => {
     const site = await openSite();
     const { devices } = site.node('a');
     await put(site, 'p/d', { secrets: { password: 'old' } });
@@ -167,7 +167,7 @@ describe('the rotation of a secret', function suite() {
     await assert.rejects(site.load(devices.rotate('p/d')), { code: 'incompatible' });
   });
 
-  it('of a product changes its resource, and the old secret ends at its time', async () => {
+  it('of a product updates its resource, and the old secret expires on time', async () => {
     const site = await openSite('b');
     const { devices } = site.node('a');
     await site.deploy([acme, `${product()} # kept`, `${product('q')}\ntenant: acme`].join('\n---\n'));
@@ -199,7 +199,7 @@ describe('the rotation of a secret', function suite() {
     ['text', `${product()} # changed`],
     ['hidden secret', product().replace(productSecret, 'another-secret-of-product-p')],
   ] as const) {
-    it(`of a product does not overwrite a change of its ${what} at the same moment`, async () => {
+    it(`of a product does not overwrite a concurrent change of its ${what}`, async () => {
       const site = await openSite('b');
       await site.deploy(product());
       const own = hostOf(site.node('a')).api(resources);

@@ -11,7 +11,7 @@ const device = 'tenant--acme.q/d';
 describe('the token of a tenant’s device', function suite() {
   this.timeout(120_000);
 
-  it('comes from provisioning, opens only the topics of its device, and ends with a new one', async () => {
+  it('is issued by provisioning, grants only the topics of its device, and is revoked by a new one', async () => {
     const site = await openSite();
     await site.deploy(`${acme}\n---\n${product('q')}\ntenant: acme`);
     await startBrokers(site, { logins });
@@ -31,7 +31,7 @@ describe('the token of a tenant’s device', function suite() {
     assert.deepEqual([client.state, await isAdmitted(site, `${token}@acme`)], ['away', false]);
   });
 
-  it('counts only with the name of its own tenant, and locks out no other device', async () => {
+  it('is valid only with the name of its own tenant, and locks out no other device', async () => {
     const site = await openSite();
     await site.deploy(`${acme}\n---\nkind: tenant\nname: other`);
     await startBrokers(site, { logins });
@@ -46,7 +46,7 @@ describe('the token of a tenant’s device', function suite() {
     assert.deepEqual(site.reports, ['d {"t":1}']);
   });
 
-  it('ends with its tenant', async () => {
+  it('is revoked when its tenant is deleted', async () => {
     const site = await openSite();
     await site.deploy(acme);
     await startBrokers(site, { logins });

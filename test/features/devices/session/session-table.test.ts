@@ -5,8 +5,8 @@ import { checkSessions } from '../../../../src/testing/conformance/sessions.js';
 
 checkSessions({ describe, it }, 'a table in memory', () => new SessionTable({ sessionsMax: 5000, perClientMax: 100 }));
 
-describe('the session that a table has found last', () => {
-  it('is not found again for another product, after a takeover, or after its end', () => {
+describe('the cached last session of a session table', () => {
+  it('is not returned for another product, after a takeover, or after it is closed', () => {
     const table = new SessionTable();
     const device = { product: 'boiler', id: '1' };
     const first = table.open(device, { clientId: 'a' } as DeviceClient);

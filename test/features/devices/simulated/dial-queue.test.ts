@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { type Dialer, DialQueue } from '../../../../src/features/devices/simulated/dial-queue.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
-describe('the queue of simulated devices that want to connect', () => {
-  it('keeps to its rate, and waits while 256 are connecting', () => {
+describe('the dial queue of simulated devices', () => {
+  it('respects its rate limit, and waits while 256 are connecting', () => {
     const clock = new Simulator({ seed: 1 });
     const queue = new DialQueue(clock, 100);
     const dialed: Dialer[] = [];

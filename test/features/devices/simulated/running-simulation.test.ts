@@ -52,7 +52,7 @@ function start(ports: number): { cluster: SimCluster; simulation: RunningSimulat
 }
 
 describe('a simulation without a free port', () => {
-  it('ends and says what to do @slow', async () => {
+  it('fails with an error that names the remedy @slow', async () => {
     const { cluster, simulation } = start(10_000);
     await assert.rejects(cluster.settle(simulation.ended()), {
       code: 'overloaded',
@@ -60,7 +60,7 @@ describe('a simulation without a free port', () => {
     });
   });
 
-  it('keeps trying if it has so few connections that the address must be the cause', async () => {
+  it('keeps retrying if it has so few connections that the address must be the cause', async () => {
     const { cluster, simulation } = start(2);
     await cluster.pass(5000);
     assert.equal(simulation.stats().online, 2);

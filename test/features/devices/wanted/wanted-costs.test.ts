@@ -26,7 +26,7 @@ describe('the cost of desired state', function costs() {
     mock.restoreAll();
   });
 
-  it('is one write for each device of a label, within the limits of memory, and nothing afterwards @slow', async () => {
+  it('is one write per device with the label, within the memory limits, and nothing afterwards @slow', async () => {
     // The limits are as far below this number of devices as the real ones are below a large fleet.
     Object.assign(wantedLimits, { writesMax: 8, readyMax: 32, waitingMax: 16 });
     const result = await converge(600, 8);
@@ -36,7 +36,7 @@ describe('the cost of desired state', function costs() {
     assert.ok(quietCallbacks[1] - quietCallbacks[0] < 150, JSON.stringify(result));
   });
 
-  it('is no reading of the records of others when a tenant changes its values', async () => {
+  it('includes no reads of foreign records when a tenant changes its values', async () => {
     const { cluster } = await startOne();
     const node = cluster.node('n1');
     const names = ['p/a', 'tenant--acme.p/a', 'tenant--zeta.p/a'];
@@ -53,7 +53,7 @@ describe('the cost of desired state', function costs() {
     assert.deepEqual(await listRead('p/*', 'tenant--zeta.p/*'), ['p/a', 'tenant--zeta.p/a']);
   });
 
-  it('is spread over turns in lists and counts, if each device has its own goal from many large labels @slow', async () => {
+  it('is spread over event loop turns in lists and counts, if each device merges many large labels @slow', async () => {
     const { cluster } = await startOne();
     const { devices } = cluster.node('n1');
     const labels = Object.fromEntries(Array.from({ length: 16 }, (_, at) => [`l${at}`, 'x']));
@@ -76,7 +76,7 @@ describe('the cost of desired state', function costs() {
     assert.ok(most > 0 && most <= 4 * 17, String(most));
   });
 
-  it('is few writes for devices that refuse, say nothing, or take the value back for ever @slow', async () => {
+  it('is few writes for devices that keep rejecting, ignoring or reverting the value @slow', async () => {
     Object.assign(wantedLimits, { waitingMax: 3 });
     const fleet = await startOne();
     const { cluster } = fleet;

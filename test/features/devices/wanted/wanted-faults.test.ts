@@ -19,7 +19,7 @@ describe('desired state under failures', function faults() {
     ['without', {}],
     ['with', withCopies(nodes)],
   ] as const) {
-    it(`reaches each device although the owner of the wishes and of open writes dies, ${how} copies @slow`, async () => {
+    it(`reaches each device even if the owner of the desired values and pending writes dies, ${how} replication @slow`, async () => {
       const { fleet, cluster, node, devices } = await startFleet({ options });
       await cluster.settle(devices.want('q/*', { on: true }));
       await cluster.pass(8000);
@@ -39,7 +39,7 @@ describe('desired state under failures', function faults() {
     });
   }
 
-  it('is not sent again while the report of the device waits at its node @slow', async () => {
+  it('is not resent while the report of the device is queued on its node @slow', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const thing = Thing.connect(fleet, 'n2', 'p/a', 'forget');
     await cluster.settle(devices.want('p/*', { on: true }));
@@ -50,7 +50,7 @@ describe('desired state under failures', function faults() {
     assert.deepEqual([await stateOf(cluster, 'p/a', 12_000), thing.writes.length], ['in-sync', 1]);
   });
 
-  it('holds in each half of a partition, and the later change stays @slow', async () => {
+  it('applies on each side of a partition, and the later change wins @slow', async () => {
     const { cluster, devices } = await startFleet();
     await cluster.settle(devices.put('p/a'));
     for (const target of ['p/*', 'p/a', 'site=s']) await cluster.settle(devices.want(target, { [target]: 1 }));
@@ -74,7 +74,7 @@ describe('desired state under failures', function faults() {
     for (const name of nodes) assert.equal((await cluster.settle(cluster.node(name).devices.wanted())).length, 1);
   });
 
-  it('keeps the other values of a target that is changed just after both replicas of the wishes have died @slow', async () => {
+  it('keeps the other values of a target that is changed just after both of its replicas have died @slow', async () => {
     const { cluster, devices } = await startFleet();
     await cluster.settle(devices.want('p/*', { limit: 80 }));
     await cluster.pass(15_000);
@@ -84,7 +84,7 @@ describe('desired state under failures', function faults() {
     assert.deepEqual(values, { limit: 80, on: true });
   });
 
-  it('comes back from a backup, with its versions @slow', async () => {
+  it('is restored from a backup, with its versions @slow', async () => {
     const cluster = new SimCluster(1, nodes);
     const fleet = new SimFleet(cluster);
     const start = (): Promise<unknown> =>

@@ -42,7 +42,7 @@ describe('the desired values of accounts', function accounts() {
   });
 
   for (const user of ['fitter', 'fitter@acme']) {
-    it(`need a scope with all devices of the target, for ${user}`, async () => {
+    it(`require a scope that covers all devices of the target, for ${user}`, async () => {
       for (const target of ['boiler/*', 'boiler/b2', 'site=south', 'Site=north']) {
         assert.equal(await want(user, target), 403, target);
         assert.equal((await site.ask(user, 'devices/unwant', { target })).status, 403, target);
@@ -66,7 +66,7 @@ describe('the desired values of accounts', function accounts() {
     for (const verb of ['want', 'unwant']) assert.match(audit, new RegExp(`devices/${verb}[^{}]*room=7`));
   });
 
-  it('do not reach a product through a device with the id *', async () => {
+  it('cannot be set for a whole product through a device with the id *', async () => {
     await site.read('root', 'devices/put', { device: 'boiler/*', entry: { labels: { site: 'north' } } });
     assert.equal((await site.ask('fitter', 'devices/get?device=boiler/*')).status, 200);
     assert.equal(await want('fitter', 'boiler/*'), 403);
@@ -75,14 +75,14 @@ describe('the desired values of accounts', function accounts() {
     assert.equal(await site.read('root', 'devices/wanted?target=boiler/*'), '[]\n');
   });
 
-  it('have no product or label that reads as that of another tenant', async () => {
+  it('cannot target a product or label that looks like that of another tenant', async () => {
     for (const target of ['tenant--zeta.lamp/*', 'tenant--zeta.site=north']) {
       assert.equal(await want('admin@acme', target), 400, target);
     }
     assert.equal(await want('root', 'tenant--zeta.lamp/*'), 200);
   });
 
-  it('name the properties of a label that no model of their tenant has', async () => {
+  it('list the properties set for a label that no model of their tenant has', async () => {
     const wish = { target: 'floor=1', values: { target: 1, tagret: 1, gone: null } };
     await site.apply(
       'admin@acme',

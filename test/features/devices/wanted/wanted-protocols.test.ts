@@ -26,7 +26,7 @@ function sentTo({ sent }: FakeClient): readonly string[] {
 describe('desired state in other protocols', function protocols() {
   this.timeout(120_000);
 
-  it('is a shared attribute of ThingsBoard, which may count by its delivery', async () => {
+  it('is a ThingsBoard shared attribute, which can be confirmed by its delivery', async () => {
     const { cluster, devices, connect } = await startWith('thingsboard');
     const first = connect('p/a');
     first.ask('v1/devices/me/attributes');
@@ -56,7 +56,7 @@ describe('desired state in other protocols', function protocols() {
     assert.equal(await stateOf(cluster, 'meter/m'), 'in-sync');
   });
 
-  it('is a write of JetLinks, whose reply is the report @slow', async () => {
+  it('is a JetLinks write, whose reply counts as the report @slow', async () => {
     const { cluster, devices, connect } = await startWith('jetlinks');
     const client = connect();
     client.say('/p/a/properties/report', { properties: { limit: 1 } });
@@ -67,7 +67,7 @@ describe('desired state in other protocols', function protocols() {
     assert.equal(await stateOf(cluster, 'p/a'), 'in-sync');
   });
 
-  it('goes through a profile, which gets the values one by one if it refuses them together @slow', async () => {
+  it('goes through a profile, which gets the values one by one if it rejects them together @slow', async () => {
     const { cluster, devices, connect } = await startWith('tasmota');
     const client = connect();
     client.ask('cmnd/plug/#');
@@ -112,7 +112,7 @@ describe('desired state in other protocols', function protocols() {
     assert.deepEqual(await stateAfter('meter/*', { limit: 1e6 }), ['refused', 166]);
   });
 
-  it('reaches a device behind an edge, also after the edge was cut off @slow', async () => {
+  it('reaches a device behind an edge, even after the edge was disconnected @slow', async () => {
     const pair = new EdgePair(3, { account: { prefix: '/hall', publish: ['/device/**'], answer: ['/device/**'] } });
     await pair.start();
     const { cluster } = pair;

@@ -9,8 +9,8 @@ import { addProduct, stateOf, Thing } from './wanted-fixture.js';
 
 const limit = { type: 'number', max: 100, write: true } as const;
 
-describe('wanted state', () => {
-  it('sends what differs, and again when the device reports another value', async () => {
+describe('desired state', () => {
+  it('sends the values that differ, and resends them when the device reports another value', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     const thing = Thing.connect(fleet, 'n2', 'p/a').say('report', { limit: 50, mode: 'eco' });
     assert.equal(await stateOf(cluster, 'p/a'), undefined);
@@ -67,7 +67,7 @@ describe('wanted state', () => {
     assert.deepEqual(targets, ['Site=s', 'p/*', 'site=s', 'zone=z']);
   });
 
-  it('takes an object as one value', async () => {
+  it('treats an object as one value', async () => {
     const { cluster, devices } = await startFleet();
     await cluster.settle(devices.put('p/a'));
     await cluster.settle(devices.want('p/*', { pid: { p: 1, i: 2 } }));
@@ -75,7 +75,7 @@ describe('wanted state', () => {
     assert.deepEqual((await cluster.settle(devices.get('p/a'))).wanted?.values, { pid: { p: 3 } });
   });
 
-  it('replaces an object that is wanted again, and keeps the other properties', async () => {
+  it('replaces an object that is set again, and keeps the other properties', async () => {
     const { cluster, devices } = await startFleet();
     await cluster.settle(devices.put('p/a'));
     await cluster.settle(devices.want('p/a', { limit: 80, pid: { p: 1, i: 2 } }));
@@ -83,7 +83,7 @@ describe('wanted state', () => {
     assert.deepEqual((await cluster.settle(devices.get('p/a'))).wanted?.values, { limit: 80, pid: { p: 3 } });
   });
 
-  it('believes the last report of a device that returns, and undoes nothing when it ends', async () => {
+  it('trusts the last report of a device that reconnects, and reverts nothing when it is removed', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const first = Thing.connect(fleet, 'n2', 'p/a').say('report', { limit: 50 });
     await cluster.settle(devices.want('p/*', { limit: 80 }));
@@ -97,7 +97,7 @@ describe('wanted state', () => {
     assert.deepEqual(second.writes, []);
   });
 
-  it('does not follow from a kept write, after which the reports of the device stand', async () => {
+  it('is not created by a queued write, so later reports of the device are not corrected', async () => {
     const { fleet, cluster, devices } = await startFleet();
     await cluster.settle(devices.command('p/a', 'write', { limit: 80 }, { ifOffline: 'keep' }));
     const thing = Thing.connect(fleet, 'n2', 'p/a');
@@ -106,7 +106,7 @@ describe('wanted state', () => {
     assert.deepEqual([await stateOf(cluster, 'p/a', 15_000), thing.writes], [undefined, [{ limit: 80 }]]);
   });
 
-  it('ends with the device, and is refused for a device that nobody knows', async () => {
+  it('is removed with the device, and is rejected for an unknown device', async () => {
     const { fleet, cluster, devices } = await startFleet();
     await assert.rejects(cluster.settle(devices.want('p/a', { on: true })), { code: 'not-found' });
     Thing.connect(fleet, 'n2', 'p/a');
@@ -119,7 +119,7 @@ describe('wanted state', () => {
     assert.deepEqual([await stateOf(cluster, 'p/a'), await cluster.settle(devices.wanted('p/a'))], [undefined, []]);
   });
 
-  it('selects devices in lists, counts and commands, from the moment of a change', async () => {
+  it('filters devices in lists, counts and commands, immediately after a change', async () => {
     const { fleet, cluster, devices } = await startFleet();
     for (const manner of ['obey', 'refuse', 'forget'] as const) Thing.connect(fleet, 'n2', `p/${manner}`, manner);
     Thing.connect(fleet, 'n2', 'q/other');
@@ -145,7 +145,7 @@ describe('wanted state', () => {
     await assert.rejects(devices.list({ wanted: 'synced' as never }), { code: 'invalid-options' });
   });
 
-  it('selects devices in a watch, where a device that leaves the filter is unknown', async () => {
+  it('filters devices in a watch, where a device that leaves the filter is reported as unknown', async () => {
     const { fleet, cluster, devices } = await startFleet();
     for (const manner of ['obey', 'refuse'] as const) Thing.connect(fleet, 'n2', `p/${manner}`, manner);
     await cluster.settle(devices.want('p/*', { on: true }));
@@ -165,7 +165,7 @@ describe('wanted state', () => {
     assert.deepEqual(await takeSeen(), ['refused p/refuse unknown']);
   });
 
-  it('is sent at each connect, at any node, also if the device subscribes late', async () => {
+  it('is sent on each connect, on any node, even if the device subscribes late', async () => {
     const { fleet, cluster, devices } = await startFleet();
     await cluster.settle(devices.want('p/*', { on: true }));
     const first = Thing.connect(fleet, 'n2', 'p/a', 'forget');
@@ -181,7 +181,7 @@ describe('wanted state', () => {
     assert.deepEqual(fleet.received, [{ on: true }]);
   });
 
-  it('has one write open at a time, and ends with the last change', async () => {
+  it('has one write in flight at a time, and converges on the last change', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const thing = Thing.connect(fleet, 'n2', 'p/a', 'refuse').say('report', { limit: 1 });
     thing.answerMs = 3000;
@@ -199,7 +199,7 @@ describe('wanted state', () => {
     assert.deepEqual(thing.writes, [{ limit: 2 }, { limit: 3 }, { limit: 1 }]);
   });
 
-  it('is checked by the model, when it is set and for each device', async () => {
+  it('is validated against the model, when it is set and for each device', async () => {
     const { fleet, cluster, devices } = await startFleet();
     addProduct(cluster, { name: 'p', properties: { limit, heat: { type: 'number' } } });
     addProduct(cluster, {
@@ -227,7 +227,7 @@ describe('wanted state', () => {
     await cluster.until(() => things[1]?.writes.length === 2, 300_000);
   });
 
-  it('refuses wrong input, and keeps its limits @slow', async () => {
+  it('rejects invalid input, and enforces its limits @slow', async () => {
     const { cluster, devices } = await startFleet();
     const codeOf = (...given: Parameters<typeof devices.want>): Promise<unknown> =>
       cluster.settle(
@@ -271,7 +271,7 @@ describe('wanted state', () => {
     assert.equal(await stateOf(cluster, 'q/a', 0), undefined);
   });
 
-  it('is given to a device that asks, also before it has a record', async () => {
+  it('is returned to a device that requests it, even before it has a record', async () => {
     const { cluster, node, devices } = await startFleet();
     const services = await cluster.settle(hostOf(node).loadExtensions(deviceServices));
     const ask = async (id: string): Promise<unknown> =>

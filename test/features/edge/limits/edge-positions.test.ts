@@ -33,11 +33,11 @@ async function start() {
   return { pair, calls };
 }
 
-describe('an edge that invents names of positions', () => {
+describe('an edge that makes up position names', () => {
   afterEach(() => mock.restoreAll());
 
   for (const method of ['position', 'send', 'followed'] as const) {
-    it(`is refused further ones by ${method}, and its known logs go on`, async () => {
+    it(`cannot add more through ${method}, and its known logs continue`, async () => {
       const { pair, calls } = await start();
       const name = async (index: number): Promise<unknown> => {
         const [result] = await pair.settle(Promise.allSettled([calls[method](`${index}`.padEnd(10_000, 'x'))]));
@@ -53,7 +53,7 @@ describe('an edge that invents names of positions', () => {
     });
   }
 
-  it('gets no further followers by a restart of the hub, and keeps the stored ones @slow', async () => {
+  it('gains no more followers from a restart of the hub, and keeps the stored ones @slow', async () => {
     const { pair, calls } = await start();
     const name = (index: number): Promise<unknown> => pair.settle(calls.followed(`${index}`.padEnd(10_000, 'x')));
     for (let index = 0; index < 10; index += 1) await name(index);
@@ -66,7 +66,7 @@ describe('an edge that invents names of positions', () => {
     await pair.settle(calls.position('a new log'));
   });
 
-  it('can send new logs after a restart of the hub, because each start of an honest edge makes one too', async () => {
+  it('can send new logs after a restart of the hub, because a well-behaved edge also creates one on each start', async () => {
     const { pair, calls } = await start();
     const name = (index: number): Promise<unknown> => pair.settle(calls.send(`${index}`.padEnd(40_000, 'x')));
     for (const index of [0, 1, 2]) await name(index);
@@ -78,7 +78,7 @@ describe('an edge that invents names of positions', () => {
     assert.deepEqual(await pair.values('hub', 'all'), ['before']);
   });
 
-  it('is refused a name that is no text', async () => {
+  it('is rejected if a name is not a string', async () => {
     const { pair, calls } = await start();
     await assert.rejects(pair.settle(calls.position({} as string)), { code: 'protocol' });
   });

@@ -42,7 +42,7 @@ async function startWithDevices() {
 describe('the quotas of an edge', () => {
   afterEach(() => mock.restoreAll());
 
-  it('slow its records down to the rate, lose none, and leave capacity for live events', async () => {
+  it('throttle its records to the rate limit, lose none, and leave capacity for live events', async () => {
     const pair = await start({ messagesPerSecondMax: 20 });
     const live: unknown[] = [];
     pair.cluster.node('hub').bus.subscribe('/live', ({ value }) => void live.push(value));
@@ -59,7 +59,7 @@ describe('the quotas of an edge', () => {
     assert.deepEqual(await pair.values('hub', 'all'), values);
   });
 
-  it('name the edge as the payer of what it retains, even if it names another payer', async () => {
+  it('charge retained messages to the edge, even if it names another payer', async () => {
     const pair = await start({ retainedBytesMax: 100 });
     const payers: unknown[] = [];
     pair.cluster.node('hub').bus.subscribe('/live', ({ headers }) => void payers.push(headers['mqtt-retainer']));
@@ -73,7 +73,7 @@ describe('the quotas of an edge', () => {
     assert.deepEqual(payers, ['edge1', undefined]);
   });
 
-  it('leave out a record that is too large, and report it', async () => {
+  it('skip a record that is too large, and report it', async () => {
     const pair = await start({ messageBytesMax: 100 });
     const raise = mock.method(concernsOf(pair.cluster.node('hub')), 'raise');
     await pair.append('edge', 'kept', [1, 'x'.repeat(200), 3]);
@@ -82,7 +82,7 @@ describe('the quotas of an edge', () => {
     assert.match(JSON.stringify(raise.mock.calls.map((one) => one.arguments)), /messageMax of edge1 is 100/);
   });
 
-  it('count its online devices, and admit a refused one when there is capacity', async () => {
+  it('count its online devices, and admit a rejected one when there is capacity', async () => {
     const { connect, listOnline } = await startWithDevices();
     const { tell } = await connect();
     tell('online', 'a', 'b', 'c', 'd', 'a');
@@ -93,7 +93,7 @@ describe('the quotas of an edge', () => {
     assert.equal(await listOnline(), 'bd');
   });
 
-  it('let a new connection keep the online devices, and admit further ones when the old one has ended', async () => {
+  it('let a new connection keep the online devices, and admit more when the old connection has closed', async () => {
     const { connect, listOnline } = await startWithDevices();
     const old = await connect();
     old.tell('online', 'a', 'b');

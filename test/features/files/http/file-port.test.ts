@@ -13,7 +13,7 @@ let url: string;
 const request = (more = '', method = 'GET'): string => `${method} ${new URL(url).pathname} HTTP/1.1\r\n${more}\r\n`;
 const textOf = ({ chunks }: { chunks: Uint8Array[] }): string => Buffer.concat(chunks).toString('latin1');
 
-describe('the port for files', () => {
+describe('the HTTP port for files', () => {
   beforeEach(async () => {
     sim = new SimCluster(1, ['a', 'front', 'device', 'other']);
     await sim.settle(sim.start('a', { data: '/data', registry: true, seeds: [] }));
@@ -22,7 +22,7 @@ describe('the port for files', () => {
     ({ url = '' } = await sim.settle(sim.node('a').files.sign('fw/one.bin', { expiresIn: '2m' })));
   });
 
-  it('answers the requests of one connection in order, on a node without a folder, and closes it when it is idle', async () => {
+  it('serves pipelined requests in order on a node without a data directory, and closes an idle connection', async () => {
     const requests =
       request('', 'HEAD') + request('Range: bytes=262143-262144\r\n') + request('Range: bytes=4194304-\r\n');
     const client = await dialFiles(sim, 'device', 'front', requests);
@@ -36,7 +36,7 @@ describe('the port for files', () => {
     await sim.until(() => client.isClosed, 5000);
   });
 
-  it('refuses other names, methods, bodies and an expired address', async () => {
+  it('rejects other names, other methods, request bodies and an expired URL', async () => {
     for (const wrong of [
       url.replace('one.bin', 'one-minimal.bin'),
       'http://front/',
@@ -58,18 +58,18 @@ describe('the port for files', () => {
     assert.equal((await fetchInSim(sim, 'device', url)).status, 403);
   });
 
-  it('answers 404 for a file that was replaced', async () => {
+  it('responds with 404 for a file that was replaced', async () => {
     await sim.settle(sim.node('a').files.put('fw/one.bin', makeBytes(10)));
     await sim.pass(1000);
     assert.equal((await fetchInSim(sim, 'device', url)).status, 404);
   });
 
-  it('answers 503 while it cannot reach the bytes', async () => {
+  it('responds with 503 while the content is unreachable', async () => {
     sim.network.faults.partition(['a'], ['front', 'device']);
     assert.equal((await fetchInSim(sim, 'device', url)).status, 503);
   });
 
-  it('reads no faster than its client, goes on after the address has expired, and closes a client that takes nothing @slow', async () => {
+  it('applies backpressure, continues a download after its URL has expired, and disconnects a stalled client @slow', async () => {
     const { contents } = await hostOf(sim.node('front')).use(filesRef);
     const open = contents.open.bind(contents);
     let lastPart = 0;
@@ -93,7 +93,7 @@ describe('the port for files', () => {
     assert.ok(textOf(dead).length < bytes.length);
   });
 
-  it('ends a download whose file is removed, also if its parts are cached', async () => {
+  it('aborts a download whose file is removed, even if its chunks are cached', async () => {
     await fetchInSim(sim, 'device', url);
     const client = await dialFiles(sim, 'device', 'front', '');
     client.connection.pause();
@@ -106,7 +106,7 @@ describe('the port for files', () => {
     assert.ok(textOf(client).length < bytes.length);
   });
 
-  it('keeps the parts of a firmware while a larger file passes @slow', async () => {
+  it('keeps the chunks of a firmware cached while a larger file is downloaded @slow', async () => {
     await sim.settle(sim.node('a').files.put('large', makeBytes(17 * mebibyte, 2)));
     const large = await sim.settle(sim.node('a').files.sign('large'));
     await fetchInSim(sim, 'device', url);
@@ -116,7 +116,7 @@ describe('the port for files', () => {
     assert.equal(hashOf((await fetchInSim(sim, 'device', url)).body), hashOf(bytes));
   });
 
-  it('keeps to its limits of downloads, and spreads those that wait for one part over many turns @slow', async () => {
+  it('enforces its download limits, and spreads downloads that wait for one chunk over many event loop turns @slow', async () => {
     const { contents } = await hostOf(sim.node('front')).use(filesRef);
     const open = contents.open.bind(contents);
     const gate = new EventEmitter();
@@ -145,7 +145,7 @@ describe('the port for files', () => {
     assert.equal(statuses([...waiting, ...(await ask('device', 1))]).join(''), '206'.repeat(2001));
   });
 
-  it('serves a device while silent connections of another address fill it @slow', async () => {
+  it('serves a device while idle connections from another address exhaust the connection limit @slow', async () => {
     const { connections } = sim.network.machine('other');
     const silent = await sim.settle(
       Promise.all(

@@ -19,7 +19,7 @@ describe('chooseRange', () => {
     [{ 'if-match': 'W/"x"', 'if-none-match': '*' }, '412'],
   ];
   for (const [headers, expected] of cases) {
-    it(`gives ${expected} for ${JSON.stringify(headers).slice(0, 60)}`, () => {
+    it(`returns ${expected} for ${JSON.stringify(headers).slice(0, 60)}`, () => {
       assert.equal(Object.values(chooseRange('GET', headers, 10_000, '"x"')).join(' '), expected);
     });
   }

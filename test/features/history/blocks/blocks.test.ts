@@ -64,7 +64,7 @@ function listOf(valueAt: (at: number) => HistoryValue): HistoryValue[] {
 }
 
 describe('history: lists of values', () => {
-  it('give back every value exactly', () => {
+  it('round-trip every value exactly', () => {
     const check = (values: HistoryValue[]): void => {
       const writer = new ByteWriter();
       writeValues(writer, values);
@@ -80,14 +80,14 @@ describe('history: lists of values', () => {
     }
   });
 
-  it('take few bytes for steady times, switches, states and long counters', () => {
+  it('take few bytes for regular timestamps, switches, states and long counters', () => {
     assert.ok(sizeOf(listOf((at) => 1_790_000_000_001 + at * 240_000)) < 100);
     assert.ok(sizeOf(listOf((at) => at > 500)) < 100);
     assert.ok(sizeOf(listOf((at) => (at % 100 < 50 ? 'running' : 'stopped'))) < 300);
     assert.ok(sizeOf(listOf((at) => 2n ** 63n + BigInt(at * 7))) < 300);
   });
 
-  it('stay small for decimals that came as floats of 32 bits', () => {
+  it('stay small for decimals that arrived as 32-bit floats', () => {
     assert.ok(sizeOf(listOf((at) => Math.fround((200 + (at % 7)) / 10))) < 700);
   });
 
@@ -114,7 +114,7 @@ describe('history: columns', () => {
     assert.deepEqual(selectColumns(columns, ['motor']), columns.slice(0, 2));
   });
 
-  it('become points that have the same readings', () => {
+  it('convert to points that have the same readings', () => {
     fc.assert(
       fc.property(anyColumns, (columns) => {
         const points = columnsToPoints('a/b', columns);
@@ -129,7 +129,7 @@ describe('history: columns', () => {
 });
 
 describe('history: blocks', () => {
-  it('give back all columns, or the selected ones', () => {
+  it('return all columns, or the selected ones', () => {
     fc.assert(
       fc.property(anyColumns, (columns) => {
         const paths = columns.slice(-1).map(({ property }) => property);
@@ -145,21 +145,21 @@ describe('history: blocks', () => {
     );
   });
 
-  it('give back entries in their order', () => {
+  it('return entries in order', () => {
     fc.assert(
       fc.property(anyEntries, (entries) => assert.deepEqual(decodeEntries(encodeEntries(entries)), entries)),
       fuzzRuns(30),
     );
   });
 
-  it('store the reason in place of a value that is not data', () => {
+  it('store the reason in place of a value that is not serializable', () => {
     const [entry] = decodeEntries(
       encodeEntries([{ device: '', timeMs: 1, kind: 'event', name: 'x', value: Symbol('x') }]),
     );
     assert.match(JSON.stringify(entry?.value), /notStored.*a symbol is not data/);
   });
 
-  it('merge so that the later block counts', () => {
+  it('merge so that the later block wins', () => {
     const older = encodeReadings([column('a', [1, 3], [1, 3]), column('c', [1], [true])]);
     const newer = encodeReadings([column('a', [2, 3], [2, 'three']), column('b', [9], [9n])]);
     assert.deepEqual(decodeReadings(mergeReadings([older, newer])), [
@@ -185,13 +185,13 @@ describe('history: blocks', () => {
     }
   });
 
-  it('take at most 3 bytes for a noisy reading, with its time and its share of the hourly summaries', () => {
+  it('take at most 3 bytes for a noisy reading, with its timestamp and its share of the hourly summaries', () => {
     const columns = createSensorDay(new SeededRandom(1));
     const bytes = (encodeReadings(columns).length + encodeHours(columns).length) / 1080;
     assert.ok(bytes <= 3, `${bytes} bytes`);
   });
 
-  it('give the same summaries in the short form of hours, also with only some aggregates', () => {
+  it('return the same hourly summaries in the short form, even with only some aggregates', () => {
     const timesMs = [0, 1, 2, 3_600_000, 7_200_000, 7_200_001, 10_800_000, 10_800_001];
     const values = fc.array(fc.constantFrom<HistoryValue>(0.1, 0.2, 7, 2n ** 60n, true, 'off'), {
       minLength: 8,
@@ -213,7 +213,7 @@ describe('history: blocks', () => {
     );
   });
 
-  it('take less than 10 bytes for the summaries of a slow reading with many digits, and stay of version 1 for a fast one', () => {
+  it('take under 10 bytes for the summaries of a slow, high-precision reading, and keep version 1 for a fast one', () => {
     const timesMs = Array.from({ length: 48 }, (_, at) => at * 1_800_000);
     const block = encodeHours([
       column(
@@ -226,7 +226,7 @@ describe('history: blocks', () => {
     assert.equal(shortenHours(encodeHours(createSensorDay(new SeededRandom(1))))[0], 1);
   });
 
-  it('give back every reading from summaries whose hours have at most two', () => {
+  it('recover every reading from summaries with at most two readings per hour', () => {
     const values = fc.array(fc.constantFrom<HistoryValue>(0.1, -0, Math.PI, 2n ** 60n, true, 'off'), {
       minLength: 5,
       maxLength: 5,
@@ -243,7 +243,7 @@ describe('history: blocks', () => {
     assert.equal(encodeCompleteHours([column('a', [0, 1, 3_599_999], [1, 2, 3])]), undefined);
   });
 
-  it('refuse a later version, and a block of another kind', () => {
+  it('reject a later version, and a block of another kind', () => {
     const block = encodeReadings([]);
     assert.throws(() => decodeHours(block), { code: 'damaged' });
     assert.throws(() => decodeReadings(seal(block.with(0, 3))), { code: 'incompatible' });
@@ -256,7 +256,7 @@ describe('history: blocks', () => {
     ['entries', anyEntries.map(encodeEntries), decodeEntries],
   ];
   for (const [name, blocks, decode] of decoders) {
-    it(`refuse ${name} with a wrong byte, or without their end`, () => {
+    it(`reject ${name} that are truncated or have a corrupt byte`, () => {
       fc.assert(
         fc.property(blocks, fc.nat(), fc.integer({ min: 1, max: 255 }), (block, place, bits) => {
           const at = place % block.length;
@@ -267,7 +267,7 @@ describe('history: blocks', () => {
       );
     });
 
-    it(`read or refuse wrong ${name} that have a right checksum`, () => {
+    it(`read or reject malformed ${name} that have a valid checksum`, () => {
       fc.assert(
         fc.property(mutated(blocks), (block) => {
           try {

@@ -15,8 +15,8 @@ import { documentKinds } from '../../../../src/features/history/kinds.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';
 import { collect } from '../store-contract.js';
 
-describe('the parts of a history in a database', () => {
-  it('put each time of a range into its period, whatever the lengths are', () => {
+describe('the building blocks of a database-backed history', () => {
+  it('assign each time of a range to its period, whatever the period lengths are', () => {
     const lengths = fc.array(fc.integer({ min: 2, max: 3 }), { maxLength: 9 });
     const property = fc.property(lengths, fc.nat(12), fc.nat(30), (steps, fromMs, toMs) => {
       const startsMs = steps.reduce((all, step) => all.concat((all.at(-1) ?? 0) + step), [0]);
@@ -32,7 +32,7 @@ describe('the parts of a history in a database', () => {
     fc.assert(property, fuzzRuns());
   });
 
-  it('read each row once, and never cut between rows of one time', async () => {
+  it('read each row once, and never split rows with the same timestamp across batches', async () => {
     const property = fc.asyncProperty(fc.array(fc.nat(12), { size: 'medium' }), async (times) => {
       const rows = times.toSorted((one, other) => one - other).map((timeMs, id) => ({ timeMs, id }));
       const batches = readByTime(
@@ -46,7 +46,7 @@ describe('the parts of a history in a database', () => {
     await fc.assert(property, fuzzRuns());
   });
 
-  it('get every text back from its stored form', () => {
+  it('round-trip every string through its stored form', () => {
     const text = fc.string({ unit: fc.constantFrom('\0', '␛', '0', '241b', '\\', '😀') });
     fc.assert(
       fc.property(text, (given) => readText(escapeText(given)) === given && !escapeText(given).includes('\0')),
@@ -79,7 +79,7 @@ describe('the parts of a history in a database', () => {
     assert.equal(keyOf({ topic: writeTopic, value: [point, { ...point, device: 'a/2' }] }), '');
   });
 
-  it('refuse a message that no store has sent', () => {
+  it('reject a message that no store has sent', () => {
     const wrong = [
       7,
       [{ device: 'a/1', timeMs: -1, properties: {} }],
@@ -93,7 +93,7 @@ describe('the parts of a history in a database', () => {
   });
 });
 
-describe('the field database of a history', () => {
+describe('the `database` field of a history', () => {
   async function check(fields: Record<string, unknown>, tenant?: string): Promise<void> {
     await documentKinds['history']?.check({
       name: 'plant',
@@ -106,13 +106,13 @@ describe('the field database of a history', () => {
   }
   const database = { type: 'clickhouse', server: 'http://db:8123/plant' };
 
-  it('takes a password from a variable for bridges, and the fields of the queue', async () => {
+  it('accepts a password from an environment variable for bridges, and the queue options', async () => {
     await assert.doesNotReject(
       check({ database: { ...database, password: { env: 'BRIDGE_DB' }, sendTimeout: '1m', queue: { bytes: '2GiB' } } }),
     );
   });
 
-  it('says what is wrong', async () => {
+  it('rejects invalid values with a descriptive error', async () => {
     await assert.rejects(check({ database }, 'acme'), /a tenant cannot name a server/);
     await assert.rejects(check({ database, keepSummaries: '90d' }), /a database has no summaries/);
     await assert.rejects(

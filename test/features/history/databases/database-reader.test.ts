@@ -49,13 +49,13 @@ function openDatabase(value: number, { countsMeters = true, rowsMax = Infinity }
   return { statements, ask };
 }
 
-describe('the cost of a question to a database', () => {
+describe('a costly database query', () => {
   for (const [what, value, kind] of [
     ['long integers', 2 ** 60, {}],
     ['meters that it cannot count', 1, { countsMeters: false }],
     ['long integers, whose rows are too many for one answer,', 2 ** 60, { rowsMax: 50 }],
   ] as const) {
-    it(`is refused before a single reading is read, if ${what} have more than 5 million`, async () => {
+    it(`is rejected before any reading is read, if ${what} have more than 5 million`, async () => {
       const { statements, ask } = openDatabase(value, kind);
       await assert.rejects(ask(501, 'increase'), /too-large.*5000000 single readings.*fewer devices/);
       assert.equal(statements.readings, 0);
@@ -64,7 +64,7 @@ describe('the cost of a question to a database', () => {
     });
   }
 
-  it('is not counted if the database adds all up, and not twice for one statement', async () => {
+  it('is not limited if the database aggregates everything, and is not counted twice for one statement', async () => {
     const [exact, inexact] = [openDatabase(1, { countsMeters: false }), openDatabase(2 ** 60)];
     await exact.ask(600, 'sum');
     await inexact.ask(100, 'sum');

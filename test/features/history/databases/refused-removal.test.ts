@@ -149,12 +149,12 @@ class Plant extends SimCluster {
   }
 }
 
-describe('a removal that the database of a history refuses @slow', function refused() {
+describe('a removal that the database of a history rejects @slow', function refused() {
   this.timeout(120_000);
   const { load } = systems.postgresql;
   afterEach(() => void (systems.postgresql.load = load));
 
-  it('leaves the queue, with the later messages of its device, which are written in their order afterwards', async () => {
+  it('is moved out of the queue with the later messages of its device, which are written in order afterwards', async () => {
     const plant = await Plant.open();
     // They are older than the removed reading, so no time tells them apart.
     for (const x of [5, 2]) await plant.write('a/1', 60_000, x);
@@ -173,7 +173,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     assert.equal(plant.rows, 'a/1=2,a/2=3');
   });
 
-  it('holds up no other device when its device sends more than a bridge keeps in memory', async () => {
+  it('blocks no other device when its device sends more than a bridge buffers in memory', async () => {
     const plant = await Plant.open();
     await plant.flood('a/1', 1100);
     await plant.write('a/2', 1000, 3);
@@ -182,7 +182,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     await plant.awaitRows(`${'a/1=zzz,'.repeat(4)}a/2=3`);
   });
 
-  it('outlasts a restart after the queue has reached its limit, and stays in the status', async () => {
+  it('survives a restart after the queue has reached its limit, and stays in the status', async () => {
     const plant = await Plant.open(['a'], { bytes: '1MiB' });
     await plant.write('a/1', 60_000, 2);
     await plant.flood('a/2', 100);
@@ -193,7 +193,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     await plant.awaitRows(`a/1=2${',a/2=zzz'.repeat(4)}`);
   });
 
-  it('goes on at the node that takes over the queue', async () => {
+  it('continues on the node that takes over the queue', async () => {
     const plant = await Plant.open(['a', 'b', 'c']);
     await plant.write('a/1', 60_000, 2);
     assert.equal(await plant.countQueued(), 0);
@@ -216,7 +216,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     await plant.awaitRows('a/1=2,a/1=3');
   });
 
-  it('drops what the device has sent before a second removal', async () => {
+  it('drops what the device sent before a second removal', async () => {
     const plant = await Plant.open();
     await plant.write('a/1', 60_000, 2);
     await plant.remove();
@@ -226,7 +226,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     await plant.awaitRows('a/1=3');
   });
 
-  it('lets a second removal wait for the later readings that are being written', async () => {
+  it('makes a second removal wait for the later readings that are being written', async () => {
     const plant = await Plant.open();
     await plant.write('a/1', 60_000, 2);
     assert.equal(await plant.countQueued(), 0);
@@ -241,7 +241,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     assert.deepEqual([await plant.countQueued(), plant.rows], [0, 'a/1=3']);
   });
 
-  it('names a failure to write the later readings, and makes a dead letter of one that is refused', async () => {
+  it('reports a failure to write the later readings, and dead-letters one that is rejected', async () => {
     const plant = await Plant.open();
     for (const x of [12, 13, 14]) await plant.write('a/1', x, x);
     assert.equal(await plant.countQueued(), 0);
@@ -258,7 +258,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     await plant.until(() => replayed.includes(13));
   });
 
-  it('is given up by skip, also over a restart, and the later readings are written', async () => {
+  it('is discarded by skip, even across a restart, and the later readings are written', async () => {
     const plant = await Plant.open();
     await plant.write('a/1', 60_000, 2);
     assert.equal(await plant.countQueued(), 0);
@@ -273,7 +273,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     assert.match(await plant.notes(), /^the bridge has given up or missed 1 messages[^,]*$/);
   });
 
-  it('is not given up by skip when its rows are gone', async () => {
+  it('is not discarded by skip once its rows are deleted', async () => {
     const plant = await Plant.open();
     await plant.write('a/1', 60_000, 2);
     assert.equal(await plant.countQueued(), 0);
@@ -286,7 +286,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     await plant.awaitRows('a/1=2');
   });
 
-  it('is not given up by skip before a message of another device that is stuck', async () => {
+  it('is not discarded by skip before a stuck message of another device', async () => {
     const plant = await Plant.open();
     plant.onWrite = () => Promise.reject(new Error('not this one'));
     await plant.write('a/2', 1000, 3);
@@ -297,7 +297,7 @@ describe('a removal that the database of a history refuses @slow', function refu
   });
 
   for (const side of ['home', 'copy'] as const) {
-    it(`outlasts the merge of a queue with copies, if its ${side} has taken it in a partition`, async () => {
+    it(`survives the merge of a replicated queue, if its ${side} accepted it during a partition`, async () => {
       const names = ['a', 'b'];
       const plant = await Plant.create(names, { copies: 2 }, { data: 'data', registry: { voters: ['a:7700'] } });
       const home = must((await plant.info()).parts[0], 'a part').node;
@@ -319,7 +319,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     });
   }
 
-  it('deletes nothing more after an earlier release has written rows, and says so', async () => {
+  it('deletes nothing more after an earlier release has written rows, and reports that', async () => {
     const plant = await Plant.open();
     await plant.write('a/1', 60_000, 2);
     assert.equal(await plant.countQueued(), 0);
@@ -338,7 +338,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     assert.deepEqual([plant.rows, plant.losses, await plant.notes()], ['a/1=1,a/1=2,a/1=3', '', '']);
   });
 
-  it('ends although somebody has removed the stream of the later readings, and names the loss', async () => {
+  it('completes even if the stream of the later readings was removed, and reports the loss', async () => {
     const plant = await Plant.open();
     await plant.write('a/1', 60_000, 2);
     assert.equal(await plant.countQueued(), 0);
@@ -365,7 +365,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     await plant.awaitRows('a/1=4');
   });
 
-  it('names and counts the later readings that their full stream drops, while it is still refused', async () => {
+  it('reports and counts the later readings that their full stream drops, while it is still rejected', async () => {
     const plant = await Plant.open(['a'], { bytes: '1MiB' });
     for (let at = 0; at < 150; at += 1) {
       await plant.write('a/1', 2000 + at, 'z'.repeat(16_000));
@@ -382,7 +382,7 @@ describe('a removal that the database of a history refuses @slow', function refu
     assert.match(await plant.notes(), new RegExp(`given up or missed ${lost} messages`));
   });
 
-  it('loses no later reading that their full stream refuses', async () => {
+  it('loses no later reading that their full stream rejects', async () => {
     const plant = await Plant.open(['a'], { bytes: '1MiB', whenFull: 'refuse' });
     let count = 0;
     for (; count < 300 && !plant.warnings.join().includes('cannot set aside'); count += 1) {

@@ -4,7 +4,7 @@ import { collect } from '../store-contract.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 
 describe('an embedded history at an edge', () => {
-  it('sends written readings to the hub as they are, below its prefix @slow', async () => {
+  it('sends written readings to the hub unchanged, below its prefix @slow', async () => {
     const key = 'the secret key of the hall';
     const hub = await new LoneHistory().start({ accounts: { hall: { key, prefix: '/hall1' } } });
     const { cluster, todayMs } = hub;
@@ -27,7 +27,7 @@ describe('an embedded history at an edge', () => {
     ]);
   });
 
-  it('lets its hub say that reports may be missing when it did not record @slow', async () => {
+  it('makes its hub note that reports may be missing when it was not recording @slow', async () => {
     const key = 'the secret key of the hall';
     const hub = await new LoneHistory().start({ accounts: { hall: { key } } });
     const { cluster } = hub;

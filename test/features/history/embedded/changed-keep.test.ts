@@ -21,8 +21,8 @@ async function changeKeep(history: LoneHistory, settings: { keepMs: number }, da
   await history.run();
 }
 
-describe('the keep of an embedded history', () => {
-  it('leaves a late reading in the summaries if it is lowered', async () => {
+describe('the retention (`keep`) of an embedded history', () => {
+  it('keeps a late reading in the summaries if it is lowered', async () => {
     const settings = { keepMs: 90 * dayMs };
     const history = await new LoneHistory(settings).start();
     const startMs = history.todayMs - 50 * dayMs;
@@ -35,7 +35,7 @@ describe('the keep of an embedded history', () => {
     assert.deepEqual([await totalOf(history), await history.notes()], [[3, 103], []]);
   });
 
-  it('lets older readings be imported if it is raised, and answers say what was deleted before', async () => {
+  it('allows importing older readings if it is raised, and results note what was deleted before', async () => {
     const settings = { keepMs: 30 * dayMs };
     const history = await new LoneHistory(settings).start();
     const { todayMs } = history;
@@ -52,7 +52,7 @@ describe('the keep of an embedded history', () => {
     assert.deepEqual(await history.notes({ fromMs: todayMs - 34 * dayMs, toMs: todayMs }), []);
   });
 
-  it('brings no replaced reading back if it is raised', async () => {
+  it('does not resurrect a replaced reading if it is raised', async () => {
     const settings = { keepMs: 90 * dayMs };
     const history = await new LoneHistory(settings).start();
     const [oldMs, laterMs] = [history.todayMs - 50 * dayMs, history.todayMs - 20 * dayMs];
@@ -67,7 +67,7 @@ describe('the keep of an embedded history', () => {
     assert.deepEqual([await history.points(['pump/1']), await totalOf(history)], [[at(laterMs, 2)], [2, 7]]);
   });
 
-  it('lets no report or event vanish uncounted because its time is too old', async () => {
+  it('counts every report or event that it drops as too old', async () => {
     const history = await new LoneHistory().start();
     const settings = { keepMs: 30 * dayMs, keepSummariesMs: 730 * dayMs, inboxBytesMax: 1e9 };
     const definition = { name: 'test', tenant: undefined, products: undefined, document: undefined, settings };
@@ -84,7 +84,7 @@ describe('the keep of an embedded history', () => {
     assert.equal(countAfter('event/door', history.todayMs - 31 * dayMs), 2);
   });
 
-  it('takes an event with the right time while its own clock is a year ahead', async () => {
+  it('accepts an event with a correct timestamp while the local clock is a year ahead', async () => {
     const history = new LoneHistory();
     history.cluster.doubtsJumps = true;
     await history.start();

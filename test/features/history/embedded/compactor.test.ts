@@ -163,7 +163,7 @@ function bySeries(one: { device: string; property: string }, other: { device: st
 
 describe('the compaction of an embedded history', () => {
   for (let seed = 1; seed <= seeds; seed += 1) {
-    it(`answers like the naive store across late data, changed and wild clocks, removals and kills (seed ${seed}) @slow`, async () => {
+    it(`matches the naive store under late data, clock jumps, wrong clocks, removals and kills (seed ${seed}) @slow`, async () => {
       const life = new RandomLife(seed);
       await life.history.start();
       await life.round();

@@ -7,7 +7,7 @@ describe('a history that was deleted for a while @slow', () => {
     [['a'], { data: '/data', registry: true, copies: 1 }],
     [['a', 'b', 'c'], withCopies(['a', 'b', 'c'])],
   ] as const) {
-    it(`says that reports of just those times may be missing, with ${JSON.stringify(options)}`, async () => {
+    it(`notes that reports may be missing for exactly those periods, with ${JSON.stringify(options)}`, async () => {
       const cluster = new SimCluster(1, names);
       await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
       const { resources, history } = cluster.node('a');

@@ -7,8 +7,8 @@ import { LoneHistory } from './lone-history.js';
 const settings = { sizes: { ...findStoreSizes(), namesBytes: 400 } };
 const refusal = { code: 'too-large', message: /history test cannot record further devices/ };
 
-describe('the list of the devices of an embedded history', () => {
-  it('refuses new devices when it is full, also after a restart, and takes known ones', async () => {
+describe('the device list of an embedded history', () => {
+  it('rejects new devices when it is full, even after a restart, and accepts known ones', async () => {
     const history = await new LoneHistory(settings).start();
     const write = (...ids: readonly number[]): Promise<void> =>
       history.write(...ids.map((id) => ({ device: `p/${id}`, timeMs: history.todayMs, properties: { t: 1 } })));
@@ -27,7 +27,7 @@ describe('the list of the devices of an embedded history', () => {
     assert.deepEqual(await history.devices(), ['p/2', 'p/3', 'p/4']);
   });
 
-  it('counts the writes that are under way, from any node, and forgets those that stored nothing', async () => {
+  it('counts in-flight writes from any node, and forgets those that stored nothing', async () => {
     const history = await new LoneHistory(settings).start();
     const { cluster, todayMs } = history;
     const node = await cluster.settle(cluster.start('b'));

@@ -23,7 +23,7 @@ function findTraces(disk: SimDisk): readonly string[] {
 }
 
 describe('the erasure of a removed device', () => {
-  it('leaves nothing of it in any file after 27 hours, also across a kill, and keeps the others @slow', async () => {
+  it('leaves no trace in any file after 27 hours, even across a kill, and keeps other devices @slow', async () => {
     const history = await new LoneHistory().start();
     const { cluster, todayMs } = history;
     const points = createPoints(todayMs);
@@ -48,7 +48,7 @@ describe('the erasure of a removed device', () => {
     assert.equal(history.counts.of('failures_total'), 0);
   }).timeout(120_000);
 
-  it('reaches all copies, also one that was away @slow', async () => {
+  it('reaches all replicas, including one that was offline @slow', async () => {
     const nodes = ['a', 'b', 'c'];
     const site = await TenantSite.start({ copies: 3 }, nodes.slice(1));
     const { plant } = site;
@@ -73,7 +73,7 @@ describe('the erasure of a removed device', () => {
     ['edge', 'hub'],
     ['hub', 'edge'],
   ] as const) {
-    it(`at the ${side} leaves the history of the ${other} as it is, until it is removed there too @slow`, async () => {
+    it(`at the ${side} leaves the history of the ${other} unchanged, until it is removed there too @slow`, async () => {
       const key = 'the secret key of the hall';
       const hub = await new LoneHistory().start({ accounts: { hall: { key } } });
       const { cluster } = hub;

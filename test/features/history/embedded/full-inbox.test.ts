@@ -33,7 +33,7 @@ function listConcerns({ node }: LoneHistory): string[] {
 }
 
 describe('the inbox of a history', () => {
-  it('refuses at its limit while the leader is away, does not grow, and loses nothing that it has confirmed', async () => {
+  it('rejects writes at its limit while the leader is down, does not grow, and loses nothing acknowledged', async () => {
     const history = await new LoneHistory(settings).start();
     await history.cluster.settle(history.running.stop('replaced'));
     const confirmed = await report(history, 0, 60);
@@ -55,7 +55,7 @@ describe('the inbox of a history', () => {
     assert.deepEqual(listConcerns(history), []);
   });
 
-  it('is emptied before it is full, however much memory the leader has @slow', async () => {
+  it('is flushed before it is full, however much memory the leader has @slow', async () => {
     const history = await new LoneHistory(settings).start();
     for (let n = 0; n < 100; n += 5) {
       assert.equal((await report(history, n, n + 5)).length, 5);
@@ -65,7 +65,7 @@ describe('the inbox of a history', () => {
     assert.equal((await listStored(history)).length, 100);
   });
 
-  it('takes several times its size within seconds if the leader keeps up @slow', async () => {
+  it('accepts several times its size within seconds if the leader keeps up @slow', async () => {
     const history = await new LoneHistory(settings).start();
     for (let n = 0; n < 100; n += 1) {
       await history.write({ device: 'pump/1', timeMs: history.todayMs + n, properties: { n, text } });
@@ -86,7 +86,7 @@ describe('the inbox of a history', () => {
     assert.ok(completeUntilMs <= fullMs, `${completeUntilMs - fullMs} ms later`);
   });
 
-  it('is a concern before it is full', async () => {
+  it('raises a warning before it is full', async () => {
     const history = await new LoneHistory(settings).start();
     // Without this stream no flush succeeds.
     const full = { retention: { events: 1 }, whenFull: 'refuse' } as const;
@@ -98,7 +98,7 @@ describe('the inbox of a history', () => {
     assert.ok(listConcerns(history).includes('the inbox of history test'));
   });
 
-  it('lets no MQTT report be acknowledged with replication while it is full @slow', async () => {
+  it('withholds the acknowledgement of MQTT reports while it is full, with replication @slow', async () => {
     const site = await TenantSite.start({ copies: 2 }, ['b', 'c']);
     const { plant } = site;
     const running = await plant.settle(runSimHistory(site.node, settings));

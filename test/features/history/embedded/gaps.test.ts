@@ -33,7 +33,7 @@ async function gapsOf(history: LoneHistory): Promise<readonly string[]> {
 }
 
 describe('an embedded history on a full disk', () => {
-  it('says at once that it does not record, and until when it did not', async () => {
+  it('reports immediately that it is not recording, and later when the gap ended', async () => {
     const history = await missReport();
     assert.deepEqual(await gapsOf(history), ['12:02-12:03']);
     const { completeUntilMs } = await history.cluster.settle(history.store.catchUp(allTimes, neverCancelled));
@@ -45,7 +45,7 @@ describe('an embedded history on a full disk', () => {
   });
 
   for (const isCompacted of [false, true]) {
-    it(`says so after a kill, with ${isCompacted ? 'an empty inbox' : 'records in its inbox'}`, async () => {
+    it(`reports the gap after a kill, with ${isCompacted ? 'an empty inbox' : 'records in its inbox'}`, async () => {
       const history = await missReport(isCompacted);
       await history.restart();
       assert.deepEqual(await gapsOf(history), ['12:01-12:03']);
@@ -55,7 +55,7 @@ describe('an embedded history on a full disk', () => {
     });
   }
 
-  it('gets no report acknowledged by a gateway with acknowledge: handled @slow', async () => {
+  it('keeps a gateway with acknowledge: handled from acknowledging reports @slow', async () => {
     const site = await TenantSite.start();
     const { plant } = site;
     await plant.apply('{ kind: history, name: all }');
@@ -77,7 +77,7 @@ describe('an embedded history on a full disk', () => {
     assert.deepEqual(acknowledged, [1]);
   });
 
-  it('says so after a stop that comes as soon as there is space', async () => {
+  it('reports the gap if it stops right after space is freed', async () => {
     const history = await missReport();
     makeSpace(history);
     await history.cluster.settle(history.cluster.stop('a'));

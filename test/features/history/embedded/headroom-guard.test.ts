@@ -11,11 +11,11 @@ function createGuard(disk: { spareBytes: number }): HeadroomGuard {
 }
 
 describe('the headroom guard of a leader', () => {
-  it('asks other nodes by the names that release 98126cf8 serves', () => {
+  it('calls other nodes by the method names that release 98126cf8 serves', () => {
     assert.ok(Object.hasOwn(leaderContract.methods, 'readRoom'));
   });
 
-  it('is given to jobs in turn if it is too small for both', async () => {
+  it('grants space to one job at a time if there is not enough for both', async () => {
     const headroom = createGuard({ spareBytes: 100 });
     const [first, small] = [await headroom.claim(60), await headroom.claim(30)];
     const order: string[] = [];
@@ -27,7 +27,7 @@ describe('the headroom guard of a leader', () => {
     assert.deepEqual(order, ['first ends', 'second begins']);
   });
 
-  it('ends a job before the reserve if others take its space', async () => {
+  it('aborts a job before it reaches the reserve if others take its space', async () => {
     const disk = { spareBytes: 800 };
     const claim = await createGuard(disk).claim(500);
     await claim.take(200);

@@ -69,7 +69,7 @@ function damageNow(history: LoneHistory, part: string, text: string): void {
 }
 
 describe('the leader of an embedded history', () => {
-  it('keeps the summaries when the readings are gone, and deletes them later', async () => {
+  it('keeps the summaries when the readings have expired, and deletes them later', async () => {
     const history = await new LoneHistory({ keepMs: 2 * dayMs, keepSummariesMs: 10 * dayMs }).start();
     await history.write(at(history.todayMs + 1000, 1), at(history.todayMs + 5000, 4));
     history.setDay(1);
@@ -97,7 +97,7 @@ describe('the leader of an embedded history', () => {
     },
   };
   for (const [place, leaveThere] of Object.entries(places)) {
-    it(`sums up a late report that is in ${place} when the readings of its day expire`, async () => {
+    it(`summarizes a late report that is in ${place} when the readings of its day expire`, async () => {
       const history = await new LoneHistory({ keepMs: 3.6 * dayMs }).start();
       const startMs = history.todayMs - 4 * dayMs;
       await history.write(at(startMs + 1000, 1), at(startMs + 5000, 2));
@@ -115,7 +115,7 @@ describe('the leader of an embedded history', () => {
     });
   }
 
-  it('lets no day expire before its late report because a flush has failed for another reason than space', async () => {
+  it('does not expire a day ahead of its late report if a flush has failed for a reason other than disk space', async () => {
     const history = await new LoneHistory({ keepMs: 3.6 * dayMs }).start();
     const { cluster } = history;
     const startMs = history.todayMs - 4 * dayMs;
@@ -148,7 +148,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual([(await history.points(['pump/1'])).length, await history.recordsOf('inbox')], [40, 0]);
   });
 
-  it('adds a late report to a summary without readings, but no repetition, and says so', async () => {
+  it('adds a late report to a summary whose readings have expired, but not a duplicate, and notes that', async () => {
     const history = await new LoneHistory({ keepMs: dayMs }).start();
     const startMs = history.todayMs - 5 * dayMs;
     const first = [at(startMs + 2000, 2), at(startMs + 4000, 4)];
@@ -170,7 +170,7 @@ describe('the leader of an embedded history', () => {
     );
   });
 
-  it('trims the inbox only behind a commit, and says when it did not record', async () => {
+  it('trims the inbox only up to a commit, and notes when it was not recording', async () => {
     const history = await new LoneHistory().start();
     await history.write(at(history.todayMs, 1));
     await history.cluster.pass(11_000);
@@ -189,7 +189,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual(await history.notes({ fromMs: 0, toMs: history.todayMs }), []);
   });
 
-  it('answers on a full disk, also after a restart, and compacts when there is space', async () => {
+  it('serves queries on a full disk, even after a restart, and compacts when there is space', async () => {
     const history = await new LoneHistory({ sizes: findStoreSizes() }).start();
     await history.write(at(history.todayMs - dayMs, 1));
     await history.notes();
@@ -213,7 +213,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual(await totalOf(history), [1, 1, 0]);
   });
 
-  it('goes on without a stream that somebody has removed, and says what is lost', async () => {
+  it('continues if one of its streams was removed, and reports what is lost', async () => {
     const history = await new LoneHistory().start();
     await history.write(at(history.todayMs - 2 * dayMs, 1), at(history.todayMs, 2));
     await history.compact();
@@ -225,7 +225,7 @@ describe('the leader of an embedded history', () => {
   });
 
   for (const part of ['commits', 'inbox']) {
-    it(`says in its answers what is lost with the stream of its ${part}`, async () => {
+    it(`notes in query results what was lost with the stream of its ${part}`, async () => {
       const history = await new LoneHistory().start();
       await history.write(at(history.todayMs - dayMs, 1));
       await history.compact();
@@ -238,7 +238,7 @@ describe('the leader of an embedded history', () => {
   }
 
   for (const fault of ['removed', 'damaged']) {
-    it(`has a note for the whole past until it has rebuilt a list of devices that is ${fault}`, async () => {
+    it(`notes a loss for the whole past until it has rebuilt a device list that is ${fault}`, async () => {
       const history = await new LoneHistory().start();
       const { cluster, todayMs } = history;
       await history.write(at(todayMs - dayMs, 1));
@@ -264,7 +264,7 @@ describe('the leader of an embedded history', () => {
     ['rebuilds its list of devices', 'young', 'pump/1', 0],
     ['keeps the note of lost readings', 'days', 'MARKED', 1],
   ] as const) {
-    it(`${title} if a move has left out a damaged page just before a kill @slow`, async () => {
+    it(`${title} if a move has skipped a corrupt page just before a kill @slow`, async () => {
       const history = await new LoneHistory({ sizes: { ...smallSizes, cacheBytes: 0 } }).start();
       const { cluster, todayMs } = history;
       await history.write(...listMarked(todayMs - dayMs));
@@ -285,7 +285,7 @@ describe('the leader of an embedded history', () => {
     });
   }
 
-  it('goes on with the search for its devices behind a damaged page', async () => {
+  it('continues the scan for its devices past a corrupt page', async () => {
     const history = await new LoneHistory().start();
     for (const points of [listMarked(history.todayMs - 2 * dayMs), [at(history.todayMs, 2, 'pump/2')]]) {
       await history.write(...points);
@@ -299,7 +299,7 @@ describe('the leader of an embedded history', () => {
     assert.match((await lossesOf(history)).join(), /^[^,]*stored data was lost[^,]*$/);
   });
 
-  it('finds the devices of a lost list in all tables, but no removed one', async () => {
+  it('rebuilds a lost device list from all tables, without removed devices', async () => {
     const history = await new LoneHistory({ keepMs: 2 * dayMs }).start();
     const { cluster, todayMs } = history;
     const publishEvent = (device: string, timeMs: number): void =>
@@ -325,7 +325,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual([await history.devices(), await lossesOf(history)], [all, []]);
   });
 
-  it('goes on behind records of its inbox that it cannot store', async () => {
+  it('continues past inbox records that it cannot store', async () => {
     const take = (): never => {
       throw new RangeError('nested too deeply');
     };
@@ -340,7 +340,7 @@ describe('the leader of an embedded history', () => {
     assert.match((await history.notes()).join(), /stored data was lost/);
   });
 
-  it('goes on if its last commit is damaged, and says what is lost', async () => {
+  it('continues if its last commit is corrupt, and reports what is lost', async () => {
     const history = await new LoneHistory().start();
     await history.write(at(history.todayMs - dayMs, 1));
     await history.compact();
@@ -352,7 +352,7 @@ describe('the leader of an embedded history', () => {
   });
 
   for (const part of ['days', 'hours'] as const) {
-    it(`fails once at a damaged page of ${part}, and then answers without it and with a note`, async () => {
+    it(`fails once on a corrupt page of ${part}, and then skips it and adds a note to results`, async () => {
       const history = await startWithDamagedPage(part);
       await assert.rejects(history.points(['pump/1']), { code: 'damaged' });
       assert.deepEqual(await history.points(['pump/1']), [at(history.todayMs - dayMs, 2)]);
@@ -360,7 +360,7 @@ describe('the leader of an embedded history', () => {
     });
   }
 
-  it('does not leave out a damaged page for a question whose notes are older than its finding', async () => {
+  it('does not skip a corrupt page for a query whose notes predate the detection', async () => {
     const history = await startWithDamagedPage();
     const { cluster, store } = history;
     const read = async (range: typeof allTimes): Promise<() => Promise<HistoryPoint[]>> => {
@@ -376,7 +376,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual(await (await read(allTimes))(), [at(history.todayMs - dayMs, 2)]);
   });
 
-  it('has the state of a backup after its restore, and goes on', async () => {
+  it('has the state of a backup after a restore, and continues', async () => {
     const history = await new LoneHistory().start();
     await history.write(at(history.todayMs - dayMs, 1));
     await history.compact();
@@ -392,7 +392,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual(await totalOf(history), [3, 7, 3]);
   });
 
-  it('gets the week that an edge was away, once @slow', async () => {
+  it('receives exactly once the week of data for which an edge was offline @slow', async () => {
     const key = 'the secret key of the hall';
     const hub = await new LoneHistory().start({ accounts: { hall: { key } } });
     const { cluster, todayMs } = hub;
@@ -421,7 +421,7 @@ describe('the leader of an embedded history', () => {
     assert.equal(next, first + 1);
   });
 
-  it('refuses a question beyond 64, and takes one again when a reader has left', async () => {
+  it('rejects more than 64 concurrent queries, and accepts one again when a reader has closed', async () => {
     const history = await new LoneHistory().start();
     await history.write(at(history.todayMs, 1));
     await history.notes();
@@ -434,7 +434,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual(await history.devices(), ['pump/1']);
   });
 
-  it('cuts the day of a fast device into blocks, and merges late readings into them @slow', async () => {
+  it('splits the day of a high-rate device into blocks, and merges late readings into them @slow', async () => {
     const history = await new LoneHistory({ sizes: { ...findStoreSizes(), freshBytes: 500_000 } }).start();
     const startMs = history.todayMs - dayMs;
     for (const offset of [1, 0]) {
@@ -476,7 +476,7 @@ describe('the leader of an embedded history', () => {
     assert.ok((await bytesOf(() => history.summaries(devices, range))) < all / 4);
   });
 
-  it('frees the disk behind a table that a wild clock keeps alive @slow', async () => {
+  it('reclaims the disk space behind a table that a far-future timestamp keeps alive @slow', async () => {
     const history = await new LoneHistory({ keepMs: dayMs, sizes: { ...smallSizes, freshBytes: 1e6 } }).start();
     await history.write(at(history.todayMs + 9000 * dayMs, 7, 'wild/1'));
     const records: number[] = [];

@@ -14,7 +14,7 @@ async function loadLedger(history: LoneHistory): Promise<Ledger> {
 }
 
 describe('the commits of a history', () => {
-  it('let only one of two leaders go on, and the other one begins again from that commit', async () => {
+  it('let only one of two leaders proceed, and the other restarts from that commit', async () => {
     const history = await new LoneHistory().start();
     const { cluster, todayMs } = history;
     const [winner, loser] = [await loadLedger(history), await loadLedger(history)];
@@ -26,7 +26,7 @@ describe('the commits of a history', () => {
     assert.equal((await history.points(['a/1'])).length, 1);
   });
 
-  it('free no page of a work that still runs', async () => {
+  it('free no page of a job that is still running', async () => {
     const history = await new LoneHistory().start();
     const { cluster } = history;
     const ledger = await loadLedger(history);
@@ -44,7 +44,7 @@ describe('the commits of a history', () => {
     assert.equal(await commitAndTrim(), 0);
   });
 
-  it('say enough to refuse a costly question before any page is read', async () => {
+  it('contain enough to reject a costly query before any page is read', async () => {
     const history = await new LoneHistory().start();
     const { cluster, todayMs } = history;
     const ledger = await loadLedger(history);

@@ -4,8 +4,8 @@ import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 const inbox = 'history.default.inbox';
 
-describe('the inbox of a history whose option was taken away', () => {
-  it('is a concern while no node has the history, until it is removed @slow', async () => {
+describe('the inbox of a history whose option was removed', () => {
+  it('raises a warning while no node has the history, until it is removed @slow', async () => {
     await Promise.all([
       import('../../../../src/features/history/start.js'),
       import('../../../../src/state/streams/start.js'),

@@ -21,10 +21,10 @@ async function start(gapMs: number): Promise<LoneHistory> {
 const toColumns = (prefix: string) =>
   Array.from({ length: 2000 }, (_, at) => ({ property: `${prefix}${1000 + at}`, timesMs: [1], values: [at] }));
 
-describe('a device with ever new properties @slow', () => {
+describe('a device that keeps reporting new properties @slow', () => {
   afterEach(() => mock.restoreAll());
 
-  it('is flushed, stored and summarized in parts', async () => {
+  it('is flushed, stored and summarized in chunks', async () => {
     const build = mock.method(ColumnsBuilder.prototype, 'build');
     const encode = mock.method(readingsShape, 'encode');
     const take = mock.method(DeviceSummarizer.prototype, 'take');
@@ -38,7 +38,7 @@ describe('a device with ever new properties @slow', () => {
     assert.ok(take.mock.calls.every(({ result = [] }) => result.length <= 8192));
   });
 
-  it('has its hourly summaries joined with pauses', async () => {
+  it('has its hourly summaries merged without blocking the event loop', async () => {
     let pauses = 0;
     const builder = new HourBuilder(encodeHours(toColumns('b')), async () => void (pauses += 1));
     await builder.add(toColumns('a'));
@@ -46,7 +46,7 @@ describe('a device with ever new properties @slow', () => {
     assert.ok(pauses >= 8, `${pauses} pauses`);
   });
 
-  it('keeps 10,000 of them for one time, and answers say that', async () => {
+  it('keeps 10,000 properties per timestamp, and results note the loss', async () => {
     const history = await start(0);
     history.setDay(1);
     await history.compact();

@@ -64,8 +64,8 @@ async function startWithToday(): Promise<LoneHistory> {
   return history;
 }
 
-describe('a question whose leader changes after it has said how complete the answer is', () => {
-  it('is answered by a new leader that has as much', async () => {
+describe('a query whose leader changes after it has reported the completeness of the result', () => {
+  it('is served by a new leader that has the same data', async () => {
     const history = await startWithToday();
     const answer = await new Asker(history).ask('points', byLabel, () => replaceLeader(history));
     const items = [{ device, timeMs: history.todayMs, properties: { n: 1 } }];
@@ -78,7 +78,7 @@ describe('a question whose leader changes after it has said how complete the ans
     ['entries', byLabel],
     ['points', { scope: ['site=north'] }],
   ] as const) {
-    it(`fails if the new leader has lost data, and has a note the next time: ${method} with ${Object.keys(given).join()}`, async () => {
+    it(`fails if the new leader has lost data, and has a note when retried: ${method} with ${Object.keys(given).join()}`, async () => {
       const history = await startWithToday();
       const asker = new Asker(history);
       await assert.rejects(

@@ -37,12 +37,12 @@ async function countSearches(deviceOf: (n: number) => string, part: 'days' | 'ho
   return searches;
 }
 
-describe('the pages of a question', () => {
-  it('need one search for their index and one for all of them, if they follow each other', async () => {
+describe('the pages of a query', () => {
+  it('need one seek for their index and one for all of them, if they are consecutive', async () => {
     assert.equal(await countSearches((n) => `pump/${n % 10}`, 'days'), 2);
   });
 
-  it('need no more searches if the readings lie in their summaries', async () => {
+  it('need no more seeks if the readings are stored in their summaries', async () => {
     assert.equal(await countSearches((n) => `pump/${n}`, 'hours'), 2);
   });
 

@@ -158,11 +158,11 @@ async function live(partitions: number): Promise<unknown[]> {
 describe('an embedded history with partitions', function partitions() {
   this.timeout(120_000);
 
-  it('gives the answers of one without, also after corrections, moves and a restart @slow', async () => {
+  it('returns the same results as an unpartitioned one, even after corrections, moves and a restart @slow', async () => {
     assert.deepEqual(await live(4), await live(1));
   });
 
-  it('moves summaries whose readings are gone to a partition that has never deleted any @slow', async () => {
+  it('moves summaries whose readings have expired to a partition that has never deleted any @slow', async () => {
     const site = await new Site(1, ['a']).add({ keep: '2d', partitions: 4 });
     for (const hour of [0, 1, 2]) await site.write([one], hour);
     site.setDay(10);
@@ -187,7 +187,7 @@ describe('an embedded history with partitions', function partitions() {
     assert.deepEqual(await site.count(), { [one]: 1, [two]: 1 });
   });
 
-  it('keeps what comes during a move, and does not hang at moves in both directions @slow', async () => {
+  it('keeps what is written during a move, and does not deadlock on moves in both directions @slow', async () => {
     const site = await new Site(1, ['a', 'b']).add({ partitions: 4 }, ['a', 'b']);
     const [other = '', another = ''] = [one, two].map((device) =>
       pumps.findLast((last) => findDevicePartition(undefined, last, 4) === findDevicePartition(undefined, device, 4)),
@@ -209,7 +209,7 @@ describe('an embedded history with partitions', function partitions() {
     );
   });
 
-  it('fails the questions that need a partition that is away, and only those @slow', async () => {
+  it('fails only the queries that need an unavailable partition @slow', async () => {
     const site = await new Site(1, ['a', 'b']).add({ partitions: 4 }, ['a', 'b']);
     await site.write(pumps, 0);
     const leaders = await site.listLeaders(4);
@@ -227,7 +227,7 @@ describe('an embedded history with partitions', function partitions() {
     ['a', 'b'],
     ['b', 'a'],
   ] as const) {
-    it(`gives no part of an answer on a new node while the partitions of ${away} are away @slow`, async () => {
+    it(`returns no partial result on a new node while the partitions of ${away} are unavailable @slow`, async () => {
       const site = await new Site(1, ['a', 'b', 'c']).add({ partitions: 4 }, ['a', 'b']);
       await site.write(pumps, 0);
       site.kill(away, 'reset');
@@ -298,13 +298,13 @@ describe('an embedded history with partitions', function partitions() {
     });
   }
 
-  it('does not start on a new node that has another number @slow', async () => {
+  it('does not start on a new node with a different partition count @slow', async () => {
     const site = await new Site(1, ['a', 'b']).add({ partitions: 4 });
     await site.add({}, ['b']);
     await assert.rejects(site.ask(site.node('b').history.query({})), /does not run/);
   });
 
-  it('refuses a document with another number, a small inbox or a database', async () => {
+  it('rejects a document with a different partition count, a small inbox or a database', async () => {
     const plant = await Plant.of({ a: { data: 'data' } });
     await plant.apply('{ kind: history, name: all, partitions: 2 }');
     const refuse = (fields: string, message: RegExp): Promise<void> =>
@@ -318,7 +318,7 @@ describe('an embedded history with partitions', function partitions() {
     await refuse('partitions: 33', /partitions/);
   });
 
-  it('has each report of an edge once @slow', async () => {
+  it('stores each report of an edge once @slow', async () => {
     const key = 'the secret key of the hall';
     const hub = { data: '/data', accounts: { hall: { key, prefix: '/hall1' } } };
     const site = await new Site(1, ['a']).add({ partitions: 4 }, ['a'], hub);
@@ -334,7 +334,7 @@ describe('an embedded history with partitions', function partitions() {
   });
 
   for (const options of [{}, { copies: 3 }] as const) {
-    it(`counts for the limit of a tenant, and goes with it, with ${JSON.stringify(options)} @slow`, async () => {
+    it(`counts towards the limit of a tenant, and is deleted with it, with ${JSON.stringify(options)} @slow`, async () => {
       const site = await TenantSite.start(options, ['b', 'c']);
       const { plant } = site;
       await plant.apply('{ kind: history, name: tenant--acme, partitions: 2 }');
@@ -361,7 +361,7 @@ describe('an embedded history with partitions', function partitions() {
     });
   }
 
-  it('finds each device where stored histories have it', () => {
+  it('maps each device to the same partition as existing histories do', () => {
     const found = ['pump/1', 'pump/2', 'valve/a/b*', ''].map((device) => findDevicePartition(undefined, device, 32));
     assert.deepEqual(found, [10, 13, 9, 0]);
   });

@@ -7,7 +7,7 @@ import { LoneHistory } from './lone-history.js';
 const topic = '/device/pump/1/message/property/report';
 const reports = 500;
 
-describe('the work of an embedded history for a usual report', () => {
+describe('the cost of a typical report in an embedded history', () => {
   it('is one promise if it is confirmed, and no buffer', async () => {
     const history = await new LoneHistory().start();
     // The first record of a start waits for more.
@@ -30,7 +30,7 @@ describe('the work of an embedded history for a usual report', () => {
     assert.equal((await history.points(['pump/1'])).length, reports);
   });
 
-  it('is no copy of its readings, unless one must change', () => {
+  it('includes no copy of its readings, unless one must be changed', () => {
     const intake = new HistoryIntake({ tenant: undefined, onDrop: () => undefined });
     const take = (properties: object): unknown =>
       intake.take({ topic, value: { properties }, timeMs: 1 }).points[0]?.properties;

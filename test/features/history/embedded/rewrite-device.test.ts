@@ -33,7 +33,7 @@ async function openOld(
 }
 
 describe('a correction of an embedded history', () => {
-  it('deletes whole hours of which only summaries are left, and refuses a part of one', async () => {
+  it('deletes whole hours of which only summaries are left, and rejects a partial hour', async () => {
     const { lone, ask } = await openOld(['a/1', 0, Array.from({ length: 18 }, (_, n) => n)]);
     const remove = (fromMs: number, toMs: number): Promise<void> => {
       const range = { device: 'a/1', fromMs: lone.todayMs + fromMs, toMs: lone.todayMs + toMs, properties: undefined };
@@ -93,7 +93,7 @@ describe('a correction of an embedded history', () => {
   });
 
   for (const seed of [1, 2, 3]) {
-    it(`gives the naive answers among writes, compactions and restarts, with seed ${seed} @slow`, async () => {
+    it(`matches the naive store across writes, compactions and restarts, with seed ${seed} @slow`, async () => {
       const [lone, naive, random] = [await new LoneHistory({}, seed).start(), new NaiveStore(), new SeededRandom(seed)];
       const devices = Array.from({ length: 12 }, (_, n) => `a/${n}`).toSorted();
       const startMs = lone.todayMs - 12 * dayMs;

@@ -5,7 +5,7 @@ import { LoneHistory } from './lone-history.js';
 
 const halfHourMs = 1_800_000;
 
-describe('the readings of a slow sensor, which lie only in their summaries', () => {
+describe('the readings of a slow sensor, which are stored only in their summaries,', () => {
   async function start(): Promise<{ history: LoneHistory; points: HistoryPoint[] }> {
     const history = await new LoneHistory({ keepMs: 5 * dayMs, keepSummariesMs: 50 * dayMs }).start();
     const odd: readonly HistoryValue[] = ['off', true, 2n ** 60n];
@@ -20,7 +20,7 @@ describe('the readings of a slow sensor, which lie only in their summaries', () 
     return { history, points };
   }
 
-  it('come back exactly, also after a restart and for a part of an hour, and take no space of their own', async () => {
+  it('are returned exactly, even after a restart and for a partial hour, and take no extra space', async () => {
     const { history, points } = await start();
     await history.restart();
     assert.deepEqual(await history.points(['a/1']), points);
@@ -37,7 +37,7 @@ describe('the readings of a slow sensor, which lie only in their summaries', () 
     assert.ok(bytes > 0 && bytes < 2 * points.length, `${bytes} bytes`);
   });
 
-  it('stay when late readings replace one, fill an hour, or make it too long', async () => {
+  it('are preserved when late readings replace one, fill an hour, or overflow it', async () => {
     const { history, points } = await start();
     const byTime = new Map(points.map((point) => [point.timeMs, point]));
     for (const afterMs of [10 * halfHourMs + 10, 47 * halfHourMs, 21 * halfHourMs + 500, 20 * halfHourMs + 20, 7]) {
@@ -50,7 +50,7 @@ describe('the readings of a slow sensor, which lie only in their summaries', () 
     }
   });
 
-  it('are gone after `keep`, and leave their summaries', async () => {
+  it('expire after `keep`, while their summaries remain', async () => {
     const { history, points } = await start();
     history.setDay(10);
     await history.compact();

@@ -120,7 +120,7 @@ function assertWithin(times: ReadonlyMap<Work, number>, goalMs: number): void {
   );
 }
 
-describe('reports, writes, questions and compactions of a history with three copies @slow', function () {
+describe('reports, writes, queries and compactions of a history with three replicas @slow', function () {
   this.timeout(180_000);
 
   // One cluster meets all faults, because its start costs more than a fault.
@@ -137,7 +137,7 @@ describe('reports, writes, questions and compactions of a history with three cop
     ['cut', 'the leader'],
     ['pause', 'another node'],
   ] as const) {
-    it(`go on within ${goalsMs[harm]} ms after a ${harm} of ${whom}, and everywhere soon after the healing`, async () => {
+    it(`resume within ${goalsMs[harm]} ms after a ${harm} of ${whom}, and on all nodes soon after the fault heals`, async () => {
       const { cluster } = site;
       // The node of the last fault gets its copies back.
       await cluster.pass(2000);
@@ -159,7 +159,7 @@ describe('reports, writes, questions and compactions of a history with three cop
     });
   }
 
-  it('work soon after the leader was alone for minutes, and has failed to compact all that time', async () => {
+  it('work soon after the leader was isolated for minutes, and failed to compact all that time', async () => {
     const { cluster } = site;
     await cluster.pass(2000);
     const leader = await site.findLeader();

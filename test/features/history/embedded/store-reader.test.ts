@@ -6,7 +6,7 @@ import { StoreReader } from '../../../../src/features/history/embedded/store-rea
 import { StoreView } from '../../../../src/features/history/embedded/store-view.js';
 import { collect } from '../store-contract.js';
 
-describe('a question about a day whose readings are gone', () => {
+describe('a query for a day whose readings have expired', () => {
   it('counts all late readings, also if their hourly summaries are too large to be stored', async () => {
     const fresh = new FreshData();
     const text = 'x'.repeat(1_000_000);

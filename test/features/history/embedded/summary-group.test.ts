@@ -8,7 +8,7 @@ import { collect } from '../store-contract.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 
 describe('a group of devices in a query', () => {
-  it('hands its summaries over in parts, and a meter counts on from part to part', async () => {
+  it('yields its summaries in batches, and carries a meter over from batch to batch', async () => {
     const history = await new LoneHistory().start();
     const stepMs = dayMs / 1500;
     const startsMs = Array.from({ length: 4500 }, (_, at) => history.todayMs + at * stepMs);
@@ -37,7 +37,7 @@ describe('a group of devices in a query', () => {
     });
   });
 
-  it('refuses to hold more than an answer may have values', () => {
+  it('refuses to hold more values than a result may have', () => {
     const query = { devices: ['a/1'], fromMs: 0, toMs: 1, properties: undefined, startsMs: [0] };
     const group = new SummaryGroup(query.devices, { ...query, aggregates: ['increase'] });
     must(group.summarizers[0], 'a device').addReadings([{ property: 'meter', timesMs: [0], values: [1] }]);
@@ -46,7 +46,7 @@ describe('a group of devices in a query', () => {
     assert.throws(() => group.take(), { code: 'too-large', message: /select fewer properties/ });
   });
 
-  it('refuses a million meters and one when it finds them, and a million at no time', () => {
+  it('rejects more than a million meters as soon as it finds them, but never exactly a million', () => {
     const query = { devices: ['a/1', 'a/2'], fromMs: 0, toMs: 1, properties: undefined, startsMs: [0] };
     const group = new SummaryGroup(query.devices, { ...query, aggregates: ['increase'] });
     // Real ones would take seconds.
@@ -60,7 +60,7 @@ describe('a group of devices in a query', () => {
     assert.throws(() => add('other'), { code: 'too-large', message: /1000001 meters.*select fewer properties/ });
   });
 
-  it('refuses too many named meters before it reads a page', async () => {
+  it('rejects too many named meters before it reads a page', async () => {
     const history = await new LoneHistory().start();
     await history.write({ device: 'a/0', timeMs: history.todayMs, properties: { p0: 1 } });
     await history.compact();
@@ -75,7 +75,7 @@ describe('a group of devices in a query', () => {
     assert.deepEqual([(await ask(976, 'increase')).length, (await ask(977, 'sum')).length], [1, 1]);
   });
 
-  it('keeps each batch far below the size of a message, also with long texts in short periods @slow', async () => {
+  it('keeps each batch far below the message size limit, even with long strings in short periods @slow', async () => {
     const history = await new LoneHistory().start();
     const startsMs = Array.from({ length: 120 }, (_, at) => history.todayMs + at * 1000);
     // Whole batches have no number, and the meter counts across them.

@@ -63,8 +63,8 @@ async function removeYesterday(history: LoneHistory): Promise<void> {
   history.setDay(1.1);
 }
 
-describe('an embedded history on a tight disk', () => {
-  it('lets an erasure wait with a report, records meanwhile, and erases when there is space @slow', async () => {
+describe('an embedded history on a nearly full disk', () => {
+  it('defers an erasure with a warning, keeps recording, and erases when there is space @slow', async () => {
     const warnings: string[] = [];
     const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
     const history = await new LoneHistory({ sizes }).start({ logger });
@@ -92,7 +92,7 @@ describe('an embedded history on a tight disk', () => {
     assert.equal((await history.points([kept])).length, 800);
   }).timeout(120_000);
 
-  it('lets the settling of a day wait, but not the expiry that makes space for it', async () => {
+  it('defers the settling of a day, but not the expiry that frees space for it', async () => {
     const history = await new LoneHistory({ sizes, keepMs: 3 * dayMs }).start();
     const { todayMs } = history;
     await history.write(...createPoints(todayMs - 2 * dayMs, 1, 10), ...createPoints(todayMs, 30, 10_000));
@@ -112,7 +112,7 @@ describe('an embedded history on a tight disk', () => {
     ['above the reserve', 200_000],
     ['within the reserve', 25_000],
   ] as const) {
-    it(`lets a day expire that never had the space to be settled, ${place}`, async () => {
+    it(`expires a day that never had the space to be settled, ${place}`, async () => {
       const history = await new LoneHistory({ sizes, keepMs: 3 * dayMs }).start();
       const disk = history.cluster.disk('a');
       await history.write(...createPoints(history.todayMs, 300, 1000));
@@ -135,7 +135,7 @@ describe('an embedded history on a tight disk', () => {
     });
   }
 
-  it('erases for a compact that was refused behind an earlier flush @slow', async () => {
+  it('later erases for a compact call that was rejected behind an earlier flush @slow', async () => {
     const history = await new LoneHistory({ sizes }).start();
     const disk = history.cluster.disk('a');
     await history.write({ device: gone, timeMs: history.todayMs - dayMs, properties: { n: 1 } });
@@ -150,7 +150,7 @@ describe('an embedded history on a tight disk', () => {
     assert.equal(hasTraces(disk), false);
   });
 
-  it('answers after a start only when it has read its inbox, also if a job lacks space', async () => {
+  it('serves queries after a start only once it has read its inbox, even if a job is short of space', async () => {
     const history = await new LoneHistory({ sizes }).start();
     const { cluster, todayMs } = history;
     await history.write(...createPoints(todayMs, 30, 10_000));
@@ -191,7 +191,7 @@ describe('an embedded history on a tight disk', () => {
     assert.deepEqual([await history.recordsOf('inbox'), (await history.points([kept])).length], [0, 30]);
   });
 
-  it('does what a refused compact has asked for as soon as there is space @slow', async () => {
+  it('runs a rejected compaction as soon as there is space @slow', async () => {
     const history = await new LoneHistory({ sizes }).start();
     const disk = history.cluster.disk('a');
     await history.write(...createPoints(history.todayMs - dayMs, 3, 10));
@@ -203,7 +203,7 @@ describe('an embedded history on a tight disk', () => {
     assert.ok((await history.recordsOf('days')) > 0);
   });
 
-  it('refuses compact within seconds if the disk is full, and says why', async () => {
+  it('rejects compact within seconds if the disk is full, with the reason', async () => {
     const history = await new LoneHistory().start();
     await history.write(...createPoints(history.todayMs, 1, 10));
     await history.notes();
@@ -216,7 +216,7 @@ describe('an embedded history on a tight disk', () => {
     }
   });
 
-  it('does not fill the disk of a copy @slow', async () => {
+  it('does not fill the disk of a replica @slow', async () => {
     const plant = new Plant(1, ['a', 'b', 'c']);
     for (const name of ['a', 'b', 'c']) await plant.add(name, { data: 'data', copies: 3 });
     await plant.apply('{ kind: history, name: all }');

@@ -8,7 +8,7 @@ const nodes = ['a', 'b', 'c'];
 const rounds = 60;
 
 describe('an embedded history with replication', () => {
-  it('has each acknowledged MQTT report once, after its leader is lost amid them @slow', async () => {
+  it('stores each acknowledged MQTT report once if its leader is lost while they arrive @slow', async () => {
     const site = await TenantSite.start({ copies: 2 }, nodes.slice(1));
     const { plant } = site;
     assert.equal((await site.apply('root', '{ kind: history, name: all }')).status, 200);
@@ -46,7 +46,7 @@ describe('an embedded history with replication', () => {
     assert.doesNotMatch(notes.join(), /was lost|reports may be missing/);
   });
 
-  it('withholds the acknowledgement while all disks are full, and loses and doubles nothing @slow', async () => {
+  it('withholds the acknowledgement while all disks are full, and loses and duplicates nothing @slow', async () => {
     const site = await TenantSite.start({ copies: 3 }, nodes.slice(1));
     const { plant } = site;
     assert.equal((await site.apply('root', '{ kind: history, name: all }')).status, 200);
@@ -91,7 +91,7 @@ describe('an embedded history with replication', () => {
     assert.deepEqual(await listStored(), [1, 2, 4]);
   });
 
-  it('says what is missing when no node is left for a second copy @slow', async () => {
+  it('reports what is missing when no node is left for a second replica @slow', async () => {
     const plant = new Plant(1, ['a', 'b']);
     for (const name of ['a', 'b']) await plant.add(name, { data: 'data', copies: 2 });
     await plant.apply('{ kind: history, name: all }');

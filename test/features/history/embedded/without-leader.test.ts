@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { Plant } from '../../../state/resources/plant.js';
 
 describe('an embedded history whose leader cannot start', () => {
-  it('gives the reason within 20 seconds @slow', async () => {
+  it('reports the reason within 20 seconds @slow', async () => {
     const plant = new Plant(1, ['a']);
     for (const name of ['a', 'b']) await plant.add(name, { data: 'data' });
     await plant.apply('{ kind: history, name: all }');

@@ -85,7 +85,7 @@ const timeMs = Date.parse('2026-01-31T08:00Z');
 const point = (properties: object): object => ({ device: 'p/a', timeMs, properties });
 
 describe('CSV files of readings', () => {
-  it('give back every reading unchanged, wherever their pieces end', () =>
+  it('round-trip every reading, wherever the chunk boundaries are', () =>
     fc.assert(
       fc.asyncProperty(points, fc.integer({ min: 4, max: 200 }), async (given, size) => {
         assert.deepEqual(await fromCsv(csvHeader + pointsToCsv(given), {}, size), given);
@@ -93,7 +93,7 @@ describe('CSV files of readings', () => {
       fuzzRuns(),
     ));
 
-  it('have no formula, whichever delimiter a spreadsheet takes', () =>
+  it('contain no formula, whichever delimiter a spreadsheet uses', () =>
     fc.assert(
       fc.property(names, (text) => {
         const line = pointsToCsv([{ device: text, timeMs, properties: { [text]: text } }]);
@@ -155,7 +155,7 @@ describe('CSV files of readings', () => {
     });
   }
 
-  it('name the line of each row that could mean two things, and go on', async () => {
+  it('report the line of each ambiguous row, and continue', async () => {
     const rows = [
       'p/a,2026-01-31T08:00Z,"\'two\r\nlines"',
       'p/a,01/02/2026 08:00,1',
@@ -177,7 +177,7 @@ describe('CSV files of readings', () => {
     assert.match(String(await fromCsv('device,time,t\np/a,2026-01-31 08:00,1')), /^2: .*give --zone/);
   });
 
-  it('take no failed calculation and no remark for a text of a column with numbers', async () => {
+  it('reject a formula error or a remark in a numeric column, instead of reading it as a string', async () => {
     const rows = ['about 20', 'inf', '#DIV/0!', '２１', '21'].map((cell) => `p/a,2026-01-31T08:00Z,${cell}\n`);
     const found = await fromCsv(`device,time,t\n${rows.join('')}`, {}, 1000);
     assert.deepEqual(
@@ -186,7 +186,7 @@ describe('CSV files of readings', () => {
     );
   });
 
-  it('are refused as a whole if their header or encoding is wrong', async () => {
+  it('are rejected as a whole if their header or encoding is invalid', async () => {
     await assert.rejects(fromCsv('device,when,t\n'), /no header.*--time-column/);
     await assert.rejects(fromCsv(',t\n,K\n2026-01-31T08:00Z,1\n', { device: 'p/a' }), /no header/);
     await assert.rejects(fromCsv('time,t\n'), /give --device/);
@@ -202,14 +202,14 @@ describe('CSV files of readings', () => {
     }
   });
 
-  it('are read in Windows-1252, wherever their pieces end', async () => {
+  it('are read in Windows-1252, wherever the chunk boundaries are', async () => {
     const file = Buffer.from('device,time,Gr\xf6\xdfe \xb0C,unit\r\np/a,2026-01-31T08:00Z,2,\x80', 'latin1');
     for (let size = 4; size < 20; size += 1) {
       assert.deepEqual(await fromCsv(file, {}, size), [point({ 'Größe °C': 2, unit: '€' })]);
     }
   });
 
-  it('are read with gzip, and refused if that is cut off', async () => {
+  it('are read with gzip, and rejected if truncated', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'readings-'));
     const read = async (bytes: Uint8Array): Promise<unknown[]> => {
       await writeFile(join(folder, 'a.csv.gz'), bytes);
@@ -229,7 +229,7 @@ describe('CSV files of readings', () => {
     }
   });
 
-  it('give rows or a refusal for any damage', () =>
+  it('yield rows or a validation error for any corruption', () =>
     fc.assert(
       fc.asyncProperty(mutated(points.map((given) => Buffer.from(csvHeader + pointsToCsv(given)))), (bytes) =>
         fromCsv(bytes).then(
@@ -242,19 +242,19 @@ describe('CSV files of readings', () => {
 });
 
 describe('Parquet files of readings', () => {
-  it('give back every reading unchanged', () =>
+  it('round-trip every reading', () =>
     fc.assert(
       fc.asyncProperty(points, async (given) => assert.deepEqual(await fromParquet(await toParquet(given)), given)),
       fuzzRuns(50),
     ));
 
-  it('are written and read in groups of rows @slow', async function groups() {
+  it('are written and read in row groups @slow', async function groups() {
     this.timeout(120_000);
     const given = Array.from({ length: 101_500 }, (_, at) => ({ device: 'p/a', timeMs: at, properties: { t: at } }));
     assert.deepEqual(await fromParquet(await toParquet(given)), given);
   });
 
-  it('are read as another program writes them', async () => {
+  it('are read if another program has written them', async () => {
     const bytes = pyarrowFile;
     assert.deepEqual(await fromParquet(bytes, { zone: 'Europe/Berlin' }), [
       point({ t: 21.5, meter: 2n ** 64n - 1n, 'motor.speed': 1400, phases: '[1.5,2]', mode: "'007" }),
@@ -272,19 +272,19 @@ describe('a table with a column for each property', () => {
     assert.deepEqual(await fromCsv(table.toHeader() + table.toRows(given, timeToText)), given);
   }
 
-  it('brings back every point, unless a title has a line end', () => {
+  it('round-trips every point, unless a column name contains a line break', () => {
     const fits = ({ properties }: HistoryPoint): boolean => !/[\r\n]/.test(Object.keys(properties).join());
     const plain = points.map((all) => all.filter(fits));
     return fc.assert(fc.asyncProperty(plain, passThrough), fuzzRuns(100));
   });
 
-  it('brings back properties with the names of its own columns, and texts that look like no value', () =>
+  it('round-trips properties named like its own columns, and strings that look like missing values', () =>
     passThrough([
       { device: 'p/1', timeMs: 1, properties: { time: 5, Product: 'NA', property: 'Inf', x: 'meter replaced' } },
       { device: 'p/1', timeMs: 2, properties: { x: 1e20 } },
     ]));
 
-  it('refuses a property that came after its header', () => {
+  it('rejects a property that appears after the header was written', () => {
     const late = [{ device: 'p/1', timeMs: 1, properties: { x: 1 } }];
     assert.throws(() => new WideTable().toRows(late, timeToText), /has got the property x during the export/);
   });
@@ -335,7 +335,7 @@ describe('a workbook', () => {
     return found;
   }
 
-  it('names each cell with an error or with a formula without a result, for readings and for devices', async () => {
+  it('reports each cell with an error or with a formula without a result, for readings and for devices', async () => {
     const bad = ['t="e"><v>#N/A</v>', 't="e"><f>1/0</f><v>#DIV/0!</v>', '><f>1+2</f><v />', 't="str"><f>A1</f>'];
     const cells = [...bad, '><f>1+2</f><v>3</v>', 't="str"><f>""</f><v></v>'];
     const rows = cells.map((cell, at) => [`d${at}`, '2026-01-31T08:00Z', cell]);
@@ -354,7 +354,7 @@ describe('a workbook', () => {
     await assert.rejects(read({ product: 'p' }), /cell C1 has the error #REF!/);
   });
 
-  it('keeps the zeros that a format shows in an id, and leaves such a value a number', async () => {
+  it('keeps the leading zeros that a format shows in an id, and keeps such a value numeric', async () => {
     const formats = ['00000', '&quot;SN&quot;00\\-00;@', '0.00', '00'];
     const ids = ['s="1"><v>42</v>', 's="2"><v>42</v>', 's="3"><v>42</v>', 's="4"><v>123</v>'];
     const rows = ids.map((id) => [id, '2026-01-31T08:00Z', 's="1"><v>7</v>']);
@@ -370,7 +370,7 @@ describe('a workbook', () => {
     );
   });
 
-  it('gives readings with exact times in the given zone, and names the rows of bad ones', async () => {
+  it('yields readings with exact times in the given zone, and reports the rows of invalid ones', async () => {
     for (const decimalComma of [false, true]) {
       const [first, second, ...faults] = await read({ sheet: 'Readings', zone: 'Europe/Berlin', decimalComma });
       const [device, firstMs] = ['boiler/b1', Date.parse('2026-01-31T00:10+01:00')];
@@ -388,7 +388,7 @@ describe('a workbook', () => {
     }
   });
 
-  it('takes the only sheet with readings, guesses no zone, and says if it is damaged', async () => {
+  it('selects the only sheet with readings, guesses no time zone, and reports corruption', async () => {
     assert.deepEqual(await read({}), await read({ sheet: 'Readings' }));
     await assert.rejects(openDeviceFile(path, {}), /give --sheet with one of these sheets: Readings, Devices$/);
     assert.match(String((await read({ sheet: 'Readings' }))[0]), /names no time zone/);
@@ -396,7 +396,7 @@ describe('a workbook', () => {
     await assert.rejects(read({}), /is not a workbook of the type .xlsx, or is damaged/);
   });
 
-  it('reads the dates of Strict Open XML alike in every zone of the machine', async () => {
+  it('reads the dates of Strict Open XML the same in every system time zone', async () => {
     const times = ['2026-01-31T00:09:59.99999979045245275', '2026-01-31', '2026-01-31T08:00:00Z'];
     const rows = [
       ['time', 'x', 'y'].map((title, at) => `<c r="${'ABC'[at]}1" t="str"><v>${title}</v></c>`).join(''),
@@ -428,7 +428,7 @@ describe('a workbook', () => {
     }
   });
 
-  it('has cells without addresses, a prefix in its tags, and either spelling of the date system', async () => {
+  it('may have cells without addresses, prefixed tags, and either spelling of the date system', async () => {
     for (const [flag, days] of [
       ['true', 44_591],
       ['1', 44_591],
@@ -447,7 +447,7 @@ describe('a workbook', () => {
     }
   });
 
-  it('may end with many empty rows that have a format', async () => {
+  it('may end with many formatted empty rows', async () => {
     const options = { sheet: 'Readings', zone: 'UTC' };
     const expected = await read(options);
     const [parts, name] = [unzipSync(openpyxlFile), 'xl/worksheets/sheet1.xml'];
@@ -457,7 +457,7 @@ describe('a workbook', () => {
     assert.deepEqual(await read(options), expected);
   });
 
-  it('gives devices with all digits of their ids, or refuses them', async () => {
+  it('yields devices with all digits of their ids, or rejects them', async () => {
     const found: string[] = [];
     for await (const row of (await openDeviceFile(path, { sheet: 'Devices', product: 'p' })).rows) {
       found.push('fault' in row ? `line ${row.line}` : `${row.device} ${row.entry.labels?.['site']}`);
@@ -471,7 +471,7 @@ describe('a file with semicolons', () => {
 
   const next = '\np/a;2026-01-31T08:00Z;';
 
-  it('does not guess whether a point among integers stands for thousands', async () => {
+  it('does not guess whether a dot among integers is a thousands separator', async () => {
     assert.match(String(await fromCsv(`${file}${next}980`)), /^2: x: 1.250 has two meanings.*--decimal-point/);
     assert.deepEqual(await fromCsv(`${file}${next}980`, { decimalPoint: true }), [
       point({ x: 1.25 }),
@@ -480,7 +480,7 @@ describe('a file with semicolons', () => {
     assert.deepEqual(await fromCsv(`${file}0.125${next}980`), [point({ x: 1.25, y: 0.125 }), point({ x: 980 })]);
   });
 
-  it('reads a column that always has three decimals, with a warning unless another number shows the decimal sign', async () => {
+  it('reads a column that always has three decimals, and warns unless another number shows the decimal separator', async () => {
     for (const [y, warning] of [
       [7, /^warning: x: 1.250 is read with a decimal point/],
       [0.5, /^$/],
@@ -539,7 +539,7 @@ describe('an export of another system', () => {
     assert.match(String((await fromCsv(other, local))[2]), /^10: this table has other columns/);
   });
 
-  it('names the flag for what it does not decide, before it gives a row', async () => {
+  it('names the flag that resolves an ambiguity, before it yields a row', async () => {
     for (const [text, flag] of [
       ['sent,stored,t\n2026-01-31,2026-02-01,1', /--time-column with one of sent, stored$/],
       ['day,t\n01/02/2026,1\n02/02/2026,1', /2026-02-01 \(dmy\) or 2026-01-02 \(mdy\).*--date-format/],
@@ -554,7 +554,7 @@ describe('an export of another system', () => {
     assert.deepEqual(await timesOf(['01/02/2026 09:00'], { dateFormat: 'mdy' }), [Date.parse('2026-01-02T08:00Z')]);
   });
 
-  it('gets the order of day and month from its last row', () =>
+  it('infers the order of day and month even from its last row', () =>
     fc.assert(
       fc.asyncProperty(
         fc.array(fc.nat(700)),
@@ -570,7 +570,7 @@ describe('an export of another system', () => {
       fuzzRuns(20),
     ));
 
-  it('names --unit for values with units, and converts only their prefixes', async () => {
+  it('suggests --unit for values with units, and converts only their prefixes', async () => {
     const text = `time,t,p\n${timeMs},21.5 °C,950 W\n${timeMs},-3°C,1.005 kW\n${timeMs},70 °F,1 W`;
     const file = await openCsv(text, { ...local, unit: { q: 'W' } });
     assert.match(file.notes.join(), /give --unit 't=°C' --unit 'p=W',warning: .* property q/);
@@ -582,7 +582,7 @@ describe('an export of another system', () => {
     ]);
   });
 
-  it('gives the same number in each spelling of its unit', () =>
+  it('yields the same number for each spelling of its unit', () =>
     fc.assert(
       fc.asyncProperty(fc.integer(), async (p) => {
         const cells = [`${p}`, `${p}e0`, `${p}W`, `${p / 1000} kW`, `${p * 1000} mW`];
@@ -595,7 +595,7 @@ describe('an export of another system', () => {
       fuzzRuns(20),
     ));
 
-  it('gets the decimal separator from its last row', () =>
+  it('infers the decimal separator even from its last row', () =>
     fc.assert(
       fc.asyncProperty(
         fc.array(fc.integer({ min: -1e7, max: 1e7 })),
@@ -612,7 +612,7 @@ describe('an export of another system', () => {
       fuzzRuns(20),
     ));
 
-  it('gets the order of day and month from the title, unless a flag or a date says otherwise', async () => {
+  it('infers the order of day and month from the header, unless a flag or a date contradicts it', async () => {
     for (const [text, options] of [
       ['Time(DD/MM/YYYY H:mm:ss),t\n10/12/2026 9:00:00,2'],
       ['Date (mm.dd.yy),t\n12.10.26 9:00,2'],
@@ -624,11 +624,11 @@ describe('an export of another system', () => {
     }
   });
 
-  it('does not take the days of one month for years', async () => {
+  it('does not mistake the days of one month for years', async () => {
     assert.deepEqual(await timesOf(['14/01/26 09:00', '31/01/26 09:00']), [timeMs - 17 * 86_400_000, timeMs]);
   });
 
-  it('reads whole hours in a named column, but no numbers of periods', async () => {
+  it('reads whole hours from a named column, but not period numbers', async () => {
     const text = 'Date,Hour,t\n2026-01-31,9,2\n2026-01-31,';
     for (const timeColumn of [
       ['Date', 'Hour'],
@@ -687,7 +687,7 @@ describe('an export of another system', () => {
     assert.match(String(await timesOf(['2026-01-31 09:00 CET'], { zone: undefined })), /^2: .*--zone/);
   });
 
-  it('says what it has understood, and which rows it skips', async () => {
+  it('reports the detected format, and the rows that it skips', async () => {
     const file = await openCsv('Datum;t\n;kWh\n31.01.2026 09:00;1.200,5\nTotal;1.200,5', local);
     assert.deepEqual(file.notes, readNamedBlock('docs/guide/history.md', 'understood').trim().split('\n').slice(1));
     assert.deepEqual(await readRows(file), ['2: units', point({ t: 1200.5 }), '4: totals']);

@@ -35,7 +35,7 @@ describe('the history of a device at a broker', () => {
     return items.map(({ timeMs, properties }) => ({ timeMs, properties: { ...properties } }));
   }
 
-  it('has a report at its arrival, and the reports of a batch at their own times', async () => {
+  it('stores a report at its arrival time, and the reports of a batch at their own timestamps', async () => {
     const device = await connect('boiler/b1');
     const nowMs = wallMs();
     await device.say('boiler/b1/report', { temperature: 30, ts: nowMs - hourMs });
@@ -50,7 +50,7 @@ describe('the history of a device at a broker', () => {
     assert.equal((await site.load(site.node('a').devices.read('boiler/b1'))).properties['temperature'], 30);
   });
 
-  it('takes a batch of 1,000 reports, and no larger one', async () => {
+  it('accepts a batch of 1,000 reports, but no larger one', async () => {
     const device = await connect('boiler/b2');
     const counts: number[] = [];
     for (const length of [1001, 1000]) {
@@ -65,7 +65,7 @@ describe('the history of a device at a broker', () => {
     assert.deepEqual(counts, [0, 1000]);
   });
 
-  it('has unchanged values too, only what a profile gives, and nothing that the product refuses', async () => {
+  it('stores unchanged values too, only what a profile yields, and nothing that the product rejects', async () => {
     await site.deploy(
       '{ kind: product, name: tank, ifInvalid: refuse, properties: { temperature: { type: number, max: 100 } } }',
     );
@@ -77,7 +77,7 @@ describe('the history of a device at a broker', () => {
     );
   });
 
-  it('answers for the last hour by default, also for the children of a parent, and is deleted without the device', async () => {
+  it('returns the last hour by default, also for the children of a parent, and is deleted without the device', async () => {
     const { history, devices } = site.node('a');
     await put(site, 'probe/p1', { parent: 'hub/h1' });
     const points = [59, 61].map((ago) => ({
@@ -107,8 +107,8 @@ describe('the history of a device at a broker', () => {
   });
 });
 
-describe('a history without the option copies', () => {
-  it('has no copy on another node', async () => {
+describe('a history without the `copies` option', () => {
+  it('has no replica on another node', async () => {
     const site = await Site.openWith({ data: 'data', history: true }, 'b');
     const { history, streams, parts } = site.node('a');
     await site.load(history.write([{ device: 'p/a', timeMs: parts.clock.wallMs(), properties: { t: 1 } }]));
@@ -121,7 +121,7 @@ describe('a history without the option copies', () => {
   });
 });
 
-describe('a product that gets another history', () => {
+describe('a product that moves to another history', () => {
   it('leaves its earlier readings in the old one', async () => {
     const site = await Site.openWith({ data: 'data', history: true });
     const { history, parts } = site.node('a');

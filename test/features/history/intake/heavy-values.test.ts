@@ -23,7 +23,7 @@ describe('a heavy value for a history', () => {
   afterEach(() => mock.restoreAll());
   const list = makeList();
 
-  it('is refused as the properties of a report or a point', () => {
+  it('is rejected as the properties of a report or a point', () => {
     for (const quality of [undefined, { a: 'bad' }]) {
       const { points, drops } = take(report, { properties: { a: 1, list }, quality });
       assert.deepEqual(points, []);
@@ -37,14 +37,14 @@ describe('a heavy value for a history', () => {
     assert.deepEqual(entries[0]?.value, { by: 'ann', omitted: true });
   });
 
-  it('is refused as more points than a write puts into a record', () => {
+  it('is rejected if it has more points than a write puts into one record', () => {
     const topic = '/scalebus/history/a/1/points';
     const points = Array.from({ length: 16_385 }, (_, timeMs) => ({ timeMs, properties: { a: 1 } }));
     assert.equal(take(topic, { points: points.slice(1) }).points.length, 16_384);
     assert.deepEqual(take(topic, { points }).drops, ['16385: its value has no list of valid points, or too many']);
   });
 
-  it('is decoded in slices, and the reports around it keep their places @slow', async () => {
+  it('is decoded in slices, and the reports around it keep their order @slow', async () => {
     const history = new LoneHistory();
     history.cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 2 ** 28 });
     await history.start();

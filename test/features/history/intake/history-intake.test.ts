@@ -66,7 +66,7 @@ describe('the topics of a history', () => {
 });
 
 describe('HistoryIntake', () => {
-  it('makes paths of objects and JSON of lists, and leaves out null and bad values', () => {
+  it('flattens objects to paths, stores lists as JSON, and omits null and invalid values', () => {
     const properties = {
       m: { 'a.b': 1, c: 2, 'd\\': null },
       list: [1],
@@ -83,7 +83,7 @@ describe('HistoryIntake', () => {
     });
   });
 
-  it('reads the text of a long integer as a number, if it has 64 bits', () => {
+  it('parses the string of a long integer as a number, if it fits in 64 bits', () => {
     const properties = { a: '9007199254740993', b: '123', c: '99999999999999999999' };
     assert.deepEqual(take(report, { properties }).points[0]?.properties, { ...properties, a: 9_007_199_254_740_993n });
   });
@@ -110,7 +110,7 @@ describe('HistoryIntake', () => {
     assert.deepEqual(other, { points: [], entries: [], dropped: 0 });
   });
 
-  it('makes entries, and keeps who gave a command whose input is too large', () => {
+  it('creates entries, and keeps the sender of a command whose input is too large', () => {
     assert.deepEqual(take('/device/a/device/message/event/online', { data: 2n }).entries, [
       { device: 'a/device', timeMs: 77, kind: 'event', name: 'online', value: '2' },
     ]);
@@ -122,7 +122,7 @@ describe('HistoryIntake', () => {
     assert.deepEqual([large.entries[0]?.value, large.dropped], [{ by: 'anna', omitted: true }, 1]);
   });
 
-  it('names a device as the directory does, and gives only what stores can hold', () => {
+  it('names a device as the directory does, and yields only what stores can hold', () => {
     const name = fc.oneof(
       fc.string({ unit: anyCharacter, minLength: 1 }),
       fc.constantFrom('device', 'history', 'a/%2F'),

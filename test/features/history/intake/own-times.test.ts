@@ -17,8 +17,8 @@ function openIntake(): { take(topic: string, value: object, recordId?: string): 
   return { take, drops };
 }
 
-describe('events of one millisecond that bring no time', () => {
-  it('get a later time only if they would replace a reading', () => {
+describe('events without a timestamp in the same millisecond', () => {
+  it('get a later timestamp only if they would overwrite a reading', () => {
     const intake = openIntake();
     const given = [{ x: 1 }, { y: 1 }, { x: 2 }, { x: 3, y: 2 }, { y: 3 }];
     assert.deepEqual(
@@ -30,19 +30,19 @@ describe('events of one millisecond that bring no time', () => {
     assert.equal(intake.take(derived, { timeMs: 100, properties: { x: 1 } }), 100);
   });
 
-  it('stay apart and in order as entries', () => {
+  it('stay distinct and in order as entries', () => {
     const intake = openIntake();
     const timesMs = ['press', 'press', 'release'].map((name) => intake.take(`/device/a/1/message/event/${name}`, {}));
     assert.deepEqual(timesMs, [100, 101, 102]);
   });
 
-  it('keep their times when a bridge sends them again', () => {
+  it('keep their timestamps when a bridge resends them', () => {
     const intake = openIntake();
     const timesMs = ['a', 'b', 'a', 'b', 'c'].map((id) => intake.take(derived, { properties: { x: 1 } }, id));
     assert.deepEqual(timesMs, [100, 101, 100, 101, 102]);
   });
 
-  it('are reported when they are ten seconds ahead', () => {
+  it('are reported when their timestamps run ten seconds ahead', () => {
     const intake = openIntake();
     for (let n = 0; n <= 10_000; n += 1) intake.take(derived, { properties: { n } });
     assert.deepEqual(intake.drops, []);
@@ -50,7 +50,7 @@ describe('events of one millisecond that bring no time', () => {
     assert.match(intake.drops.join(), /^it replaces an earlier one/);
   });
 
-  it('get the same times from a reader that takes over anywhere', () => {
+  it('get the same timestamps from a reader that takes over at any position', () => {
     const record = fc.record({ series: fc.subarray(['x', 'y', 'z']), pauseMs: fc.constantFrom(0, 0, 0, 1, 5) });
     const property = fc.property(fc.array(record, { maxLength: 40 }), (records) => {
       const steady = new OwnTimes();
@@ -64,7 +64,7 @@ describe('events of one millisecond that bring no time', () => {
     fc.assert(property, { seed: 1 });
   });
 
-  it('are all in an embedded history, also if its leader is killed after a flush amid them', async () => {
+  it('are all stored in an embedded history, even if its leader is killed after a flush between them', async () => {
     const history = await new LoneHistory().start();
     const inbox = await history.cluster.settle(history.node.streams.open('history.test.inbox'));
     const numbers = Array.from({ length: 2000 }, (_, n) => n);

@@ -18,7 +18,7 @@ for (const [title, options, others] of [
   ['on one node', {}, []],
   ['with replication', { copies: 2 }, ['b', 'c']],
 ] as const) {
-  describe(`what reaches a history ${title} @slow`, () => {
+  describe(`a history ${title} @slow`, () => {
     let site: TenantSite;
     const heard: string[] = [];
 
@@ -56,12 +56,12 @@ for (const [title, options, others] of [
     });
 
     for (const user of ['root', 'admin@acme']) {
-      it(`has the connects and events of ${user}`, async () => {
+      it(`records the connects and events of ${user}`, async () => {
         const entries = await timeline(user, 'device=boiler/b1&kind=connection&kind=event');
         assert.deepEqual(entries.map(({ name }) => name).toSorted(), ['door', 'offline', 'online']);
       });
 
-      it(`has the commands of ${user}, also one that was not sent`, async () => {
+      it(`records the commands of ${user}, including one that was not sent`, async () => {
         const entries = (await timeline(user, 'kind=command')).filter(({ device }) => device.startsWith('boiler/'));
         assert.deepEqual(
           entries.map(({ device, name }) => `${device} ${name}`),
@@ -80,7 +80,7 @@ for (const [title, options, others] of [
         assert.doesNotMatch(JSON.stringify(entries), /tenant--/);
       });
 
-      it(`has the alarms of ${user}, with their device if the key has one`, async () => {
+      it(`records the alarms of ${user}, with their device if the key has one`, async () => {
         const entries = await timeline(user, 'kind=alarm&device=boiler/b1');
         const changesOf = (rule: string): unknown[] =>
           entries.filter(({ name }) => name === rule).map(({ value }) => readField(value, 'change'));
@@ -95,7 +95,7 @@ for (const [title, options, others] of [
         assert.deepEqual(new Set(ofHall.map(({ device }) => device)), new Set(['']));
       });
 
-      it(`has the readings that a rule of ${user} derives`, async () => {
+      it(`records the readings that a rule of ${user} derives`, async () => {
         const { items } = JSON.parse(await site.read(user, 'readings?device=boiler/b1')) as {
           items: { properties: object }[];
         };
@@ -109,7 +109,7 @@ for (const [title, options, others] of [
       });
     }
 
-    it('has a command on the bus, and both the start and the end of a kept one', async () => {
+    it('records a command on the bus, and both the start and the end of a queued one', async () => {
       const { node, plant } = site;
       await plant.settle(node.devices.command('boiler/b3', 'later', 1, { ifOffline: 'keep', wait: 'sent' }));
       await connect('root', 'b3');
@@ -123,7 +123,7 @@ for (const [title, options, others] of [
       assert.deepEqual(rows, ['later,1,kept', 'later,1,sent', 'now,2,sent']);
     });
 
-    it('gives no new events to a subscriber or a stream of all topics', async () => {
+    it('publishes no extra events to a subscriber or a stream of all topics', async () => {
       const stream = await site.plant.settle(site.node.streams.open('everything'));
       const read = async (): Promise<string[]> => {
         const topics = [];
@@ -139,7 +139,7 @@ for (const [title, options, others] of [
       }
     });
 
-    it('names the account that has acknowledged an alarm by a request, whatever name it gives', async () => {
+    it('records the account that acknowledged an alarm by a request, whatever name it claims', async () => {
       const request = (id: string, by?: string): object => ({ topic: `/alarm/hot/${id}/acknowledge`, value: { by } });
       for (const user of ['root', 'admin@acme']) {
         for (const id of ['c1', 'c2']) await publish(await connect(user, id), `boiler/${id}/report`, '{"heat":95}');
@@ -155,7 +155,7 @@ for (const [title, options, others] of [
       }
     });
 
-    it('names the account that has given a command by a request', async () => {
+    it('records the account that sent a command by a request', async () => {
       await connect('root', 'c3');
       await site.plant.pass(3000);
       const headers = { wait: 'sent', 'scalebus-user': 'ann', 'scalebus-noted': '' };
@@ -168,7 +168,7 @@ for (const [title, options, others] of [
       );
     });
 
-    it('takes no command or alarm from an account, and readings only for its devices', async () => {
+    it('accepts no command or alarm entry from an account, and readings only for its devices', async () => {
       await site.apply('root', `{ kind: account, name: anna, key: ${key}, publish: ['/**'], devices: [boiler/b1] }`);
       const statusOf = async (user: string, topic: string): Promise<number> =>
         (await site.ask(user, 'publish', { topic, value: {} })).status;
@@ -188,8 +188,8 @@ for (const [title, options, others] of [
   });
 }
 
-describe('a node without a data folder @slow', () => {
-  it('tells its commands to the history that other nodes have as an option', async () => {
+describe('a node without a data directory @slow', () => {
+  it('sends its commands to the history that other nodes have as an option', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const durablePublisher = await cluster.settle(cluster.start('a', { data: '/data', history: true }));
     const other = await cluster.settle(cluster.start('b'));
@@ -218,9 +218,9 @@ describe('a cluster without a history @slow', () => {
   });
 });
 
-describe('a note for the history', () => {
+describe('an internal event for the history', () => {
   // A node of an earlier release would give it to every subscriber.
-  it('is not sent to a node whose patterns do not name it', async () => {
+  it('is not sent to a node whose patterns do not name it explicitly', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     const [a, b, c] = await cluster.settle(Promise.all(['a', 'b', 'c'].map((name) => cluster.start(name))));
     assert.ok(a !== undefined && b !== undefined && c !== undefined);

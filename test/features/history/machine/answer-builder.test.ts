@@ -107,8 +107,8 @@ function filled(fill: HistoryFill, aggregate: HistoryAggregate, values: readonly
   return [...builder.finish()][0]?.values[aggregate];
 }
 
-describe('history: answers', () => {
-  it('have the aggregates of a naive calculation, with late readings, repetitions and changes of type', () => {
+describe('history: query results', () => {
+  it('match the aggregates of a naive calculation, with late readings, duplicates and type changes', () => {
     fc.assert(
       fc.property(
         anyCase,
@@ -181,7 +181,7 @@ describe('history: answers', () => {
     assert.deepEqual(filled('linear', 'count', [1, null, 9]), [1, 0, 1, 0, 0]);
   });
 
-  it('refuse to outgrow their limits, and say what to change', () => {
+  it('enforce their size limits, with an error that names the remedy', () => {
     checkAnswerCost({ periods: 1000, series: 500, aggregates: 2 });
     assert.throws(() => checkAnswerCost({ periods: 1000, series: 501, aggregates: 2 }), /too-large.*longer `every`/);
     assert.throws(() => checkAnswerCost({ periods: 1, series: 50_001, aggregates: 2 }), /too-large.*fewer devices/);
@@ -194,7 +194,7 @@ describe('history: answers', () => {
     assert.throws(() => builder.add('all', itemOf([1], 'z')), { code: 'too-large' });
   });
 
-  it('refuse more text than a message may hold, also if it fills gaps', () => {
+  it('reject more string data than a message may hold, even if it comes from filling gaps', () => {
     const finish = (toMs: number): number => {
       const startsMs = listPeriods({ fromMs: 0, toMs, every: 1 });
       const builder = new AnswerBuilder({ startsMs, aggregates: ['last'], fill: 'previous' });

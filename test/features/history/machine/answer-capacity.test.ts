@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { AnswerCapacity } from '../../../../src/features/history/machine/answer-capacity.js';
 
-describe('answers that are built at the same time', () => {
-  it('share their capacity, but the largest one and small ones always go on', () => {
+describe('query results that are built concurrently', () => {
+  it('share a memory limit, but the largest one and small ones always proceed', () => {
     const capacity = new AnswerCapacity(80e6);
     const [largest, second, third] = [{ heapBytes: 50e6 }, { heapBytes: 6e6 }, { heapBytes: 6e6 }];
     capacity.check(largest);
@@ -14,7 +14,7 @@ describe('answers that are built at the same time', () => {
     capacity.check(third);
   });
 
-  it('have only one largest, also if the same question is asked many times', () => {
+  it('count only one as the largest, even if the same query runs many times', () => {
     const capacity = new AnswerCapacity(80e6);
     const first = { heapBytes: 6e6 };
     capacity.check(first);

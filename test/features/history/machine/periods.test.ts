@@ -9,13 +9,13 @@ function starts(every: PeriodPlan['every'], zone: string, from: string, to: stri
 }
 
 describe('history: periods', () => {
-  it('count fixed lengths from 1970, also before it', () => {
+  it('align fixed lengths to 1970, also for earlier times', () => {
     assert.deepEqual(listPeriods({ fromMs: -15, toMs: 20, every: 10 }), [-20, -10, 0, 10]);
     assert.deepEqual(listPeriods({ fromMs: 5, toMs: 20, every: undefined }), [5]);
     assert.deepEqual(listPeriods({ fromMs: 5, toMs: 5, every: 'day' }), []);
   });
 
-  it('are listed in slices if they are many days', () => {
+  it('are listed in slices if they span many days', () => {
     assert.equal([...listPeriodsInSlices({ fromMs: 0, toMs: 1000 * 86_400_000, every: 'day' })].length, 7);
   });
 
@@ -30,7 +30,7 @@ describe('history: periods', () => {
     ]);
   });
 
-  it('follow zones with half and quarter hours', () => {
+  it('support time zones with half-hour and quarter-hour offsets', () => {
     assert.deepEqual(starts('month', 'Asia/Kathmandu', '2024-02-10T00:00', '2024-03-31T18:16'), [
       '01-31T18:15',
       '02-29T18:15',
@@ -60,7 +60,7 @@ describe('history: periods', () => {
     ]);
   });
 
-  it('leave out a day that the zone has skipped', () => {
+  it('omit a day that the time zone has skipped', () => {
     assert.deepEqual(starts('day', 'Pacific/Apia', '2011-12-29T12:00', '2011-12-31T12:00'), [
       '12-29T10:00',
       '12-30T10:00',
@@ -97,7 +97,7 @@ describe('history: periods', () => {
     );
   });
 
-  it('refuse what they cannot make, and say what to change', () => {
+  it('reject invalid or excessive ranges, with an error that names the remedy', () => {
     const range = { fromMs: 0, toMs: 1e12 };
     assert.throws(() => listPeriods({ ...range, every: 1000 }), /too-large.*1000000000 periods.*longer `every`/);
     assert.throws(() => listPeriods({ ...range, every: 'day' }), { code: 'too-large' });

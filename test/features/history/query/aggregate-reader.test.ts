@@ -80,7 +80,7 @@ const meters = {
 
 describe('the increase of a meter', () => {
   for (const [what, values] of Object.entries(meters)) {
-    it(`is its use after ${what}, wherever the range is cut`, async () => {
+    it(`equals its consumption after ${what}, wherever the range is split`, async () => {
       for (const stepMs of [minuteMs, 25 * minuteMs, dayMs]) {
         const { ask } = await open(spread(stepMs, values));
         for (let cut = 1; cut <= 5; cut += 1) {
@@ -91,7 +91,7 @@ describe('the increase of a meter', () => {
     });
   }
 
-  it('is its use with two spikes at any distance, wherever the range is cut near them', async () => {
+  it('equals its consumption with two spikes at any distance, wherever the range is split near them', async () => {
     for (let second = 26; second < 46; second += 1) {
       const values = Array.from({ length: 100 }, (_, at) => (at === 24 || at === second ? 999_999 : 1000 + at));
       const { ask } = await open(spread(10 * minuteMs, values));
@@ -109,7 +109,7 @@ describe('the increase of a meter', () => {
     assert.ok(store.counts.summaries <= 8, `${store.counts.summaries} requests`);
   });
 
-  it('is right for many counters that begin each month at 0', async () => {
+  it('is correct for many counters that reset to 0 each month', async () => {
     const readings = spread(4 * dayMs, [0, 1, 2, 3, 4, 5, 6, 7, 0, 1, 2, 3, 4, 5, 6, 7]);
     const { ask } = await open(...Array.from({ length: 400 }, () => readings));
     assert.deepEqual(await ask('increase', 32 * dayMs, 64 * dayMs), [400 * 7]);
@@ -123,7 +123,7 @@ describe('the increase of a meter', () => {
     assert.match(notes.join(), /^a series falls too often for a meter/);
   });
 
-  it('begins at the last reading before the range, also if that is a year old or lies before days of 0', async () => {
+  it('begins at the last reading before the range, even if that is a year old or followed by days of 0', async () => {
     assert.deepEqual(
       await (
         await open([
@@ -156,7 +156,7 @@ describe('the increase of a meter', () => {
     assert.deepEqual(await long.ask('increase', 0, hourMs), [5]);
   });
 
-  it('needs no single reading if it only rises, and else only those of a few hours', async () => {
+  it('needs no raw readings if it only rises, and otherwise only those of a few hours', async () => {
     const values = Array.from({ length: 1440 }, (_, at) => 5000 + at);
     const steady = await open(spread(5 * minuteMs, values));
     assert.deepEqual(await steady.ask('increase', dayMs, 4 * dayMs), [864]);
@@ -166,7 +166,7 @@ describe('the increase of a meter', () => {
     assert.ok(faulty.store.counts.points <= 6 * 12);
   });
 
-  it('and the integral are those of all single readings, for random meters and cuts @slow', async () => {
+  it('and the integral match those of the raw readings, for random meters and splits @slow', async () => {
     for (let seed = 0; seed < 60; seed += 1) {
       const random = new SeededRandom(seed);
       const samples = drawMeter(random, 3 * dayMs);
@@ -200,7 +200,7 @@ describe('aggregates over time', () => {
     [2.5 * hourMs, 1000],
   ];
 
-  it('weigh each reading by the time until the next one', async () => {
+  it('weight each reading by the time until the next one', async () => {
     const { ask } = await open(heater);
     assert.deepEqual(await ask('mean', 0, hourMs), [2250]);
     assert.deepEqual(await ask('timeMean', -2 * hourMs, 4 * hourMs, { every: hourMs }), [null, 0, 50, 0, 500, 1000]);
@@ -208,7 +208,7 @@ describe('aggregates over time', () => {
     assert.deepEqual(await ask('hoursInState', 0, 4 * hourMs), [1.511111]);
   });
 
-  it('have a series without a reading in the range, and end now or after 64 days', async () => {
+  it('include a series without a reading in the range, and carry its value until now or for 64 days', async () => {
     const { ask } = await open(heater);
     assert.deepEqual(await ask('integral', 40 * dayMs, 41 * dayMs), [24_000]);
     assert.deepEqual(
@@ -218,28 +218,28 @@ describe('aggregates over time', () => {
     assert.deepEqual(await ask('hoursInState', 2 * hourMs, 99 * dayMs), [64 * 24]);
   });
 
-  it('count the hours of a named state, and no number while the value is a text', async () => {
+  it('count the hours of a named state, and no number while the value is a string', async () => {
     const { ask } = await open(spread(15 * minuteMs, ['idle', 'run', 'run', 2, 'run', 4, 'idle']));
     assert.deepEqual(await ask('hoursInState', 0, 2 * hourMs, { state: 'run' }), [0.75]);
     assert.deepEqual(await ask('hoursInState', 0, 2 * hourMs, { state: '2' }), [0.25]);
     assert.deepEqual(await ask('timeMean', 0, 2 * hourMs), [3]);
   });
 
-  it('add the last values of a group, also of devices that are silent', async () => {
+  it('add the last values of a group, including those of silent devices', async () => {
     const { ask } = await open([[-dayMs, 5]], spread(30 * minuteMs, [1, 2, 3, 4, 10]));
     assert.deepEqual(await ask('sumOfLast', 0, 3 * hourMs, { every: hourMs }), [7, 9, 15]);
   });
 });
 
 describe('percentiles', () => {
-  it('lie between the readings of all devices of a group', async () => {
+  it('are interpolated between the readings of all devices of a group', async () => {
     const { ask } = await open(spread(minuteMs, [7, 1, 'off', 100, 3]), spread(minuteMs, [5, 5, 5, 9]));
     assert.deepEqual([await ask('median', 0, hourMs), await ask('p90', 0, hourMs)], [[5], [36.3]]);
     assert.deepEqual(await ask('median', 2 * minuteMs, 6 * minuteMs, { every: 2 * minuteMs }), [9, 3]);
   });
 });
 
-describe('a question that needs too many single readings', () => {
+describe('a query that needs too many raw readings', () => {
   /** Each summary stands for a million times its readings. */
   class LargeStore extends NaiveStore {
     override async *summarize(query: StoreQuery): ReturnType<NaiveStore['summarize']> {
@@ -255,7 +255,7 @@ describe('a question that needs too many single readings', () => {
     }
   }
 
-  it('estimates with a note, and refuses percentiles', async () => {
+  it('returns an estimate with a note, and rejects percentiles', async () => {
     const store = new LargeStore();
     await store.write(
       [100, 101, 0, 103, 104, 105].map((x, at) => ({ device: 'a/1', timeMs: startMs + at, properties: { x } })),
@@ -290,8 +290,8 @@ describe('a gap at the start of a range', () => {
   });
 });
 
-describe('a question with more summaries than a node holds at once', () => {
-  it('reads the devices in parts, and counts each once', async () => {
+describe('a query with more summaries than a node holds in memory', () => {
+  it('reads the devices in batches, and counts each once', async () => {
     const { ask, store } = await open(...Array.from({ length: 5 }, () => spread(1, [1, 3])));
     const values = await ask('increase', 0, 25_000, { every: 1, nowMs: startMs + 25_000 });
     assert.deepEqual(values?.slice(0, 3), [0, 10, null]);
@@ -299,7 +299,7 @@ describe('a question with more summaries than a node holds at once', () => {
   });
 });
 
-describe('hours whose readings are gone', () => {
+describe('hours whose readings have expired', () => {
   async function askHours(store: NaiveStore, fromHour: number, toHour: number, every?: number): Promise<number> {
     const range = { fromMs: startMs + fromHour * hourMs, toMs: startMs + toHour * hourMs, nowMs: startMs + 9 * dayMs };
     const question = { devices: ['a/0'], ...range, every, keepMs: dayMs };
@@ -307,7 +307,7 @@ describe('hours whose readings are gone', () => {
     return series[0]?.values.increase?.reduce<number>((sum, value) => sum + Number(value), 0) ?? 0;
   }
 
-  it('give increases whose parts add up to the whole, for random meters and cuts @slow', async () => {
+  it('yield increases whose parts add up to the whole, for random meters and splits @slow', async () => {
     for (let seed = 0; seed < 60; seed += 1) {
       const random = new SeededRandom(seed);
       const { store } = await open(drawMeter(random, 3 * dayMs));
@@ -324,12 +324,12 @@ describe('hours whose readings are gone', () => {
     }
   });
 
-  it('count the peak before a restart, also after a very small step', async () => {
+  it('count the peak before a meter reset, even after a very small step', async () => {
     const { store } = await open(spread(20 * minuteMs, [50, 50, 50.0625, 51, 55, 2, 3, 4, 5]));
     assert.equal(await askHours(store, 0, 3), 10);
   });
 
-  it('do not book several spikes, wherever they are in their hour', async () => {
+  it('do not count several spikes, wherever they are in their hour', async () => {
     for (let first = 12; first < 18; first += 1) {
       for (let second = first + 2; second < 24; second += 1) {
         const values = Array.from({ length: 48 }, (_, at) => (20_000 + at) * (at === first || at === second ? 50 : 1));
@@ -339,7 +339,7 @@ describe('hours whose readings are gone', () => {
     }
   });
 
-  it('do not book the total of a slow meter that dips and is replaced within one of them', async () => {
+  it('do not count the total of a slow meter that dips and is replaced within one hour', async () => {
     const { store } = await open(
       spread(10 * minuteMs, [5000, 5001, 5002, 5003, 5004, 5005, 5006, 5005, 5007, 1, 2, 3]),
     );
@@ -348,7 +348,7 @@ describe('hours whose readings are gone', () => {
     assert.deepEqual([series[0]?.values.increase, store.counts.points], [[10], 0]);
   });
 
-  it('give the use of a meter although their stored increase counts each fall, and estimates with a note', async () => {
+  it('yield the consumption of a meter although their stored increase counts each drop, and mark estimates', async () => {
     const keepMs = 2 * dayMs;
     const history = await new LoneHistory({ keepMs, keepSummariesMs: 100 * dayMs }).start();
     const { 'a reading that is too high': _, ...faults } = meters;

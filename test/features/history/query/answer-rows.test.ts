@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { finishNow } from '../../../../src/base/time/slices.js';
 import { listRowsInSlices } from '../../../../src/features/history/query/answer-rows.js';
 
-describe('history: the rows of a long answer', () => {
-  it('are listed in slices, and all of them', () => {
+describe('history: the rows of a large result', () => {
+  it('are listed completely, in slices', () => {
     const timesMs = Array.from({ length: 10_000 }, (_, at) => at);
     const answer = { timesMs, series: [{ group: 'g', property: 'p', values: { max: timesMs } }], completeUntilMs: 0 };
     assert.equal([...listRowsInSlices(answer)].length, 2);

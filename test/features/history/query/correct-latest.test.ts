@@ -4,7 +4,7 @@ import { settleLoading } from '../../../settle-loading.js';
 import { Plant } from '../../../state/resources/plant.js';
 
 describe('a deleted reading', () => {
-  it('gives way to the one before as the latest value, and that to the next report @slow', async () => {
+  it('is replaced as the latest value by the previous reading, until the next report @slow', async () => {
     const plant = await Plant.of({ a: { data: 'data' } });
     const settle = <T>(work: Promise<T>): Promise<T> => settleLoading(plant.simulator, work);
     await settle(plant.resources.apply([{ file: 'f', text: '{ kind: history, name: all }' }]));

@@ -67,8 +67,8 @@ async function readAll<Item>(read: (after: string | undefined) => Promise<Histor
   }
 }
 
-describe('the answers of histories', () => {
-  it('count the hours of a state that is given as a text or a number', async () => {
+describe('history requests', () => {
+  it('count the hours of a state that is given as a string or a number', async () => {
     const { answers, write, nowMs } = await open();
     await write(['boiler/b1', 3 * hourMs, 2], ['boiler/b1', hourMs / 2, 3]);
     const question = { devices: ['boiler/b1'], from: nowMs - hourMs, to: nowMs, aggregates: ['hoursInState'] };
@@ -121,7 +121,7 @@ describe('the answers of histories', () => {
     assert.equal(await sums(answers, { by: 'label:site', product: 'tenant--acme.boiler' }), 'north=2');
   });
 
-  it('have a note if a sum of meters has lost one of them, but not for a new meter or one wrong reading', async () => {
+  it('add a note if a sum of meters has lost one of them, but not for a new meter or one wrong reading', async () => {
     for (const [rest, hasNote] of [
       [[5000, 5001], true],
       [[1, 2], false],
@@ -134,7 +134,7 @@ describe('the answers of histories', () => {
     }
   });
 
-  it('refuse a device outside the scope in every method', async () => {
+  it('reject a device outside the scope in every method', async () => {
     const { answers, nowMs } = await filled();
     const [scope, device] = [['site=north'], 'boiler/b2'];
     for (const work of [
@@ -150,7 +150,7 @@ describe('the answers of histories', () => {
     assert.equal(await sums(answers, { devices: [device] }), 'boiler/b2=10');
   });
 
-  it('have the objects and lists of a written point as those of a report', async () => {
+  it('store the objects and lists of a written point like those of a report', async () => {
     const { answers, nowMs } = await open();
     const write = (properties: object): Promise<unknown> =>
       answers.write({ points: [{ device: 'boiler/b1', timeMs: nowMs, properties }] }, cancel);
@@ -170,13 +170,13 @@ describe('the answers of histories', () => {
     );
   });
 
-  it('are complete as far as the slowest of their stores', async () => {
+  it('are complete only as far as the slowest of their stores', async () => {
     const { answers, nowMs } = await filled();
     assert.equal((await answers.query({}, cancel)).completeUntilMs, nowMs - 5);
     assert.equal((await answers.query({ product: 'boiler' }, cancel)).completeUntilMs, nowMs);
   });
 
-  it('say what they lack', async () => {
+  it('report what is missing from the result', async () => {
     const { answers, histories, write } = await open(['all']);
     await write(['pump/p1', 1, 20]);
     assert.match(`${(await answers.points({ from: '31d' }, cancel)).notes?.join()}`, /keeps single readings.* 30d/);
@@ -201,7 +201,7 @@ describe('the answers of histories', () => {
     assert.equal((await answers.query({ product: 'pump', scope: ['pump/p2'] }, cancel)).notes, undefined);
   });
 
-  it('say when periods cut hours of which only summaries are left', async () => {
+  it('add a note when periods split hours of which only summaries are left', async () => {
     const { answers } = await filled();
     const notesOf = async (query: object): Promise<string> =>
       (await answers.query({ product: 'boiler', ...query }, cancel)).notes?.join() ?? '';
@@ -214,7 +214,7 @@ describe('the answers of histories', () => {
     }
   });
 
-  it('say when a range of which only summaries are left cuts an hour', async () => {
+  it('add a note when a range of which only summaries are left splits an hour', async () => {
     const { answers, nowMs } = await filled();
     const startMs = (Math.floor(nowMs / hourMs) - 35 * 24) * hourMs;
     const notesOf = async (fromHours: number, toHours: number): Promise<string> => {
@@ -226,27 +226,27 @@ describe('the answers of histories', () => {
     assert.equal(await notesOf(0, 24), '');
   });
 
-  it('name no summaries for a history that has none beyond its readings', async () => {
+  it('do not mention summaries for a history that keeps them no longer than its readings', async () => {
     const { answers, histories } = await open([]);
     const { settings, ...rest } = define('all', undefined);
     await histories.run({ ...rest, settings: { ...settings, keepSummariesMs: settings.keepMs } });
     assert.match(`${(await answers.query({ from: '31d' }, cancel)).notes?.join()}`, /keeps single readings.* 30d/);
   });
 
-  it('refuse a page whose range no question can have', async () => {
+  it('reject a page token with an impossible range', async () => {
     const { answers } = await filled();
     const after = placeToToken({ fromMs: 0, toMs: Number.MAX_SAFE_INTEGER, timeMs: 0, mark: 'boiler/b1' });
     await assert.rejects(answers.points({ after }, cancel), /after: give the value next/);
   });
 
-  it('name a product without a history, and give no empty answer for it', async () => {
+  it('report a product without a history, instead of returning an empty result', async () => {
     const { answers } = await open(['pumps']);
     await assert.rejects(answers.query({ devices: ['boiler/b1'] }, cancel), /product boiler has no history/);
     const { notes } = await answers.query({ labels: { site: 'north' } }, cancel);
     assert.deepEqual(notes, ['product boiler has no history']);
   });
 
-  it('read a date without an offset in the zone of the question', async () => {
+  it('parse a date without an offset in the time zone of the query', async () => {
     const { answers } = await open();
     const query = { from: '2026-03-28', to: '2026-03-31', every: '1d', zone: 'Europe/Berlin' };
     assert.deepEqual(
@@ -268,14 +268,14 @@ describe('the answers of histories', () => {
     [{ from: '30d', every: '1s' }, /too-large.*every/],
     [{ from: '30d', every: '1m', aggregates: ['min', 'max'], valuesMax: 200_000 }, /too-large.*longer `every`/],
   ] as const) {
-    it(`refuse ${JSON.stringify(query)} before a store works`, async () => {
+    it(`reject ${JSON.stringify(query)} before any store is queried`, async () => {
       const { answers, stores } = await filled();
       stores.all.summarize = () => assert.fail('the store was asked');
       await assert.rejects(answers.query(query, cancel), expected);
     });
   }
 
-  it('give each point once in pages of any size, while time passes', async () => {
+  it('return each point once in pages of any size, while time passes', async () => {
     const { answers, write, clock, nowMs } = await filled();
     await write(['boiler/b1', hourMs - 1, 7], ['valve/gone', hourMs - 1, 8]);
     const all: HistoryPoint[] = [];
@@ -303,7 +303,7 @@ describe('the answers of histories', () => {
     assert.equal((await readAll((after) => answers.points({ after }, cancel))).length, 100);
   });
 
-  it('merge the entries of stores by time, also where a page ends among equal times', async () => {
+  it('merge the entries of stores by time, even if a page ends among equal timestamps', async () => {
     const { answers, stores, nowMs } = await open();
     const entry = (device: string, agoMs: number, name: string): HistoryEntry => ({
       device,
@@ -326,7 +326,7 @@ describe('the answers of histories', () => {
     assert.equal(await names({ kinds: ['event'] }), '');
   });
 
-  it('write all points or none, unless faults are skipped', async () => {
+  it('write all points or none, unless invalid ones are skipped', async () => {
     const { answers, nowMs } = await open();
     const good = { device: 'boiler/b1', timeMs: nowMs, properties: { t: 1 } };
     const points = [good, { ...good, timeMs: nowMs - 31 * dayMs }, { ...good, properties: { t: null } }];
@@ -338,7 +338,7 @@ describe('the answers of histories', () => {
     assert.equal(await sums(answers, {}), 'boiler/b1=1');
   });
 
-  it('refuse more than 200,000 devices before they read a reading, and stop listing them @slow', async () => {
+  it('reject more than 200,000 devices before any reading is read, and stop listing them @slow', async () => {
     const { answers, stores } = await open(['all']);
     let listed = 0;
     stores.all.listDevices = async function* listDevices() {
@@ -349,7 +349,7 @@ describe('the answers of histories', () => {
     assert.equal(listed, 200_001);
   });
 
-  it('come from one history for each product', async () => {
+  it('use exactly one history for each product', async () => {
     const { histories } = await open();
     await assert.rejects(histories.run(define('more', ['valve', 'pump'])), /records pump: take it out there first/);
     await assert.rejects(histories.run(define('more', undefined)), /records all products already/);
@@ -366,7 +366,7 @@ describe('the answers of histories', () => {
     ]);
   });
 
-  it('do not come from another history while that of the product cannot start', async () => {
+  it('do not fall back to another history while that of the product cannot start', async () => {
     const { histories, answers } = await open(['all']);
     let isWanted = true;
     const options = { isWanted: () => isWanted, runStore: () => Promise.reject(new Error('no disk')) };
@@ -380,7 +380,7 @@ describe('the answers of histories', () => {
 describe('a correction of a history', () => {
   const device = 'boiler/b1';
 
-  it('deletes the reading of a time, only counts in a dry run, and has no default range', async () => {
+  it('deletes the reading at a given time, only counts in a dry run, and has no default range', async () => {
     const { answers, nowMs } = await filled();
     for (const times of [{}, { from: '1h' }, { to: 'now' }, { time: 0, from: 0, to: 1 }]) {
       await assert.rejects(answers.removeRange({ device, ...times }, cancel), /give both from and to, or the time/);
@@ -391,7 +391,7 @@ describe('a correction of a history', () => {
     assert.deepEqual(await answers.removeRange(all, cancel), { readings: 1 });
   });
 
-  it('keeps to the scope with both devices, and to one history', async () => {
+  it('requires both devices to be in the scope and in the same history', async () => {
     const { answers } = await filled();
     const scope = ['site=north'];
     await assert.rejects(answers.removeRange({ device: 'boiler/b2', time: 1, scope }, cancel), /unauthorized/);
@@ -401,7 +401,7 @@ describe('a correction of a history', () => {
     await assert.rejects(answers.move({ device, target: device }, cancel), /another device/);
   });
 
-  it('mixes the readings of two devices only on request', async () => {
+  it('merges the readings of two devices only on request', async () => {
     const { answers } = await filled();
     const move = { device, target: 'boiler/b2' };
     await assert.rejects(answers.move(move, cancel), /both have readings .* give merge/);
@@ -409,7 +409,7 @@ describe('a correction of a history', () => {
     assert.deepEqual(await answers.move({ ...move, merge: true }, cancel), { readings: 2 });
   });
 
-  it('marks a replaced meter once, also if the move has to be repeated', async () => {
+  it('marks a replaced meter once, even if the move has to be retried', async () => {
     const { answers, write, stores } = await open();
     await write([device, 50, 100], ['boiler/b2', 30, 7000]);
     const move = { device, target: 'boiler/b2', meters: ['t'] };
@@ -426,7 +426,7 @@ describe('a correction of a history', () => {
     { device, target: 'boiler/b2' },
     { device: 'boiler/b2', target: device },
   ]) {
-    it(`leaves out the step between two meters, if ${move.target} goes on`, async () => {
+    it(`omits the jump between two meters, if ${move.target} continues the series`, async () => {
       const { answers, write } = await open();
       await write([device, 50, 100], [device, 40, 101], ['boiler/b2', 30, 7000], ['boiler/b2', 20, 7002]);
       await assert.rejects(answers.move({ ...move, meters: ['x'] }, cancel), /b1 has no numbers of a property x/);

@@ -14,7 +14,7 @@ class CountingQueue extends JobQueue {
 }
 
 describe('assignRuns', () => {
-  it('keeps the order, and does not read all runs that wait to be tried alone', () => {
+  it('keeps the order, and does not scan all runs that wait to be retried in isolation', () => {
     const queue = new CountingQueue();
     for (let order = 1999; order >= 0; order -= 1) {
       const key = String(order);

@@ -23,7 +23,7 @@ function replay(texts: readonly string[]): JournaledQueue {
 }
 
 describe('the queue of a leader', () => {
-  it('is the same after its entries are read again, and in order, for random changes', () => {
+  it('is identical and in order after its journal is replayed, for random changes', () => {
     const random = new SeededRandom(1);
     const machine = new JournaledQueue();
     for (let step = 0; step < 1500; step += 1) {
@@ -50,7 +50,7 @@ describe('the queue of a leader', () => {
     );
   });
 
-  it('answers a repeated batch alike, also if only its first entry was stored', () => {
+  it('returns the same results for a repeated batch, even if only its first entry was stored', () => {
     const machine = new JournaledQueue();
     machine.change('first', [toStart('b')], 5);
     const batch = ['a', 'b', 'c', 'd', 'e', 'f'].map((id) => toStart(id, 'x'.repeat(16_000)));
@@ -61,7 +61,7 @@ describe('the queue of a leader', () => {
     for (const one of [machine, successor]) assert.deepEqual(one.change('second', batch, 5), results);
   });
 
-  it('reads format 1, leaves out a merged entry, and refuses other formats', () => {
+  it('reads format 1, skips a merged entry, and rejects other formats', () => {
     const text =
       '{"format":1,"sequence":4,"state":{"version":9,"claims":[]},"rows":[["x","delayed",9,8,2,70,1,0,null,99,4]],"batches":[]}\n{}';
     const head = { key: 'x', state: 'delayed', version: 9, order: 8, priority: 2, atMs: 70, attempt: 1, losses: 0 };

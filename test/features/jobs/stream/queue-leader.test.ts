@@ -67,7 +67,7 @@ describe('the stream of a job @slow', function suite() {
   this.timeout(120_000);
   const three = ['a', 'b', 'c'];
 
-  it('takes over runs in every state when a third node has a data folder', async () => {
+  it('takes over runs in every state when a third node has a data directory', async () => {
     await startCluster(['a', 'b']);
     await define({ concurrency: 2 }, ({ id, input }) =>
       id.startsWith('long') ? sleep(sim.simulator, 30_000) : (input ?? assert.fail('no')),
@@ -96,7 +96,7 @@ describe('the stream of a job @slow', function suite() {
   });
 
   for (const fault of ['stop', 'reset', 'silent', 'partition'] as const) {
-    it(`repeats and loses nothing when its leader goes: ${fault}`, async () => {
+    it(`duplicates and loses nothing when its leader is lost: ${fault}`, async () => {
       await startCluster(three, three);
       await define({}, () => sleep(sim.simulator, 50));
       await sim.pass(8000);
@@ -121,7 +121,7 @@ describe('the stream of a job @slow', function suite() {
     });
   }
 
-  it('gets the runs only when it can lose its leader', async () => {
+  it('takes over the runs only once it can survive the loss of its leader', async () => {
     await startCluster(three);
     const host = hostOf(sim.node('a'));
     const { leaders } = await sim.settle(host.use(jobsFeature));
@@ -141,7 +141,7 @@ describe('the stream of a job @slow', function suite() {
     assert.equal((await wait('x')).state, 'done');
   });
 
-  it('holds up no other job while it waits for its followers', async () => {
+  it('blocks no other job while it waits for its followers', async () => {
     await startCluster(three);
     const host = hostOf(sim.node('a'));
     const { leaders } = await sim.settle(host.use(jobsFeature));
@@ -156,7 +156,7 @@ describe('the stream of a job @slow', function suite() {
     assert.deepEqual(await sim.settle(Promise.all(moves), 4000), [false, false, false, true]);
   });
 
-  it('stays small, and has its oldest runs after a power failure of all its nodes', async () => {
+  it('stays small, and still has its oldest runs after a power failure of all its nodes', async () => {
     await startCluster(three);
     await define({ keep: '1s', concurrency: 50 }, ({ id, input }) => id === 'old' && input);
     await sim.pass(6000);
@@ -178,7 +178,7 @@ describe('the stream of a job @slow', function suite() {
     assert.ok(Number(runs.at(-1)?.token) > Number(runs.at(-2)?.token));
   });
 
-  it('lives on the only voter, and follows the number of voters', async () => {
+  it('is stored on the only voter, and follows the number of voters', async () => {
     await startCluster(['a', 'b'], ['b']);
     await define({});
     await start(['x']);
@@ -194,7 +194,7 @@ describe('the stream of a job @slow', function suite() {
   });
 
   for (const keepers of [['a'], three]) {
-    it(`shows the waiting runs once as a lag, ${keepers === three ? 'after' : 'before'} the move`, async () => {
+    it(`reports the waiting runs once as lag, ${keepers === three ? 'after' : 'before'} the move`, async () => {
       await startCluster(keepers);
       const work = () => sleep(sim.simulator, 100_000);
       await define({ concurrency: 1 }, work);
@@ -217,7 +217,7 @@ describe('the stream of a job @slow', function suite() {
     });
   }
 
-  it('costs no write to the registry for a run', async () => {
+  it('needs no registry write per run', async () => {
     await startCluster(['a'], ['a']);
     await define({});
     await sim.pass(2000);
@@ -228,14 +228,14 @@ describe('the stream of a job @slow', function suite() {
     assert.ok((await revision()) - before < 5);
   });
 
-  it('refuses records of others', async () => {
+  it('rejects records from other writers', async () => {
     await startCluster(['a'], ['a']);
     await define({});
     const opened = await sim.settle(sim.node('app').streams.open(stream, { wait: '20s' }));
     await assert.rejects(sim.settle(opened.append(1)), /only its job writes/);
   });
 
-  it('begins again empty after it was removed', async () => {
+  it('starts empty after it was removed', async () => {
     await startCluster(three);
     await define({});
     await sim.pass(6000);
@@ -246,14 +246,14 @@ describe('the stream of a job @slow', function suite() {
     assert.ok(Number(runs[1]?.token) > Number(runs[0]?.token));
   });
 
-  it('shows no inner consumer', async () => {
+  it('shows no internal consumer', async () => {
     await startCluster(['a'], ['a']);
     await define({});
     await sim.pass(6000);
     assert.deepEqual((await info()).consumers, []);
   });
 
-  it('is not counted as empty while it is away, and does not hide the other jobs', async () => {
+  it('is not counted as empty while it is unavailable, and does not hide the other jobs', async () => {
     await startCluster(three);
     await define({});
     await sim.pass(6000);
@@ -269,7 +269,7 @@ describe('the stream of a job @slow', function suite() {
     assert.match(work?.error ?? '', /scalebus-job.work/);
   });
 
-  it('is not made beside an external registry on nodes without the option copies', async () => {
+  it('is not created with an external registry on nodes without the `copies` option', async () => {
     await startCluster([]);
     await sim.startAll({ ...options, data: 'data' });
     await define({});
@@ -277,7 +277,7 @@ describe('the stream of a job @slow', function suite() {
     assert.deepEqual(await sim.settle(sim.node('a').streams.list()), []);
   });
 
-  it('is not made while the workers of a job are away, whose release nobody knows', async () => {
+  it('is not created while the workers of a job are offline, since their release is unknown', async () => {
     await startCluster(['a'], ['a']);
     const job = await define({ at: '@yearly' });
     await sim.pass(2000);
@@ -287,7 +287,7 @@ describe('the stream of a job @slow', function suite() {
     assert.equal((await listRunKeys()).length, 100);
   });
 
-  it('is not made for a job that runs only by its schedule', async () => {
+  it('is not created for a job that runs only on its schedule', async () => {
     await startCluster(['a'], ['a']);
     await define({ at: '* * * * * *' });
     await sim.until(() => runs.length === 8);

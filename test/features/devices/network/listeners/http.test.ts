@@ -15,7 +15,7 @@ const statusOf = async (site: Site, ...pieces: readonly string[]): Promise<numbe
 describe('devices on HTTP', function suite() {
   this.timeout(120_000);
 
-  it('report with their bytes cut at every position', async () => {
+  it('report correctly wherever the request is split into chunks', async () => {
     const site = await Site.open();
     await site.listen({ listen });
     const request = post('/room/r%201/report', '{"t":1}');
@@ -25,7 +25,7 @@ describe('devices on HTTP', function suite() {
     }
   });
 
-  it('keep their order if they send more than one turn reads', async () => {
+  it('keep their order if they send more than is read in one event loop turn', async () => {
     const site = await Site.open();
     await site.listen({ listen });
     const bodies = [60_000, 60_000, 60_000, 1, 60_000, 1].map(
@@ -39,7 +39,7 @@ describe('devices on HTTP', function suite() {
     );
   });
 
-  it('are heard if they close at once, while their request waits for its turn', async () => {
+  it('have their report processed if they disconnect while the request is still queued', async () => {
     const site = await Site.open();
     await site.listen({ listen });
     const peers = [];
@@ -54,7 +54,7 @@ describe('devices on HTTP', function suite() {
     assert.equal(site.reports.length, peers.length);
   });
 
-  it('get a command during a poll or with the next one, and reply on another connection', async () => {
+  it('receive a command in the current or the next poll, and reply on another connection', async () => {
     const site = await Site.open();
     await site.listen({ listen });
     const [poll, other] = [
@@ -70,7 +70,7 @@ describe('devices on HTTP', function suite() {
     assert.match(other.take(), /^HTTP\/1.1 204/);
   });
 
-  it('never get a command whose caller was told that it was not sent', async () => {
+  it('never receive a command that was reported to its caller as not sent', async () => {
     const site = await Site.open();
     await site.listen({ listen });
     (await (await site.dial()).say(get('/room/r1/command'))).connection.end();
@@ -79,7 +79,7 @@ describe('devices on HTTP', function suite() {
     assert.equal(await statusOf(site, get('/room/r1/command?wait=0')), 204);
   });
 
-  it('stay online by polling alone, and get a kept command when they wake up', async () => {
+  it('stay online by polling alone, and receive a queued command when they wake up', async () => {
     const site = await Site.open();
     await site.listen({ listen, onlineForMs: 8000 });
     for (let round = 0; round < 6; round += 1) {
@@ -93,7 +93,7 @@ describe('devices on HTTP', function suite() {
     assert.match(poll.take(), /command\/fan/);
   });
 
-  it('get a kept command whenever they ask, also without waiting', async () => {
+  it('receive a queued command on every poll, even with wait=0', async () => {
     const site = await Site.open();
     await site.listen({ listen });
     await ask(site, post('/room/r1/report', '{}'));
@@ -105,7 +105,7 @@ describe('devices on HTTP', function suite() {
     }
   });
 
-  it('log in with the directory, each only as itself, until they are removed', async () => {
+  it('authenticate against the directory, each only as itself, until they are removed', async () => {
     const site = await Site.open();
     await site.listen({ listen, authenticate: 'directory' });
     const { devices } = site.node('a');
@@ -121,7 +121,7 @@ describe('devices on HTTP', function suite() {
     assert.equal(await statusOf(site, post('/room/r1/report', '{}', login)), 401);
   });
 
-  it('lose their poll within a second when their login ends', async () => {
+  it('have their long poll ended within a second when their login is revoked', async () => {
     const site = await Site.open();
     await site.listen({ listen, authenticate: 'directory' });
     const { devices } = site.node('a');
@@ -142,7 +142,7 @@ describe('devices on HTTP', function suite() {
     }
   });
 
-  it('learn what was wrong, and lose only their own connection', async () => {
+  it('receive a descriptive error, and lose only their own connection', async () => {
     const site = await Site.open();
     const listener = await site.listen({ listen, messageBytesMax: 100, firstMessageMs: 5000 });
     const path = '/room/r1/report';
@@ -178,7 +178,7 @@ describe('devices on HTTP', function suite() {
     assert.equal(site.reports.length, 20);
   });
 
-  it('lose a right within a minute after the hook has taken it', async () => {
+  it('lose a permission within a minute after the hook revokes it', async () => {
     const site = await Site.open();
     const answers = [true, false].map((isAllowed) => ({ kind: 'admitted', allows: () => isAllowed }) as const);
     await site.listen({ listen, authenticate: () => answers.shift() ?? assert.fail('the database is down') });
@@ -188,7 +188,7 @@ describe('devices on HTTP', function suite() {
     }
   });
 
-  it('have their values converted or refused by the model of their product', async () => {
+  it('have their values converted or rejected by the product model', async () => {
     const site = await Site.open();
     await site.deploy('{ kind: product, name: room, ifInvalid: refuse, properties: { t: { type: number, max: 50 } } }');
     await site.listen({ listen });
@@ -197,7 +197,7 @@ describe('devices on HTTP', function suite() {
     assert.deepEqual(site.reports, ['r1 {"t":7}']);
   });
 
-  it('get the answer of their protocol as the response', async () => {
+  it('receive the reply of their protocol as the HTTP response', async () => {
     const site = await Site.open();
     await site.listen({
       listen,
@@ -215,7 +215,7 @@ describe('devices on WebSocket', function suite() {
       `${more}Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n`,
     );
 
-  it('report with their bytes cut at every position, and answer commands', async () => {
+  it('report correctly wherever the frame is split, and reply to commands', async () => {
     const site = await Site.open();
     await site.listen({ listen: 'ws://a:7000' });
     const peer = await (await site.dial()).say(upgrade());
@@ -230,7 +230,7 @@ describe('devices on WebSocket', function suite() {
     assert.equal(await site.state('room/r1'), 'offline');
   });
 
-  it('need their login, and a listed origin if they are web pages', async () => {
+  it('must authenticate, and need an allowed origin if they are browsers', async () => {
     const site = await Site.open();
     await site.listen({ listen: 'ws://a:7000', authenticate: 'directory', origins: ['https://a.example'] });
     await site.settle(site.node('a').devices.put('room/r1', { secrets: { password: 'pw' } }));

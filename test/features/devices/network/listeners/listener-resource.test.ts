@@ -17,7 +17,7 @@ const scaled = (factor: number): DeviceProtocol =>
 describe('a listener', function suite() {
   this.timeout(120_000);
 
-  it('opens on every node, pauses and changes in place, moves and closes', async () => {
+  it('opens on every node, pauses and updates in place, moves to another port, and closes', async () => {
     const site = await Site.open('b');
     await site.deploy(document(7000));
     await site.dial('a:7000');
@@ -50,7 +50,7 @@ describe('a listener', function suite() {
     await site.dial('b:7001');
   });
 
-  it('takes a new protocol while devices stay logged in', async () => {
+  it('switches to a new protocol while devices stay logged in', async () => {
     const site = await Site.open();
     const options = { listen: 'tcp://a:7000', insecure: true };
     const listener = await site.listen({ ...options, protocol: scaled(1) });
@@ -60,7 +60,7 @@ describe('a listener', function suite() {
     assert.deepEqual(site.reports, ['d {"value":2}', 'd {"value":20}']);
   });
 
-  it('says what is wrong with its options', () => {
+  it('rejects invalid options with a descriptive error', () => {
     const listen = 'tcp://127.0.0.1:1';
     const modbus = { connect: 'modbus://plc', units: { 1: 'a/b' } };
     for (const [options, message] of [
@@ -82,7 +82,7 @@ describe('a listener', function suite() {
     }
   });
 
-  it('says what is wrong with a result of decode', () => {
+  it('reports an invalid result of decode with a descriptive error', () => {
     for (const [decode, message] of [
       [() => ({ device: 'd', temperature: 1 }), /put values into properties/],
       [() => ({ properties: {} }), /names no device/],

@@ -41,16 +41,16 @@ describe('the login of a device protocol', function suite() {
     assert.deepEqual(await send({ verify: () => true }, 'known'), [false, ['known {}']]);
   });
 
-  it('without a secret cannot carry a device that has one', async () => {
+  it('without a secret cannot act as the parent of a device that has one', async () => {
     assert.deepEqual(await send(true, 'new known child'), [false, ['new {}', 'child {}']]);
   });
 
-  it('needs a secret beyond loopback', async () => {
+  it('requires a secret on a non-loopback address', async () => {
     assert.deepEqual(await send(true, 'new', false), [true, []]);
     assert.deepEqual(await send({ secret: 'pw' }, 'known', false), [false, ['known {}']]);
   });
 
-  it('ends when its device is removed, also beside a child that stays online', async () => {
+  it('ends when its device is removed, even if a child stays online', async () => {
     const protocol = defineDeviceProtocol({
       product: 'p',
       needsLogin: true,

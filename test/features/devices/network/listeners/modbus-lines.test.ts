@@ -49,11 +49,11 @@ function speakRtu(connection: Connection, answer: (body: Uint8Array) => Uint8Arr
 }
 
 describe('Modbus frames and values', () => {
-  it('have the checksum of RTU with its low byte first', () => {
+  it('have the RTU checksum with its low byte first', () => {
     assert.equal(toHex(rtuFrames.write({ id: 0, unit: 0x11, body: hex('03 006b 0003') })), '1103006b00037687');
   });
 
-  it('are found behind a heartbeat or an echo, however they are cut', async () => {
+  it('are found after a heartbeat or an echo, however they are split', async () => {
     const data = fc.array(fc.nat(255), { minLength: 2, maxLength: 250, size: 'max' });
     const property = fc.asyncProperty(
       fc.boolean(),
@@ -76,14 +76,14 @@ describe('Modbus frames and values', () => {
     await fc.assert(property, runs);
   });
 
-  it('are not found among the values of a late answer', () => {
+  it('are not matched inside the payload of a late response', () => {
     const request = { id: 7, unit: 1, body: hex('03 0000 0001') };
     const late = tcpFrames.write({ id: 6, unit: 1, body: hex('03 0c 0007 0000 0005 0103 0200 6300') });
     const own = tcpFrames.write({ ...request, body: hex('03 02 0001') });
     assert.equal(toHex(tcpFrames.findAnswer(request, Buffer.concat([late, own])) ?? ''), '03020001');
   });
 
-  it('are no answer with one wrong bit', () => {
+  it('are not accepted as a response if one bit is flipped', () => {
     const request = { id: 0, unit: 1, body: hex('03 0000 0002') };
     const answer = rtuFrames.write({ ...request, body: hex('03 04 1234 5678') });
     for (let bit = 0; bit < 8 * answer.length; bit += 1) {
@@ -92,7 +92,7 @@ describe('Modbus frames and values', () => {
     }
   });
 
-  it('give every register that a unit has, and need no split in the next round', async () => {
+  it('yield every register that a unit has, and need no further block splits in the next poll', async () => {
     const addresses = fc.uniqueArray(fc.nat(40), { minLength: 1, maxLength: 40, size: 'max' });
     const property = fc.asyncProperty(
       addresses,
@@ -117,7 +117,7 @@ describe('Modbus frames and values', () => {
     await fc.assert(property, runs);
   });
 
-  it('can be texts and long integers, and are written with the chosen function', () => {
+  it('can be strings and long integers, and are written with the configured function code', () => {
     const vectors: readonly (readonly [ModbusRegister, unknown, string])[] = [
       [{ holding: 1, type: 'text', count: 3 }, 'SN-12', '10 0001 0003 06 534e2d313200'],
       [{ holding: 1, type: 'text', count: 2, order: 'BADC' }, 'abc', '10 0001 0002 04 62610063'],
@@ -135,7 +135,7 @@ describe('Modbus frames and values', () => {
     assert.match(toHex(valueToRequest(text, 'long text')), /at most 4 bytes/);
   });
 
-  it('come with options that are checked', () => {
+  it('have their options validated', () => {
     const plc = { connect: 'modbus://plc', units: { 1: 'a/b' }, registers: { x: { holding: 0 } } };
     const modems = { listen: 'modbus://127.0.0.1:1', registers: plc.registers };
     for (const [options, message] of [
@@ -158,7 +158,7 @@ describe('devices on Modbus RTU', function suite() {
   const registers = { a: { holding: 1 }, missing: { holding: 2 }, c: { holding: 3 } };
   const lacksTwo = (body: Uint8Array): Uint8Array => answerRead(body, (address) => address === 2);
 
-  it('report the neighbours of a missing address, and are offline while they refuse everything', async () => {
+  it('report the registers next to a missing address, and are offline while they reject every request', async () => {
     const site = await Site.open();
     let answer = lacksTwo;
     await site.serve(502, (connection) => void speakRtu(connection, (body) => answer(body)));
@@ -172,7 +172,7 @@ describe('devices on Modbus RTU', function suite() {
     assert.equal(await site.state('meter/m1'), 'online');
   });
 
-  it('never give a late answer to the next request', async () => {
+  it('never have a late response matched to the next request', async () => {
     const site = await Site.open();
     let count = 0;
     await site.serve(502, (connection) => {
@@ -209,7 +209,7 @@ describe('devices on Modbus RTU', function suite() {
     assert.deepEqual([...new Set(site.reports)], ['m1 {"a":1,"c":5,"d":7}', 'm1 {"a":1,"b":3,"c":5,"d":7}']);
   });
 
-  it('stay online when their modem moves to another node and leaves a dead connection', async () => {
+  it('stay online when their modem moves to another node and leaves a half-open connection', async () => {
     const site = await Site.open('b');
     const units = { 1: 'meter/m1', 2: 'meter/m2' };
     for (const node of ['a', 'b']) {
@@ -233,7 +233,7 @@ describe('devices on Modbus RTU', function suite() {
     assert.deepEqual([offline, wasClosed, await site.state('meter/m1')], [[], true, 'online']);
   });
 
-  it('are polled through the modem that greets, on any node, and not through a stranger', async () => {
+  it('are polled through the modem that identifies itself, on any node, but not through an unknown client', async () => {
     const site = await Site.open('b');
     const modems = { 'dtu-1': { 1: 'meter/m1' }, 'hex:00ff': { 1: 'meter/m2' } };
     const listener = await site.listen({ listen: 'modbus://b:7000', rtu: true, modems, registers }, 'b');

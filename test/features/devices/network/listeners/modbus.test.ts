@@ -74,7 +74,7 @@ describe('devices on Modbus', function suite() {
     );
   });
 
-  it('are polled, read and written, although one register is wrong', async () => {
+  it('are polled, read and written, even if one register is invalid', async () => {
     const site = await Site.open();
     await serveUnits(site, new Set([1, 2]));
     await site.listen(options);
@@ -92,7 +92,7 @@ describe('devices on Modbus', function suite() {
     assert.match(String(await run('write', { missing: 1 })), /^refused: .*exception 2/);
   });
 
-  it('go offline one by one, and come back', async () => {
+  it('go offline individually, and come back online', async () => {
     const site = await Site.open();
     const alive = new Set([1, 2]);
     await serveUnits(site, alive);
@@ -105,7 +105,7 @@ describe('devices on Modbus', function suite() {
     assert.equal(await site.state('meter/m2'), 'online');
   });
 
-  it('are polled by one node of a resource, and by another one when that node dies @slow', async () => {
+  it('are polled by one node of a resource, and fail over when that node dies @slow', async () => {
     const site = await Site.open('b', 'c');
     await serveUnits(site, new Set([1, 2]));
     await site.deploy(JSON.stringify({ kind: 'listener', name: 'meters', nodes: ['b', 'c'], ...options }));
@@ -122,8 +122,8 @@ describe('devices on Modbus', function suite() {
 const readMarked = (given: ModbusRegister, bytes: string): unknown =>
   readValue(must(resolveRegisters({ v: { input: 0, ...given } })[0], 'a register'), hex(bytes), 0);
 
-describe('a Modbus register with marks for "not available"', () => {
-  it('reads them as null, with and without a sign, and before the scale', () => {
+describe('a Modbus register with sentinel values for "not available"', () => {
+  it('reads them as null, signed or unsigned, before scaling', () => {
     assert.equal(readMarked({ type: 'int32', notAvailable: 0x8000_0000 }, '8000 0000'), null);
     assert.equal(readMarked({ type: 'int32', order: 'CDAB', notAvailable: [-(2 ** 31)] }, '0000 8000'), null);
     assert.equal(readMarked({ type: 'uint32', scale: 0.001, notAvailable: [0, -1] }, 'ffff ffff'), null);
@@ -132,7 +132,7 @@ describe('a Modbus register with marks for "not available"', () => {
     assert.equal(readMarked({ type: 'uint16', notAvailable: 0xffff }, 'fffe'), 65_534);
   });
 
-  it('refuses a mark that the type cannot have', () => {
+  it('rejects a sentinel that does not fit the type', () => {
     for (const notAvailable of [0x1_0000, 1.5, 'none']) {
       assert.throws(() => readMarked({ notAvailable }, '0000'), /notAvailable.*16 bits/);
     }

@@ -56,7 +56,7 @@ class TurnBroker {
 describe('devices of another MQTT broker', function suite() {
   this.timeout(120_000);
 
-  it('are acknowledged in order, also many and too large ones, and come back with the broker', async () => {
+  it('have their messages acknowledged in order, even many or oversized ones, and reconnect with the broker', async () => {
     const [site, broker] = [await Site.open(), new TurnBroker()];
     await site.serve(1883, broker.accept);
     await site.listen({ connect: 'mqtt://field', messageBytesMax: 200, acknowledge: 'handled' });
@@ -70,7 +70,7 @@ describe('devices of another MQTT broker', function suite() {
     assert.equal(await site.state('room/r1'), 'online');
   });
 
-  it('stay online for their time and get commands, when a listener with a client id starts again', async () => {
+  it('stay online and receive commands when a listener with a client id restarts', async () => {
     const [site, broker] = [await Site.open(), new TurnBroker()];
     await site.serve(1883, broker.accept);
     const listen = async () =>
@@ -87,7 +87,7 @@ describe('devices of another MQTT broker', function suite() {
     assert.match(broker.commands.join(), /^application\/a1\/device\/e1\/command\/down /);
   });
 
-  it('have another client id and other command ids for each listener of a node', async () => {
+  it('use a different client id and different command ids for each listener of a node', async () => {
     const [site, broker] = [await Site.open(), new TurnBroker()];
     await site.serve(1883, broker.accept);
     for (let count = 0; count < 2; count += 1) {
@@ -100,7 +100,7 @@ describe('devices of another MQTT broker', function suite() {
     assert.deepEqual([broker.clientIds.size, new Set(broker.commands).size], [2, 2]);
   });
 
-  it('have in their logs what their profile cannot read and their model refuses', async () => {
+  it('have messages logged that their profile cannot parse or their model rejects', async () => {
     const [site, broker] = [await Site.open(), new TurnBroker()];
     await site.serve(1883, broker.accept);
     await site.load(
@@ -115,7 +115,7 @@ describe('devices of another MQTT broker', function suite() {
     assert.equal(log.filter(({ kind }) => kind === 'unreadable').length, 2);
   });
 
-  it('give the node a pause in a large birth, and between the messages that have waited for it @slow', async () => {
+  it('yield to the event loop during a large birth message, and between the messages queued behind it @slow', async () => {
     const [site, broker] = [await Site.open(), new TurnBroker()];
     await site.serve(1883, broker.accept);
     await site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol('sparkplug') });
@@ -130,7 +130,7 @@ describe('devices of another MQTT broker', function suite() {
     assert.ok(reportsMax > 0 && reportsMax <= 6, `${reportsMax} reports in one callback`);
   });
 
-  it('follow a profile, and stay online while they are quiet', async () => {
+  it('follow a profile, and stay online while they are idle', async () => {
     const [site, broker] = [await Site.open(), new TurnBroker()];
     await site.serve(1883, broker.accept);
     const listener = await site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol('tasmota') });
@@ -144,7 +144,7 @@ describe('devices of another MQTT broker', function suite() {
     assert.deepEqual([await site.state('tasmota/plug'), listener.stats().lastRefused], ['offline', undefined]);
   });
 
-  it('are reached with a password from a variable that is meant for listeners', async () => {
+  it('are reached with a password from an environment variable reserved for listeners', async () => {
     const [site, broker] = [await Site.open(), new TurnBroker()];
     await site.serve(1883, broker.accept);
     const document =
@@ -156,7 +156,7 @@ describe('devices of another MQTT broker', function suite() {
     assert.equal(broker.login, '007:pw');
   });
 
-  it('stay on one node of a shared subscription, whichever node gets their messages', async () => {
+  it('stay on one node of a shared subscription, whichever node receives their messages', async () => {
     const [site, broker] = [await Site.open('b', 'c'), new TurnBroker()];
     await site.serve(1883, broker.accept);
     const options = { connect: 'mqtt://field', share: 'plant' };

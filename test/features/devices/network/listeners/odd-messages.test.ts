@@ -13,11 +13,11 @@ const lines = {
   'a device that is its own parent': '/p/d/child/d/properties/report {"properties":{"a":1},"timestamp":1e308}',
 };
 
-describe('odd messages of a device', function suite() {
+describe('unusual messages of a device', function suite() {
   this.timeout(120_000);
 
   for (const [title, line] of Object.entries(lines)) {
-    it(`do not hold back its state: ${title}`, async () => {
+    it(`do not block its state updates: ${title}`, async () => {
       const site = await Site.open();
       await site.listen({ listen: 'tcp://a:7000', protocol: await loadDeviceProtocol(['json', 'jetlinks']) });
       const peer = await (await site.dial()).say('p/d/report {"t":1}\n', `${line}\n`);

@@ -19,10 +19,10 @@ async function ask(site: Site, line: string, body = '', headers = ''): Promise<s
 const put = (site: Site, name: string, entry: object): Promise<unknown> =>
   site.load(site.node('a').devices.put(name, entry));
 
-describe('devices of JetLinks', function suite() {
+describe('JetLinks devices', function suite() {
   this.timeout(120_000);
 
-  it('keep the product of a child on a new connection to another node, in the order of its messages', async () => {
+  it('keep the product of a child and the order of its messages after reconnecting to another node', async () => {
     const site = await Site.open('b');
     for (const node of ['a', 'b']) {
       await site.listen({ listen: `tcp://${node}:7000`, protocol: await loadDeviceProtocol('jetlinks') }, node);
@@ -69,10 +69,10 @@ describe('devices of JetLinks', function suite() {
   });
 });
 
-describe('devices of ThingsBoard', function suite() {
+describe('ThingsBoard devices', function suite() {
   this.timeout(120_000);
 
-  it('log in by a token on any node, and get only their own messages @slow', async () => {
+  it('log in with a token on any node, and receive only their own messages @slow', async () => {
     const site = await Site.open('b');
     for (const node of ['a', 'b']) {
       const devices = { protocol: await loadDeviceProtocol('thingsboard') };
@@ -138,7 +138,7 @@ describe('devices of ThingsBoard', function suite() {
     );
   });
 
-  it('get no message of another client, and no command that their login may not read', async () => {
+  it('receive no message of another client, and no command that their login may not read', async () => {
     const site = await Site.open();
     const devices = { protocol: await loadDeviceProtocol(['json', 'thingsboard']) };
     const authenticate: BrokerAuthenticate = ({ user }) => ({ kind: 'admitted', mayRead: () => user !== 'deaf' });
@@ -161,7 +161,7 @@ describe('devices of ThingsBoard', function suite() {
     assert.deepEqual([door.payloads, deaf.payloads], [['later', '{"method":"lock","params":{}}'], []]);
   });
 
-  it('get a child in that is added while its gateway stays connected', async () => {
+  it('admit a child that is added while its gateway stays connected', async () => {
     const site = await Site.open();
     let nowMs = 0;
     const protocol = await loadDeviceProtocol('thingsboard', { clock: { wallMs: () => nowMs } });
@@ -181,7 +181,7 @@ describe('devices of ThingsBoard', function suite() {
     assert.deepEqual(site.reports, ['m1 {"kwh":2}']);
   });
 
-  it('are the only ones that a token lets in, and the token of a tenant means nothing', async () => {
+  it('are the only devices that can log in with a token, and the same token in a tenant is ignored', async () => {
     const site = await Site.open();
     await site.listen({ listen: 'http://a:7000', authenticate: 'directory' });
     await put(site, 'lamp/l1', { secrets: { accessToken: 'T1' } });
@@ -195,7 +195,7 @@ describe('devices of ThingsBoard', function suite() {
     assert.equal(found.kind === 'admitted' && found.user, 'lamp/l1');
   });
 
-  it('use their token in the paths of HTTP and CoAP', async () => {
+  it('use their token in HTTP and CoAP paths', async () => {
     const site = await Site.open();
     const protocol = await loadDeviceProtocol('thingsboard');
     for (const scheme of ['http', 'coap']) {

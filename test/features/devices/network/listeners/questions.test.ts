@@ -36,10 +36,10 @@ async function open(services: Partial<DeviceServices> = {}): Promise<Site> {
 
 const wanted = (name: string): string => `{"id":"1","output":{"version":3,"values":{"of":"${name}"}}}`;
 
-describe('the questions of devices', function suite() {
+describe('requests from devices', function suite() {
   this.timeout(120_000);
 
-  it('are answered by a broker, to the client that asked and to no other', async () => {
+  it('get a response from a broker, which only the requesting client receives', async () => {
     const site = await open();
     await startBrokers(site, { logins: [{ kind: 'devices' }, { kind: 'anonymous' }] });
     await site.commit(acme);
@@ -73,7 +73,7 @@ describe('the questions of devices', function suite() {
     assert.deepEqual([watcher.take(), twin.take()], [[], []]);
   });
 
-  it('are answered at QoS 0, whatever the subscription allows', async () => {
+  it('get a response at QoS 0, whatever the subscription allows', async () => {
     const site = await open();
     await startBrokers(site, { insecure: true });
     await put(site, 'p/d');
@@ -83,7 +83,7 @@ describe('the questions of devices', function suite() {
     assert.equal(device.messages[0]?.qos, 0);
   });
 
-  it('leave ordinary topics of the same shape to their subscribers', async () => {
+  it('do not intercept ordinary topics of the same shape', async () => {
     const site = await open();
     await startBrokers(site, { insecure: true });
     const server = await join(site, undefined, ['shop/jobs/ask/+']);
@@ -102,7 +102,7 @@ describe('the questions of devices', function suite() {
     assert.equal((await client.say('shop/jobs/ask/wanted')).length, 1);
   });
 
-  it('leave the filters of answers to a protocol that has its commands there', async () => {
+  it('leave the response topics to a protocol that sends its commands there', async () => {
     const site = await open();
     const device = { product: 'p', id: 'd' };
     const protocol: DeviceProtocol = {
@@ -117,7 +117,7 @@ describe('the questions of devices', function suite() {
     assert.deepEqual(client.take(), ['p/d/answer/open ']);
   });
 
-  it('are answered by a gateway for each device that the client may speak for and the directory admits', async () => {
+  it('get a response from a gateway for each device that the client may act for and the directory admits', async () => {
     const site = await open();
     const allows = ({ id }: { readonly id: string }): boolean => id !== 'other';
     const authenticate = () => ({ kind: 'admitted', allows }) as const;
@@ -128,7 +128,7 @@ describe('the questions of devices', function suite() {
     for (const name of ['p/other', 'strict/c2']) assert.deepEqual(await hub.say(`${name}/ask/wanted`), []);
   });
 
-  it('get responses by HTTP and CoAP, and Base64 in lines', async () => {
+  it('get responses over HTTP and CoAP, and in Base64 over the line protocol', async () => {
     const site = await open();
     for (const listen of ['http://a:7000', 'coap://a:7000', 'tcp://a:7001']) await site.listen({ listen });
     const part = (ticket: string, length: number): string => JSON.stringify({ ticket, offset: 0, length });
@@ -146,7 +146,7 @@ describe('the questions of devices', function suite() {
     assert.equal(peer.take(), `p/d/answer/file/0 ${file.toString('base64', 0, 300)}\n`);
   });
 
-  it('hold back neither the client nor other questions for ever if a service never answers', async () => {
+  it('block neither the client nor other requests forever if a service never responds', async () => {
     const site = await open({ wanted: () => new Promise(() => undefined) });
     await site.listen({ listen: 'tcp://a:7000' });
     const peer = await (await site.dial()).say('p/d/ask/wanted {}\np/d/report {"t":1}\n');
@@ -156,11 +156,11 @@ describe('the questions of devices', function suite() {
   });
 });
 
-describe('the updates of devices of ThingsBoard', function suite() {
+describe('firmware updates of ThingsBoard devices', function suite() {
   this.timeout(120_000);
   const announced = { fw_title: 'fw.bin', fw_version: '2', fw_tag: 'fw.bin 2', fw_size: 600_000 };
 
-  it('are in their attributes with the desired values, and come in chunks by MQTT', async () => {
+  it('appear in the attributes with the desired values, and are downloaded in chunks over MQTT', async () => {
     const site = await open();
     const devices = { protocol: await loadDeviceProtocol('thingsboard') };
     await startBrokers(site, { devices, logins: [{ kind: 'thingsboard' }] });
@@ -188,7 +188,7 @@ describe('the updates of devices of ThingsBoard', function suite() {
     assert.deepEqual(await idle.say('v2/fw/request/1/chunk/0', '10'), ['v2/fw/error the device has no open update']);
   });
 
-  it('come by HTTP as a whole or in chunks, and a failing service leaves the settings readable', async () => {
+  it('are downloaded over HTTP whole or in chunks, and settings stay readable if a service fails', async () => {
     const site = await open({ wanted: () => Promise.reject(new ClusterError('unavailable', 'no owner')) });
     const protocol = await loadDeviceProtocol('thingsboard');
     await site.listen({ listen: 'http://a:7000', protocol, authenticate: 'directory' });

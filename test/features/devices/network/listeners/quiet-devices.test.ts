@@ -13,7 +13,7 @@ async function connect(site: Site, name: string, keepalive: number): Promise<Pee
 }
 
 describe('a device that sends nothing', () => {
-  it('is silent after one and a half times its keep-alive time', async () => {
+  it('becomes silent after 1.5 times its keep-alive interval', async () => {
     const site = await Site.open();
     await startBrokers(site, { insecure: true });
     await connect(site, 'p/a', 20);
@@ -25,7 +25,7 @@ describe('a device that sends nothing', () => {
     assert.equal(await site.state('p/a'), 'silent');
   });
 
-  it('stays online by its events, but not by its pings', async () => {
+  it('is kept online by its events, but not by its pings', async () => {
     const site = await Site.open();
     await site.deploy('{ kind: product, name: p, silentAfter: 20s }');
     await startBrokers(site, { insecure: true });
@@ -38,7 +38,7 @@ describe('a device that sends nothing', () => {
     assert.deepEqual([await site.state('p/a'), await site.state('p/b'), pinging.isClosed], ['online', 'silent', false]);
   });
 
-  it('is online for ten minutes after a request, unless its product has onlineFor, which wins against silentAfter', async () => {
+  it('is online for ten minutes after a request, unless its product sets onlineFor, which overrides silentAfter', async () => {
     const site = await Site.open();
     await site.deploy('{ kind: product, name: q, onlineFor: 15m, silentAfter: 1m }');
     await site.listen({ listen: 'http://a:7000' });
@@ -66,7 +66,7 @@ describe('a device without a clock', () => {
 });
 
 describe('a broker without a login', () => {
-  it('does not ask for the password of an entry', async () => {
+  it('does not require the password of a directory entry', async () => {
     const site = await Site.open();
     await startBrokers(site, { insecure: true });
     await put(site, 'p/a', { secrets: { password: 'pw' } });

@@ -152,7 +152,7 @@ describe('retained messages of another broker', function suite() {
 
   for (const [names, example] of Object.entries(examples)) {
     const product = names.replace(/:.*/, '');
-    it(`give the same state in each order, and no event: ${product}${product === 'tasmota' ? '' : ' @slow'}`, async () => {
+    it(`produce the same state in any order, and no event: ${product}${product === 'tasmota' ? '' : ' @slow'}`, async () => {
       const { site, events, listen, look } = await open();
       const orders = fc.shuffledSubarray([...example.retained], { minLength: example.retained.length });
       for (const [round, order] of fc.sample(orders, runs).entries()) {
@@ -168,7 +168,7 @@ describe('retained messages of another broker', function suite() {
   }
 
   for (const others of [[], ['b']]) {
-    it(`hold until a live message, and never overrule it, on ${others.length + 1} nodes`, async () => {
+    it(`apply until a live message arrives, and never override it, on ${others.length + 1} nodes`, async () => {
       const { listen, look, send, events } = await open(...others);
       const retained: Message[] = [
         ['tele/p/LWT', 'Offline'],
@@ -184,7 +184,7 @@ describe('retained messages of another broker', function suite() {
       deepEqual(await look('tasmota/p'), ['offline', { POWER: 'OFF' }]);
     });
 
-    it(`let the listed devices of Zigbee2MQTT follow their bridge, on ${others.length + 1} nodes`, async () => {
+    it(`make the listed Zigbee2MQTT devices follow the state of their bridge, on ${others.length + 1} nodes`, async () => {
       const { site, listen, send } = await open(...others);
       const list = ['lamp', 'gone'].map((name) => ({ friendly_name: name, type: 'Router' }));
       const states = async () => [await site.state('zigbee2mqtt/lamp'), await site.state('zigbee2mqtt/gone')];
@@ -199,7 +199,7 @@ describe('retained messages of another broker', function suite() {
       equal(await (await site.command('zigbee2mqtt/lamp', 'state', 'ON', { wait: 'sent' }))(), 'sent');
     });
 
-    it(`are followed by partial reports and odd times, on ${others.length + 1} nodes`, async () => {
+    it(`are updated by partial reports and by reports with unusual timestamps, on ${others.length + 1} nodes`, async () => {
       const { site, broker, listen, look, send } = await open(...others);
       await listen('shelly jetlinks', [['s/status/switch:0', { output: false, energy: { total: 1, today: 1 } }]]);
       for (const change of [{ output: true }, { energy: { total: 2 } }]) {
@@ -220,7 +220,7 @@ describe('retained messages of another broker', function suite() {
     });
   }
 
-  it('are all read although the queue of the broker is shorter, by a connection that ends', async () => {
+  it('are all read through a temporary connection, even if they overflow the queue of the broker', async () => {
     const { site, broker, listen, look } = await open();
     broker.queueMax = 120;
     await listen(
@@ -231,7 +231,7 @@ describe('retained messages of another broker', function suite() {
     deepEqual([await look('tasmota/p149'), broker.clients.size], [['unknown', { POWER: 'ON' }], 1]);
   });
 
-  it('are asked for within the filters of the listener, until the broker refuses', async () => {
+  it('are requested within the filters of the listener, until the broker refuses', async () => {
     const { site, broker, listen } = await open();
     broker.subscribesMax = 2;
     const retained = Array.from({ length: 1000 }, (_, at): Message => [`other/p${at}`, '']);
@@ -241,7 +241,7 @@ describe('retained messages of another broker', function suite() {
     deepEqual([broker.subscribes.length, foreign, broker.clients.size], [3, [], 1]);
   });
 
-  it('are read without the group of a shared subscription, and not for ever', async () => {
+  it('are read outside the shared subscription, and only for a limited time', async () => {
     const { site, broker } = await open();
     broker.retained = Array.from({ length: 100 }, (_, at) => [`other/p${at}`, '']);
     await site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol(['json']), share: 'g' });

@@ -32,7 +32,7 @@ async function openMeters(): Promise<[Site, DeviceListener]> {
 describe('devices on TCP', function suite() {
   this.timeout(120_000);
 
-  it('report and answer commands in lines of JSON without any code', async () => {
+  it('report and reply to commands in JSON lines without custom code', async () => {
     const site = await Site.open('b');
     await site.listen({ listen: 'tcp://b:7000' }, 'b');
     const peer = await (await site.dial('b:7000')).say('nonsense\nroom/r1/report {"t":1}\r\n');
@@ -44,7 +44,7 @@ describe('devices on TCP', function suite() {
     assert.equal(await site.state('room/r1'), 'offline');
   });
 
-  it('log in and report with their bytes cut at every position', async () => {
+  it('log in and report correctly wherever the bytes are split', async () => {
     const [site] = await openMeters();
     const bytes = Buffer.concat([login, report, report]);
     for (let cut = 0; cut < bytes.length; cut += 1) {
@@ -53,7 +53,7 @@ describe('devices on TCP', function suite() {
     }
   });
 
-  it('lose nothing when they send everything behind their login and hang up @slow', async () => {
+  it('lose nothing when they send everything right after their login and disconnect @slow', async () => {
     const [site] = await openMeters();
     const { connection } = await site.dial();
     connection.write(Buffer.concat([login, ...Array.from({ length: 500 }, () => report)]));
@@ -71,7 +71,7 @@ describe('devices on TCP', function suite() {
     assert.deepEqual([peer.take('hex'), mistaken.take('hex')], [accepted, 'aa8001012a']);
   });
 
-  it('answer commands with short ids in any order', async () => {
+  it('reply to commands with short ids in any order', async () => {
     const [site] = await openMeters();
     const peer = await (await site.dial()).say(login);
     const [on, off] = [await site.command('meter/7', 'relay', true), await site.command('meter/7', 'relay', false)];
@@ -81,7 +81,7 @@ describe('devices on TCP', function suite() {
     assert.match(String(await (await site.command('meter/7', 'fly'))()), /^invalid: .*has the command relay/);
   });
 
-  it('get one command at a time if replies have no id, and never one whose caller has given up', async () => {
+  it('receive one command at a time if replies have no id, and never one whose caller has timed out', async () => {
     const site = await Site.open();
     await site.listen({ listen, protocol: lines });
     const peer = await (await site.dial()).say('I d\n', 'OK unasked\n');
@@ -108,7 +108,7 @@ describe('devices on TCP', function suite() {
     assert.equal(await site.state('p/c1'), 'offline');
   });
 
-  it('end only their own connection when they are endless, slow or too many', async () => {
+  it('lose only their own connection if they send an endless frame, are too slow, or exceed the client limit', async () => {
     const site = await Site.open();
     const listener = await site.listen({ listen, firstMessageMs: 2000, idleMs: 4000, clientsMax: 4 });
     // The oldest silent connection gives way to the last one.
@@ -132,7 +132,7 @@ describe('devices on TCP', function suite() {
     assert.deepEqual([malformed, timedOut, overloaded, connections], [1, 1, 1, 1]);
   });
 
-  it('are slowed down during a pause, and lose nothing', async () => {
+  it('get backpressure during a pause, and lose nothing', async () => {
     const site = await Site.open();
     const listener = await site.listen({ listen });
     const peer = await (await site.dial()).say('room/r1/report {}\n');
@@ -147,7 +147,7 @@ describe('devices on TCP', function suite() {
     );
   });
 
-  it('are disconnected in steps when their node leaves the cluster', async () => {
+  it('are disconnected gradually when their node leaves the cluster', async () => {
     const site = await Site.open('b');
     await site.listen({ listen: 'tcp://b:7000' }, 'b');
     const peers: Peer[] = [];
@@ -160,7 +160,7 @@ describe('devices on TCP', function suite() {
     await site.settle(stopped);
   });
 
-  it('are dialed with growing pauses, greeted, and commanded before they have spoken', async () => {
+  it('are dialed with backoff, get a greeting, and receive commands before they have sent anything', async () => {
     const site = await Site.open();
     const listener = await site.listen({
       connect: 'tcp://field:4001',
@@ -186,7 +186,7 @@ describe('devices on TCP', function suite() {
 describe('devices on UDP', function suite() {
   this.timeout(120_000);
 
-  it('keep their state and their open command when their port changes, and become silent', async () => {
+  it('keep their state and their pending command when their port changes, and become silent', async () => {
     const site = await Site.open();
     const listener = await site.listen({ listen: 'udp://a:7000', onlineForMs: 20_000 });
     const [first, second, stray] = [await site.bind(), await site.bind(), await site.bind()];
@@ -204,7 +204,7 @@ describe('devices on UDP', function suite() {
     assert.deepEqual([await site.state('room/r1'), listener.stats().network['clients']], ['silent', 0]);
   });
 
-  it('wait for the hook, and speak only for the devices that it allows', async () => {
+  it('wait for the authentication hook, and act only for the devices that it allows', async () => {
     const site = await Site.open();
     await site.listen({
       listen: 'udp://a:7000',

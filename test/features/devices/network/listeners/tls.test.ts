@@ -33,7 +33,7 @@ describe('listeners with TLS', function suite() {
 
   after(() => node.stop());
 
-  it('demand certificates, and change their own one while devices stay connected', async () => {
+  it('require client certificates, and rotate their own while devices stay connected', async () => {
     const listen = 'tls://127.0.0.1:0';
     const listener = await startListener(node, { listen, tls });
     const place = { host: '127.0.0.1', port: Number(listener.address.split(':')[1]) };

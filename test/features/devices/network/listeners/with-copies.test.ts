@@ -43,10 +43,10 @@ async function readStream(site: Site): Promise<unknown[]> {
   return found;
 }
 
-describe('a report whose stream is away, with replication @slow', function suite() {
+describe('a report whose stream is unavailable, with replication @slow', function suite() {
   this.timeout(120_000);
 
-  it('gets 503 by HTTP', async () => {
+  it('gets 503 over HTTP', async () => {
     const site = await withSinkAway((one) => one.listen({ listen: 'http://a:7000' }));
     const post = 'POST /p/d/report HTTP/1.1\r\nContent-Length: 7\r\n\r\n{"n":1}';
     const first = await (await site.dial()).say(post);
@@ -58,7 +58,7 @@ describe('a report whose stream is away, with replication @slow', function suite
     assert.ok((await readStream(site)).includes(1));
   });
 
-  it('gets no ACK by CoAP, until its repetition is stored', async () => {
+  it('gets no ACK over CoAP until its retransmission is stored', async () => {
     const site = await withSinkAway((one) => one.listen({ listen: 'coap://a:7000' }));
     const path = ['p', 'd', 'report'].map((level) => ({ name: 'Uri-Path', value: Buffer.from(level) }) as const);
     const payload = Buffer.from('{"n":1}');

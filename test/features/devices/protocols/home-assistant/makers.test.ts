@@ -526,7 +526,7 @@ const esphome: Maker = {
 const makers = { Zigbee2MQTT: zigbee2mqtt, Tasmota: tasmota, ESPHome: esphome };
 
 describe('Home Assistant discovery of', () => {
-  it('at least 30 entities is tried', () => {
+  it('at least 30 entities is tested', () => {
     ok(Object.values(makers).flatMap(({ entities }) => Object.keys(entities)).length >= 30);
   });
 

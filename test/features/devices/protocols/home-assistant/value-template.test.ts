@@ -9,13 +9,13 @@ import { fuzzRuns } from '../../../../fuzz-runs.js';
 const json = { a: { 'b-c': [4, 5] }, on: false, p: 12.5, color: '10,20,30,40', none: null, word: 'left_hold' };
 const run = (text: string): unknown => compileTemplate(text)({ value: '215', json, nowMs: 1_767_607_200_000 });
 
-describe('templates of Home Assistant', () => {
-  it('give no value for a message that lacks a field of their text', () => {
+describe('Home Assistant templates', () => {
+  it('return no value if a field that they interpolate is missing from the message', () => {
     equal(run('{"version":"{{ value_json.update.version }}","power":{{ value_json.p }}}'), undefined);
     equal(compileTemplate('{"tone":"{{ tone }}"}')({ value: 'ON' }), '{"tone":""}');
   });
 
-  it('leave a JSON light as it is for a message without its state', () => {
+  it('leave a JSON light unchanged if the message has no state', () => {
     const read = new EntityValues({ platform: 'light', schema: 'json' }, 'light').reader(undefined);
     const results = [{ state: 'ON' }, { temperature: 23 }].map((data) =>
       read({ value: JSON.stringify(data), json: data }),
@@ -23,7 +23,7 @@ describe('templates of Home Assistant', () => {
     deepEqual(results, [{ state: 'ON' }, undefined]);
   });
 
-  it('compute the usual forms', () => {
+  it('evaluate common expressions', () => {
     const results: [string, unknown][] = [
       ["{{ value_json['a']['b-c'][1] }}", 5],
       ['{{ (value | float / 100 + 1) | round(0) }}', 3],
@@ -69,7 +69,7 @@ describe('templates of Home Assistant', () => {
     for (const [text, result] of results) equal(run(text), result, text);
   });
 
-  it('reach nothing but their input, and change nothing of it', () => {
+  it('can access only their input, and cannot modify it', () => {
     for (const text of ['value_json.constructor', 'value_json.__proto__', 'value.length', 'process']) {
       equal(run(`{{ ${text} }}`), undefined);
     }
@@ -79,7 +79,7 @@ describe('templates of Home Assistant', () => {
     deepEqual(run('{% set s = namespace() %}{% set s.__proto__ = 1 %}{{ s.keys() }}'), ['__proto__']);
   });
 
-  it('end when they need too much time or memory', () => {
+  it('abort when they need too much time or memory', () => {
     const grow = (step: string): string =>
       `{% set s = namespace(a='ab') %}{% for n in range(99) %}{% set s.a = ${step} %}{% endfor %}{{ s.a }}`;
     for (const text of [
@@ -93,7 +93,7 @@ describe('templates of Home Assistant', () => {
     }
   });
 
-  it('pay for searches, for wide classes, and for what they print', () => {
+  it('are charged steps for searches, wide character classes and output', () => {
     const value = 'a'.repeat(65_000);
     const sought = "(value[:16000] ~ 'b' ~ value[:16000])";
     const classes = `'a' | regex_match('(?i)${'[B-\uffff]'.repeat(48)}')`;
@@ -105,7 +105,7 @@ describe('templates of Home Assistant', () => {
     ok(budget.steps < 6000, String(budget.steps));
   });
 
-  it('pay for each time that they read or write', () => {
+  it('are charged steps for each timestamp that they parse or format', () => {
     for (const text of [
       'now()',
       '5 | as_timestamp',
@@ -119,11 +119,11 @@ describe('templates of Home Assistant', () => {
     }
   });
 
-  it('add to a long integer as to a number', () => {
+  it('treat a long integer as a number in an addition', () => {
     equal(compileTemplate('{{ value_json.n + 1000 }}')({ value: '', json: { n: '10000000000000000' } }), 1e16 + 1000);
   });
 
-  it('give a value or a reason for any text, and never cost the value of another entity @slow', async () => {
+  it('return a value or an error for any source, and never affect the value of another entity @slow', async () => {
     const { hear } = await speak('homeassistant');
     const hearWith = (template: string): unknown[][] => {
       const components = { a: { p: 'sensor', val_tpl: template }, b: { p: 'sensor', val_tpl: '{{ value_json.a }}' } };

@@ -94,7 +94,7 @@ function online(plan?: Partial<DevicePlan>, traits?: Partial<DeviceTraits>): Dev
 }
 
 describe('a simulated device', () => {
-  it('reports at once and then in each period, and the same with the same seed', () => {
+  it('reports immediately and then periodically, and deterministically for a given seed', () => {
     const run = (seed: number): string[] => {
       const product = { name: 'p', events: { door: { data: { type: 'boolean' } } } } as const;
       const device = new Device({ product, everyMs: 10_000 }, { random: new SeededRandom(seed) });
@@ -109,7 +109,7 @@ describe('a simulated device', () => {
     assert.notDeepEqual(run(1), run(2));
   });
 
-  it('answers commands as its model says, and keeps what is written', () => {
+  it('replies to commands according to its model, and keeps written values', () => {
     const device = online();
     assert.deepEqual(device.command('test'), ['reply {id:c,output:ok}']);
     assert.deepEqual(device.command('toString'), ['reply {id:c,error:it has no command toString}']);
@@ -124,7 +124,7 @@ describe('a simulated device', () => {
     assert.deepEqual(device.get('command/test', Buffer.from('{')), []);
   });
 
-  it('sends no reports while it is offline, and none for that time afterwards', () => {
+  it('sends no reports while it is offline, and does not send them later', () => {
     const device = online({ everyMs: 10 });
     device.machine.lost(device.nowMs, 'lost');
     const lines: string[] = [];
@@ -133,7 +133,7 @@ describe('a simulated device', () => {
     assert.deepEqual([...lines, ...device.take()], ['connect - command/+', 'report {target:5,firmware:1.0}']);
   });
 
-  it('fails only at what it was told to', () => {
+  it('fails only the operations that it is configured to fail', () => {
     const device = online({}, { fails: ['write'] });
     assert.deepEqual(device.command('write', { target: 7 }), ['reply {id:c,error:simulated failure}']);
     assert.deepEqual(device.command('read'), ['reply {id:c,output:{target:5,firmware:1.0}}']);
@@ -145,7 +145,7 @@ describe('a simulated device', () => {
     );
   });
 
-  it('waits longer after each failure, until a connection has lasted', () => {
+  it('backs off after each failure, until a connection is stable', () => {
     const device = new Device();
     const pauseAfter = (onlineMs: number): number => {
       device.connect();
@@ -160,7 +160,7 @@ describe('a simulated device', () => {
     assert.ok(pauseAfter(10_000) <= 1000);
   });
 
-  it('gets its password with the secret of its product, also after a lost answer and a refusal', () => {
+  it('obtains its password with the product secret, even after a lost response and a rejection', () => {
     const device = new Device({ productSecret: 'S' });
     const asking = ['connect S answer/provision', 'ask/provision {id:provision}'];
     assert.deepEqual(device.connect(), asking);
@@ -181,11 +181,11 @@ describe('a simulated device', () => {
   });
 });
 
-describe('the update of a simulated device', () => {
+describe('the firmware update of a simulated device', () => {
   const started = ['reply {id:c}', 'event/firmware {id:o1,state:downloading,percent:0}'];
   const installing = 'event/firmware {id:o1,state:installing}';
 
-  it('comes in parts, goes on after a new connection, and ends with a restart and the new version', () => {
+  it('downloads in chunks, resumes after a reconnect, and ends with a restart into the new version', () => {
     const device = online();
     const rest = 'ask/file {ticket:t,offset:6,length:4}';
     assert.deepEqual(device.command('firmware', order), [
@@ -212,14 +212,14 @@ describe('the update of a simulated device', () => {
     );
   });
 
-  it('has its progress in steps of 25 %', () => {
+  it('reports its progress in steps of 25 %', () => {
     const device = online({ partBytes: 1 });
     const lines = device.command('firmware', order);
     for (const [at, byte] of file.entries()) lines.push(...device.get(`answer/file/${at}`, Buffer.of(byte)));
     assert.deepEqual(lines.join().match(/(?<=percent:)\d+/g), ['0', '25', '50', '75']);
   });
 
-  it('fails with another SHA-256, and says so again until the broker has it', () => {
+  it('fails on a SHA-256 mismatch, and resends the failure until the broker has received it', () => {
     const device = online({ partBytes: 100 });
     const failed = 'event/firmware {id:o1,state:failed,error:the file has another SHA-256 than the order}';
     device.command('firmware', order);
@@ -231,7 +231,7 @@ describe('the update of a simulated device', () => {
     assert.match(device.get('answer/file/0', Buffer.alloc(11)).join(), /more than 10 bytes/);
   });
 
-  it('asks again for a part that does not come, and gives up after eight times', () => {
+  it('retries a chunk that does not arrive, and fails after eight attempts', () => {
     const device = online();
     const lines = [...device.command('firmware', order), ...device.get('answer/file', { error: 'busy' })];
     while (device.machine.update?.isEnded === false) lines.push(...device.next());
@@ -239,7 +239,7 @@ describe('the update of a simulated device', () => {
     assert.match(lines.at(-1) ?? '', /failed: no part within 15 s/);
   });
 
-  it('goes on from the same byte by HTTP, also if the server sends all again', () => {
+  it('resumes at the same offset over HTTP, even if the server resends the whole file', () => {
     const device = online();
     assert.deepEqual(device.command('firmware', { ...order, url: 'u' }), [...started, 'fetch u 0']);
     device.machine.update?.receive(0, 0, file.subarray(0, 2));
@@ -249,7 +249,7 @@ describe('the update of a simulated device', () => {
     assert.deepEqual(device.take(), [installing]);
   });
 
-  it('can skip the download, gives way to another order, and fails at the end for a failing device', () => {
+  it('can skip the download, is superseded by another order, and fails at the end for a failing device', () => {
     const device = online({ download: 'skip' }, { fails: ['update'] });
     assert.deepEqual(device.command('firmware', order), [...started, installing]);
     device.command('firmware', { ...order, id: 'o2' });

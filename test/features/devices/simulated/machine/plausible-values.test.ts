@@ -60,7 +60,7 @@ function series(name: string, model: ValueModel, length: number, seed = 1): unkn
 }
 
 describe('plausible values', () => {
-  it('pass the check of any model as they are, also after many reports and as JSON', () => {
+  it('pass the validation of any model unchanged, even after many reports and as JSON', () => {
     fc.assert(
       fc.property(names, models, fc.nat(), (name, model, seed) => {
         for (const value of series(name, model, 20, seed)) {
@@ -75,7 +75,7 @@ describe('plausible values', () => {
     );
   });
 
-  it('are left out if the model accepts none', () => {
+  it('are omitted if the model accepts none', () => {
     const none: ValueModel = { type: 'integer', min: 0.2, max: 0.8 };
     assert.deepEqual(series('x', none, 1), [undefined]);
     assert.deepEqual(series('x', { type: 'object', fields: { a: none } }, 1), [{}]);
@@ -94,14 +94,14 @@ describe('plausible values', () => {
     }
   });
 
-  it('change seldom for a switch', () => {
+  it('rarely change for a switch', () => {
     const source = { random: new SeededRandom(1), wallMs };
     const values = Array.from({ length: 1000 }, () => driftValue('on', { type: 'boolean' }, true, source));
     const changes = values.filter((value) => value !== true).length;
     assert.ok(changes > 0 && changes < 100, `${changes} changes`);
   });
 
-  it('never fall for a counter, and stay for what commands set', () => {
+  it('never decrease for a counter, and stay constant for a writable property', () => {
     const energy = series('energy', { type: 'number' }, 100).map(Number);
     assert.deepEqual(
       energy,

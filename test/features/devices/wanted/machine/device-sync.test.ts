@@ -27,8 +27,8 @@ const tried: Sync = {
   dueMs: nowMs + 900_000,
 };
 
-describe('the way of a device to its goal', () => {
-  it('keeps the pauses after a quick drift, and forgets them after a calm time or with a new goal', () => {
+describe('the sync of a device to its desired state', () => {
+  it('keeps its backoff after a quick drift, and resets it after a stable period or for new desired values', () => {
     assert.equal(reviewSync(tried, facts).write?.dueMs, tried.dueMs);
     assert.equal(reviewSync(tried, { ...facts, nowMs: nowMs + 600_000 }).write?.dueMs, 0);
     const { sync, write } = reviewSync({ ...tried, digest: 8 }, facts);
@@ -36,11 +36,11 @@ describe('the way of a device to its goal', () => {
     assert.equal(reviewSync(sync, facts).sync, sync);
   });
 
-  it('does not wait for a time that a wrong clock has set', () => {
+  it('does not wait for a due time that was set by a wrong clock', () => {
     assert.equal(reviewSync({ ...tried, state: 'pending', dueMs: 2 * nowMs }, facts).write?.dueMs, 0);
   });
 
-  it('has growing pauses also while nothing can be sent, which count as no tries', () => {
+  it('backs off while nothing can be sent, without counting attempts', () => {
     let sync = must(reviewSync(undefined, facts).sync, 'a state');
     const pauses = [1, 2, 3].map(() => {
       const begun = beginWrite(sync, 1, nowMs, random);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { changeWish, isReached, noWish } from '../../../../../src/features/devices/wanted/machine/wish.js';
 
-describe('a wish', () => {
-  it('changes only the given values with their options, and gets a later time also from a slow clock', () => {
+describe('a desired state', () => {
+  it('changes only the given values and their options, and gets a later timestamp even if the clock is behind', () => {
     const first = changeWish(noWish, { values: { a: 1, b: 2 }, tolerance: 0.5 }, 100);
     const second = changeWish(first, { values: { a: 1, c: 3 } }, 50);
     assert.deepEqual(second, { values: { a: 1, b: 2, c: 3 }, options: { b: { tolerance: 0.5 } }, changedMs: 101 });
@@ -10,7 +10,7 @@ describe('a wish', () => {
     assert.deepEqual(changeWish(second, {}, 200), { values: {}, changedMs: 200 });
   });
 
-  it('is reached by the same value, within its tolerance, and by an object with more fields', () => {
+  it('is reached by an equal value, by one within its tolerance, and by an object with extra fields', () => {
     const reached = [
       [16.55, 16.6, 0.05],
       [0.1, Math.fround(0.1)],

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { finishNow } from '../../../../../src/base/time/slices.js';
 import { DeviceList } from '../../../../../src/features/history/embedded/machine/device-list.js';
 
-describe('the list of the devices of a history', () => {
+describe('the device list of a history', () => {
   it('does not restore a device that is removed meanwhile, unless it reports again', () => {
     const list = new DeviceList();
     const restore = list.beginRestoring();

@@ -18,7 +18,7 @@ function table(start: number, space: Table['space']): Table {
 }
 
 describe('the manifest of a history', () => {
-  it('keeps few gaps, which cover all that it got', () => {
+  it('merges gaps into a few that cover all recorded ones', () => {
     const all = Array.from({ length: 300 }, (_, at): HistoryGap => {
       return { fromMs: at * at, toMs: at * at + 1, reason: at % 3 === 0 ? 'lost' : 'not-recorded' };
     });
@@ -44,7 +44,7 @@ describe('the manifest of a history', () => {
     assert.deepEqual(tablesToRuns(tables), [[copy, late]]);
   });
 
-  it('keeps no old list of devices that moves during a flush, whichever commits first', () => {
+  it('keeps no old device list that moves during a flush, whichever commits first', () => {
     const names = table(1, 'names');
     const [move, flush] = [{ moved: new Map([[names, [table(2, 'names')]]]) }, { replacesNames: true }];
     const manifest = { ...emptyManifest, tables: [names] };
@@ -52,7 +52,7 @@ describe('the manifest of a history', () => {
     assert.deepEqual(applyChange(applyChange(manifest, flush), move).tables, []);
   });
 
-  it('lets a removal wait for the next erasure if it comes while one begins', () => {
+  it('defers a removal to the next erasure if it arrives while one begins', () => {
     const remove = (manifest: Manifest, rank: number): Manifest =>
       applyChange(manifest, { flush: { inboxNext: 1, recordedMs: 0, rank, atMs: rank, removedDevices: ['a/1'] } });
     const erasure = { before: { young: 1, days: 1, hours: 1 }, rank: 1 };
@@ -61,7 +61,7 @@ describe('the manifest of a history', () => {
     assert.deepEqual(applyChange(begun, { erasure: 'over' }).unerased, { sinceMs: 1, rank: 2 });
   });
 
-  it('is refused if a later release has written it', () => {
+  it('is rejected if a later release has written it', () => {
     assert.throws(() => readManifest({ ...emptyManifest, format: 2 }), { code: 'incompatible' });
   });
 });

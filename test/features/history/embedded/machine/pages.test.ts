@@ -22,7 +22,7 @@ function drawBlocks(random: Random, day: number): Block[] {
 }
 
 describe('the pages of a history', () => {
-  it('are read as they were written, and so are their indexes', () => {
+  it('round-trip, and so do their indexes', () => {
     const random = new SeededRandom(1);
     for (let run = 0; run < 200; run += 1) {
       const day = random.below(200_000) - 100_000;
@@ -38,7 +38,7 @@ describe('the pages of a history', () => {
     }
   });
 
-  it('cause no other error than damaged, whatever their bytes are', () => {
+  it('throw only errors with the code `damaged`, whatever their bytes are', () => {
     const random = new SeededRandom(2);
     let refused = 0;
     for (let run = 0; run < 400; run += 1) {
@@ -55,7 +55,7 @@ describe('the pages of a history', () => {
     assert.ok(refused > 100);
   });
 
-  it('keep their bytes in all releases', () => {
+  it('keep the same encoding in all releases', () => {
     const blocks = ['a/1', 'a/2'].map((device) => ({
       day: 1,
       device,

@@ -46,7 +46,7 @@ function plan(tables: readonly Table[], state: Partial<PlanState> = {}, more: Pa
 }
 
 describe('the next job of a leader', () => {
-  it('writes a reading of 1,300 flushes in a day four times, and leaves few runs to read', () => {
+  it('keeps write amplification at four or less for 1,300 flushes in a day, and leaves few runs to read', () => {
     let manifest = emptyManifest;
     let [writtenBytes, runsMax] = [0, 0];
     for (let rank = 1; rank <= 1300; rank += 1) {
@@ -64,14 +64,14 @@ describe('the next job of a leader', () => {
     assert.ok(runsMax <= 4 * (fanIn - 1), `${runsMax}`);
   });
 
-  it('merges no runs across one that another job has', () => {
+  it('merges no runs across one that another job is using', () => {
     const tables = runs(2 * fanIn, today);
     const runningAt = (at: number): Job[] => [{ kind: 'merge', tables: tables.slice(at, at + 1) }];
     assert.equal(plan(tables, { running: runningAt(fanIn) }), undefined);
     assert.deepEqual(plan(tables, { running: runningAt(fanIn - 1) })?.tables.toReversed(), tables.slice(fanIn));
   });
 
-  it('settles an import when it pauses, a few late reports after half a day, and today never', () => {
+  it('settles an import when it pauses, a few late reports after half a day, and never the current day', () => {
     assert.equal(plan([table(1, today - 3)]), undefined);
     assert.equal(plan([table(1, today - 3, { sinceMs: nowMs - 60_000 })])?.kind, 'settle');
     assert.equal(plan([table(1, today - 3, { sinceMs: nowMs - 3_600_000, bytes: 100 })]), undefined);
@@ -84,20 +84,20 @@ describe('the next job of a leader', () => {
     assert.equal(plan(runs(fanIn, today), behind)?.kind, 'merge');
   });
 
-  it('deletes old days first when a job lacks space, because that makes some', () => {
+  it('deletes old days first when a job is short of space, because that frees some', () => {
     const tables = [table(2, today - 1), table(1, today - 40, { shelf: 'days' })];
     assert.equal(plan(tables, { isUrgent: true })?.kind, 'settle');
     assert.equal(plan(tables, { isUrgent: true, spareBytes: 0 })?.kind, 'expire');
   });
 
-  it('ends outdated entries that were never settled before a job that lacks space', () => {
+  it('handles expired entries that were never settled before a job that is short of space', () => {
     const entries = table(1, today - 40, { space: 'entries' });
     const tables = [table(2, today - 1), entries];
     assert.notDeepEqual(plan(tables, { isUrgent: true })?.tables, [entries]);
     assert.deepEqual(plan(tables, { isUrgent: true, spareBytes: 0 }), { kind: 'settle', tables: [entries] });
   });
 
-  it('moves a table that keeps dead space before a job that lacks space, if it fits', () => {
+  it('moves a table that pins dead space before a job that is short of space, if it fits', () => {
     const oldest = table(1, today + 999, { shelf: 'days' });
     const tables = [oldest, table(2, today - 2, { shelf: 'days', offset: 5e6 }), table(3, today - 1)];
     const kinds = [undefined, 999_999, 1e6].map((spareBytes) => plan(tables, { isUrgent: true, spareBytes })?.kind);
@@ -126,7 +126,7 @@ describe('the next job of a leader', () => {
     );
   });
 
-  it('merges the late runs of a settled day, but not across a table with further days', () => {
+  it('merges the late runs of a settled day, but not across a table that spans more days', () => {
     const late = runs(fanIn, today - 3, { shelf: 'days' });
     assert.equal(plan(late)?.tables.length, fanIn);
     assert.equal(
@@ -135,7 +135,7 @@ describe('the next job of a leader', () => {
     );
   });
 
-  it('begins an erasure a day after a removal, when no job runs that may not know it', () => {
+  it('begins an erasure a day after a removal, once no running job can predate it', () => {
     const tables = [table(1, today), table(2, today)];
     const kindOf = (ageMs: number, state: Partial<PlanState> = {}): string | undefined =>
       plan(tables, state, { unerased: { sinceMs: nowMs - ageMs, rank: 2 } })?.kind;
@@ -144,7 +144,7 @@ describe('the next job of a leader', () => {
     assert.equal(kindOf(dayMs, { running: [{ kind: 'merge', tables }] }), undefined);
   });
 
-  it('moves all earlier tables in an erasure, the oldest first, and ends it when nothing is written', () => {
+  it('moves all earlier tables in an erasure, oldest first, and ends it when no write is in progress', () => {
     const tables = [3, 1, 2].map((rank) => table(rank, today - rank, { shelf: 'days' }));
     const before = (days: number): Partial<Manifest> => ({ erasesBefore: { young: 1, days, hours: 1 } });
     assert.deepEqual(plan(tables, {}, before(3)), { kind: 'move', tables: tables.slice(1) });
@@ -152,7 +152,7 @@ describe('the next job of a leader', () => {
     assert.equal(plan(tables, { isFlushing: true }, before(1)), undefined);
   });
 
-  it('moves the oldest table when most of its shelf is dead, or when many removals wait for it', () => {
+  it('moves the oldest table when most of its shelf is dead space, or when many removals wait for it', () => {
     const oldest = table(1, today + 999, { shelf: 'days' });
     assert.equal(plan([oldest, table(2, today - 1, { shelf: 'days', offset: 4e6 })]), undefined);
     assert.deepEqual(plan([oldest, table(2, today - 1, { shelf: 'days', offset: 5e6 })])?.tables, [oldest]);

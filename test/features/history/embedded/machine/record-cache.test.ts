@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { RecordCache } from '../../../../../src/features/history/embedded/machine/record-cache.js';
 
 describe('RecordCache', () => {
-  it('forgets what was used longest ago, and counts weights that were added or replaced', () => {
+  it('evicts the least recently used entry, and counts weights that were added or replaced', () => {
     const cache = new RecordCache<number>(30);
     const listKept = (): string[] => ['a', 'b', 'c', 'd', 'e'].filter((key) => cache.has(key));
     for (const key of ['a', 'b', 'c', 'c']) cache.keep(key, 1, 10);
