@@ -4,7 +4,7 @@ import { auditOf } from '../../src/host/node-audit.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { allRights, TenantSite } from '../cluster/access/tenant-site.js';
 
-describe('the audit log of a node with a data folder', () => {
+describe('the audit log of a node with a data directory', () => {
   let cluster: SimCluster;
   const start = (): Promise<unknown> => cluster.settle(cluster.start('a', { data: 'data' }));
   const record = (subject: string, kind: 'administration' | 'other'): void =>
@@ -25,7 +25,7 @@ describe('the audit log of a node with a data folder', () => {
     await start();
   });
 
-  it('has the same entries after a restart, also those of the last moment', async () => {
+  it('has the same entries after a restart, including those recorded during shutdown', async () => {
     record('one', 'administration');
     record('two', 'other');
     const before = read();
@@ -52,7 +52,7 @@ describe('the audit log of a node with a data folder', () => {
     assert.equal(table().size, 1001);
   });
 
-  it('has a change soon, and other entries after a second, when the process is killed', async () => {
+  it('persists a change promptly and other entries within a second, so that they survive a kill', async () => {
     record('login', 'other');
     await cluster.pass(1200);
     record('change', 'administration');
@@ -62,7 +62,7 @@ describe('the audit log of a node with a data folder', () => {
     assert.deepEqual(subjects(), ['change', 'login']);
   });
 
-  it('goes on after power failures in the middle of its writes', async () => {
+  it('recovers from power failures in the middle of its writes', async () => {
     for (let round = 0; round < 8; round += 1) {
       record(`safe ${round}`, 'administration');
       await cluster.settle(cluster.node('a').parts.storage?.state.stored() ?? assert.fail('no storage'));
@@ -78,7 +78,7 @@ describe('the audit log of a node with a data folder', () => {
     );
   });
 
-  it('leaves out a stored entry that it cannot read', async () => {
+  it('skips a stored entry that it cannot read', async () => {
     for (const subject of ['one', 'two']) record(subject, 'administration');
     table().put('administration/1', textToBytes('{"sequence":1,"at'));
     await restart();

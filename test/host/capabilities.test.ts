@@ -12,7 +12,7 @@ describe('capabilities of members', () => {
     assert.deepEqual(findCapable(instances, byTag('graces')), ['b']);
   });
 
-  it('finds no lacking node if all instances have a method', () => {
+  it('finds no node without a method if all instances have it', () => {
     const instances = [
       { node: 'a', service: { methods: { get: {} } } },
       { node: 'b', service: { methods: { get: {}, test: {} } } },
@@ -21,7 +21,7 @@ describe('capabilities of members', () => {
     assert.deepEqual(findLacking(instances, byMethod('test')), ['a']);
   });
 
-  it('judges a member without a link as the caller says', () => {
+  it('lets the caller decide how a member without a link counts', () => {
     const linked = new Map([
       ['new', { peer: { capabilities: new Set(['partitions']) } }],
       ['old', { peer: { capabilities: new Set<string>() } }],

@@ -175,7 +175,7 @@ for (const [witness, others] of Object.entries(witnesses)) {
     }
 
     for (const [name, start] of Object.entries(kinds)) {
-      it(`keeps the time of ${name} from before and during the jump`, async () => {
+      it(`preserves the due time of ${name} from before and during the jump`, async () => {
         const planned = await start();
         const { cluster } = planned;
         const setClock = await doubt(cluster, planned.options);
@@ -194,7 +194,7 @@ for (const [witness, others] of Object.entries(witnesses)) {
       });
     }
 
-    it('gives a reading without a time of its own the right time', async () => {
+    it('gives a reading without a timestamp the correct time', async () => {
       const history = new LoneHistory();
       const { cluster } = history;
       cluster.network.machine('a').loop.setWallClock(0);

@@ -169,7 +169,7 @@ describe('a jump of the clock by a year', function clockJumps() {
 
   for (const [name, start] of Object.entries(uses)) {
     for (const jumpMs of [yearMs, -yearMs]) {
-      it(`${jumpMs > 0 ? 'ahead' : 'back'} does not end ${name}`, async () => {
+      it(`${jumpMs > 0 ? 'ahead' : 'back'} does not expire ${name}`, async () => {
         const use = await start();
         const { cluster } = use;
         const { loop } = cluster.network.machine('a');

@@ -65,7 +65,7 @@ describe('a node with a wrong clock', function wrongClock() {
   this.timeout(120_000);
 
   for (const jumpMs of [yearMs, -yearMs]) {
-    it(`keeps its time and its records after a jump of ${jumpMs} ms, and names itself`, async () => {
+    it(`keeps its time and its records after a jump of ${jumpMs} ms, and warns about its clock`, async () => {
       const cluster = await startThree(false, { metrics: new ProcessMetrics() });
       await append(cluster, 'before');
       setClock(cluster, 'a', jumpMs);
@@ -105,7 +105,7 @@ describe('a node with a wrong clock', function wrongClock() {
       assert.deepEqual(await read(cluster), []);
     });
 
-    it(`keeps the true age of records over a jump of ${jumpMs} ms and a crash, and stamps later ones rightly`, async () => {
+    it(`keeps the true age of records across a jump of ${jumpMs} ms and a crash, and timestamps later ones correctly`, async () => {
       const cluster = await startAlone();
       setClock(cluster, 'a', jumpMs);
       await append(cluster, 'during', '1m');
@@ -145,7 +145,7 @@ describe('a node with a wrong clock', function wrongClock() {
     });
   }
 
-  it('says what a clock that is ahead affects, with and without a majority against it', async () => {
+  it('reports what a clock that is ahead affects, with and without a majority against it', async () => {
     const [three, two] = [await startThree(true), Object.assign(new SimCluster(1, ['a', 'b']), { doubtsJumps: true })];
     await two.startAll(alone);
     await two.pass(10_000);
@@ -163,7 +163,7 @@ describe('a node with a wrong clock', function wrongClock() {
   });
 
   for (const offsetMs of [yearMs, -yearMs]) {
-    it(`stamps by the time of the others if it starts ${offsetMs} ms from them, and shows its own to doctor`, async () => {
+    it(`uses the time of the others if it starts ${offsetMs} ms off, and shows its own to doctor`, async () => {
       const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps: true });
       setClock(cluster, 'a', offsetMs);
       await cluster.startAll(withCopies(names));
@@ -177,7 +177,7 @@ describe('a node with a wrong clock', function wrongClock() {
     });
   }
 
-  it('keeps older records if it believes a clock that is behind, and that clock returns', async () => {
+  it('keeps older records if it trusts a clock that is behind, and that clock is then corrected', async () => {
     const cluster = await startAlone(alone, false);
     await append(cluster, 'before');
     for (const offsetMs of [-yearMs, -yearMs, 0]) {
@@ -190,7 +190,7 @@ describe('a node with a wrong clock', function wrongClock() {
     assert.deepEqual(await read(cluster), ['before', 'during', 'during']);
   });
 
-  it('has no concern if it is alone and has slept for a night', async () => {
+  it('raises no warning if it is alone and was suspended for a night', async () => {
     const cluster = await startAlone();
     await jump(cluster, 8 * hourMs);
     assert.deepEqual(listClocks(cluster), []);
@@ -215,7 +215,7 @@ describe('a node with a wrong clock', function wrongClock() {
     assert.deepEqual(await read(cluster), ['before']);
   });
 
-  it('has no concern after it was off for a month, and deletes old records an hour later @slow', async () => {
+  it('raises no warning after it was off for a month, and deletes old records an hour later @slow', async () => {
     const cluster = await startAlone();
     await append(cluster, 'old');
     await cluster.settle(cluster.stop('a'));
@@ -227,7 +227,7 @@ describe('a node with a wrong clock', function wrongClock() {
     assert.deepEqual(await read(cluster), ['new']);
   });
 
-  it('keeps entries with a ttl, events for later and reminders over a jump of a year', async () => {
+  it('keeps entries with a ttl, scheduled events and reminders across a jump of a year', async () => {
     const cluster = await startAlone();
     const node = cluster.node('a');
     const heard: unknown[] = [];
@@ -268,10 +268,10 @@ describe('a node with a wrong clock', function wrongClock() {
   });
 });
 
-describe('a test that moves the time on', function movedTime() {
+describe('a test that advances the time', function movedTime() {
   this.timeout(120_000);
 
-  it('lets simulated nodes delete at once, alone or together', async () => {
+  it('lets simulated nodes delete expired records immediately, alone or together', async () => {
     for (const cluster of [await startAlone(alone, false), await startThree(false)]) {
       await append(cluster, 'old');
       for (const name of cluster.running) setClock(cluster, name, 30 * dayMs);
@@ -280,7 +280,7 @@ describe('a test that moves the time on', function movedTime() {
     }
   });
 
-  it('is believed by a real node if it replaces Date.now', async () => {
+  it('is trusted by a real node if it replaces Date.now', async () => {
     const node = createNode({ port: 0, seeds: [], logger: false });
     const realNow: unknown = Reflect.get(Date, 'now');
     const fakeMs = Date.now() + yearMs;

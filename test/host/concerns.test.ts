@@ -5,7 +5,7 @@ function about(subject: string, kind: Concern['kind'] = 'stopped', message = 'it
   return { kind, subject, message, remedy: 'make room' };
 }
 
-describe('the concerns of a node', () => {
+describe('the warnings of a node', () => {
   it('keep those of the operator when tenants have too many', () => {
     const concerns = new Concerns({ wallMs: () => 7 });
     concerns.addCheck(() => Array.from({ length: 300 }, (_, n) => ({ ...about(`stream ${n}`), tenant: 'acme' })));
@@ -14,7 +14,7 @@ describe('the concerns of a node', () => {
     assert.deepEqual([found.length, found[0]?.subject], [200, 'copies']);
   });
 
-  it('name a check that throws, and keep what the others find', () => {
+  it('name a check that throws, and keep the results of the others', () => {
     const concerns = new Concerns({ wallMs: () => 7 });
     concerns.addCheck(() => assert.fail('a bug'), 'rule');
     concerns.addCheck(() => [about('copies')]);
@@ -32,7 +32,7 @@ describe('the concerns of a node', () => {
     assert.deepEqual(concerns.list(), []);
   });
 
-  it('keep their first time when they are raised again, and only the last one clears them', () => {
+  it('keep their first timestamp when raised again, and are cleared only by the last caller', () => {
     let nowMs = 1;
     const concerns = new Concerns({ wallMs: () => nowMs });
     const clearFirst = concerns.raise(about('stream a'));
@@ -42,7 +42,7 @@ describe('the concerns of a node', () => {
     assert.deepEqual(concerns.list(), [{ ...about('stream a', 'stopped', 'its disk has failed'), sinceMs: 1 }]);
   });
 
-  it('are limited for each kind, so that risks do not push out a loss', () => {
+  it('are limited per kind, so that risks do not evict a loss', () => {
     const concerns = new Concerns({ wallMs: () => 0 });
     concerns.raise(about('stream a', 'lost'));
     for (let index = 0; index < 2000; index++) concerns.raise(about(`stream ${index}`, 'at-risk'));

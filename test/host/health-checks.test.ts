@@ -364,7 +364,7 @@ describe('the health checks', function health() {
   this.timeout(120_000);
 
   for (const check of healthChecks) {
-    it(`show a fault of "${check}" in the command, the console and the metric, until it has ended`, async () => {
+    it(`show a failure of "${check}" in the command, the console and the metric, until it is resolved`, async () => {
       await untilHealthy(await faults[check](seeing(check)));
     });
   }
@@ -401,13 +401,13 @@ describe('the health checks', function health() {
     }
   });
 
-  it('let no cross-signed root end a chain', () => {
+  it('ignore the expiry of a cross-signed root at the end of a chain', () => {
     const [late, early] = [readPem('device-ca'), readPem('cluster-ca')];
     const ends = [late + early, late + late + early].map((cert) => readValidities({ cert })[0]?.expiresMs);
     assert.deepEqual(ends, [early, late].map(expiryOf));
   });
 
-  it('name each receiver and rule that lacks its package, before the first alarm', () => {
+  it('name each receiver and rule whose package is missing, before the first alarm', () => {
     const flags = ['--import', './scripts/typescript.js', 'test/fixtures/old-mail-client.ts'];
     const [during, after] = JSON.parse(execFileSync(process.execPath, flags, { encoding: 'utf8' })) as [Health, Health];
     assert.deepEqual(during.printed.match(/\S+(?= not ready: .*npm install nodemailer)/g), [
@@ -417,7 +417,7 @@ describe('the health checks', function health() {
     assert.deepEqual([during.fails, during.levels, isHealthy(after)], [true, ['resource 2'], true]);
   });
 
-  it('fail while the nodes differ in the option copies', async () => {
+  it('fail while the nodes disagree about the copies option', async () => {
     const cluster = await startThree();
     await restart(cluster, 'a', { ...withCopies(three), copies: 1 });
     await seeing('replicas')(cluster, /values of copies.*3 on b, c; 1 on a/);

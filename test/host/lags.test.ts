@@ -7,7 +7,7 @@ import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('the lags of a node', () => {
-  it('are in the metrics while something waits, also if its age cannot be read', async () => {
+  it('are in the metrics while something is queued, even if its age cannot be read', async () => {
     const clock = new Simulator({ seed: 1 });
     const series = new Map<string, number>();
     const metrics: Metrics = {

@@ -29,7 +29,7 @@ describe('the features of a node', () => {
     new NodeFeatures(node as FeatureHost, list);
   const stop = (own: NodeFeatures<unknown>): Promise<void> => own.stop(stages, (_name, run) => run());
 
-  it('start once, after their needs, and stop before them', async () => {
+  it('start once, after their dependencies, and stop before them', async () => {
     const base = declare('base');
     const top = declare('top', { needs: [base] });
     const own = host(base, top, declare('unused'));
@@ -39,7 +39,7 @@ describe('the features of a node', () => {
     assert.deepEqual(events, ['start base', 'start top', 'stop top', 'stop base']);
   });
 
-  it('stop by stage and list, whatever was used first', async () => {
+  it('stop in stage and list order, whichever was used first', async () => {
     const list = [declare('locks', { stops: 'last' }), declare('keys'), declare('queue', { stops: 'storage' })];
     const all = [...list, declare('jobs', { stops: 'first' }), declare('fleet')];
     const own = host(...all);
@@ -66,7 +66,7 @@ describe('the features of a node', () => {
     assert.deepEqual(events, ['start one']);
   });
 
-  it('start after their turn to stop only if calls that drain may need them', async () => {
+  it('start during shutdown only if draining calls may need them', async () => {
     const [late, other] = [declare('late', { startsWhileDraining: true }), declare('other')];
     const never = declare('never', { startsWhileDraining: true });
     const own = host(late, other, never);
@@ -79,13 +79,13 @@ describe('the features of a node', () => {
     assert.deepEqual(events, ['start late']);
   });
 
-  it('give an earlier feature what later ones add at its point', async () => {
+  it('give an earlier feature what later ones add at its extension point', async () => {
     const [point, other] = [{ name: 'point' }, { name: 'other' }];
     const extensions = [point, other].map((at) => extend(at, async () => ({ extend: () => at.name })));
     assert.deepEqual(await host(defineFeature({ name: 'later', extensions })).loadExtensions(point), ['point']);
   });
 
-  it('are listed after all that they name, and never outlive their needs', () => {
+  it('are listed after all that they reference, and never outlive their dependencies', () => {
     for (const [index, { name, needs = [], uses = [], stops = 'work' }] of features.entries()) {
       const before = new Set<unknown>(features.slice(0, index));
       for (const other of [...needs, ...uses]) assert.ok(before.has(other), `${name} comes before ${other.name}`);

@@ -10,7 +10,7 @@ describe('a declared operation', () => {
   const service = { name: 'scalebus.lamps', version: '1.0.0' } as const;
   const wire = defineWire(service, 'off', call());
 
-  it('gives its method to the contract of its service, and to no other', () => {
+  it('adds its method to the contract of its service, and to no other', () => {
     const other = defineWire({ name: 'scalebus.doors', version: '1.0.0' }, 'open', call());
     const entries = [
       defineOperation({ right: 'every-login', summary: '', wire }),
@@ -19,7 +19,7 @@ describe('a declared operation', () => {
     assert.deepEqual(Object.keys(contractOf(service, entries).methods), ['off']);
   });
 
-  it('is recorded if it is a POST, unless it says that it only tries', () => {
+  it('is audited if it is a POST, unless it is declared as a dry run', () => {
     const post = { summary: '', right: 'every-login', wire, http: 'POST /api/lamps/off' } as const;
     assert.deepEqual(defineOperation(post).audit, { action: 'lamps/off', subject: [] });
     assert.equal(defineOperation({ ...post, audit: false }).audit, undefined);
@@ -43,7 +43,7 @@ describe('a declared operation', () => {
     assert.equal(findSubject(rule, { text: 'hidden' }, undefined), 'resources');
   });
 
-  it('shows the audit log no text that stands in place of an object', () => {
+  it('shows the audit log no string that was passed instead of an object', () => {
     const rule = { action: 'lamps/put', subject: ['lamp'] } as const;
     for (const input of ['{"lamp":"l1","password":"hidden"', ['hidden']]) {
       assert.equal(findSubject(rule, input, undefined), '');
@@ -58,18 +58,18 @@ describe('the operations of all features', function all() {
     operations = (await loadOperations()).filter((entry) => entry.kind === 'operation');
   });
 
-  it('have an address each only once', () => {
+  it('have unique routes', () => {
     const addresses = operations.flatMap(({ http }) => http ?? []);
     assert.ok(addresses.length > 60);
     assert.equal(new Set(addresses).size, addresses.length);
   });
 
-  it('need more than the right view for a POST', () => {
+  it('need more than the view permission for a POST', () => {
     const weak = operations.filter(({ http, right }) => http?.startsWith('POST') === true && right?.[0] === 'view');
     assert.deepEqual(weak, []);
   });
 
-  it('record a change of a method also for guests', () => {
+  it('expose audited changes as methods, so that they are also recorded for guests', () => {
     const changes = operations.filter(({ right, audit }) => right !== undefined && audit !== undefined);
     assert.deepEqual(
       changes.filter(({ wire }) => wire === undefined).map(({ http }) => http),
@@ -80,13 +80,13 @@ describe('the operations of all features', function all() {
 });
 
 describe('paging', () => {
-  it('takes at most the wanted rows, and says whether there are more', async () => {
+  it('takes at most the requested number of rows, and reports whether there are more', async () => {
     assert.deepEqual(await takeRows([1, 2, 3], 2), { rows: [1, 2], hasMore: true });
     assert.deepEqual(await takeRows([1, 2], 2), { rows: [1, 2], hasMore: false });
     assert.equal((await takeRows(Array.from({ length: 600 }), 9999)).rows.length, 500);
   });
 
-  it('asks for each page after the one before it', async () => {
+  it('requests each page with the cursor of the previous one', async () => {
     const nexts: Record<string, string> = { '': 'a', a: 'b' };
     const asked: string[] = [];
     for await (const { after } of eachPage(async (given) => ({ after: given, next: nexts[given] }))) asked.push(after);

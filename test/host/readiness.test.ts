@@ -31,7 +31,7 @@ async function watch(cluster: SimCluster, names: readonly string[], work: () => 
 describe('the readiness of a node', function readiness() {
   this.timeout(120_000);
 
-  it('ends within 15 s after it is cut off from the majority, and its waiting publishers are disconnected', async () => {
+  it('is lost within 15 s after it is cut off from the majority, and its waiting publishers are disconnected', async () => {
     const brokers = await startBrokers({}, options);
     const { cluster } = brokers;
     await cluster.settle(cluster.node('b').streams.define('all', { topics: ['/**'] }));
@@ -69,7 +69,7 @@ describe('the readiness of a node', function readiness() {
     }
   });
 
-  it('comes by itself when nodes start one by one, although the first is not ready alone @slow', async () => {
+  it('is reached when nodes start one by one, although the first is not ready alone @slow', async () => {
     const brokers = new SimBrokers(1, nodes, {}, options);
     const { cluster } = brokers;
     await brokers.open(['a']);
@@ -80,7 +80,7 @@ describe('the readiness of a node', function readiness() {
     await connect(brokers, 'a', { clientId: 'me' });
   });
 
-  it('ends when its broker is the last one with strict sessions, although the registry answers @slow', async () => {
+  it('is lost when its broker is the last one with strict sessions, although the registry responds @slow', async () => {
     const brokers = new SimBrokers(1, nodes, {}, options);
     const { cluster } = brokers;
     await Promise.all([brokers.open(['a', 'b']), cluster.start('c', options)]);
@@ -97,7 +97,7 @@ describe('the readiness of a node', function readiness() {
     await cluster.until(() => reasonOf(cluster, 'a') === 'ready');
   });
 
-  it('lasts in a partition without replication, because the node goes on alone @slow', async () => {
+  it('lasts in a partition without replication, because the node continues alone @slow', async () => {
     const { copies: _copies, ...plain } = options;
     const brokers = await startBrokers({}, plain);
     const reasons = await watch(brokers.cluster, nodes, async () => {

@@ -3,7 +3,7 @@ import { ClusterError } from '../../src/base/errors.js';
 import { StopSteps } from '../../src/host/stop-steps.js';
 
 describe('stop steps', () => {
-  it('run all, also when some fail, and name the failed ones at the end', async () => {
+  it('all run even if some fail, and name the failed ones at the end', async () => {
     const logged: unknown[] = [];
     const logger = {
       error: (_text: string, fields?: object) => void logged.push(fields && 'partName' in fields && fields.partName),

@@ -27,10 +27,10 @@ function listZonePoints(cluster: SimCluster): readonly string[] {
   return [...new Set(all.map(({ subject, message }) => `${subject}: ${message}`))].filter((text) => /zone/.test(text));
 }
 
-describe('nodes with the tag zone', function zones() {
+describe('nodes with a zone tag', function zones() {
   this.timeout(120_000);
 
-  it('keep the copies of each slot in other zones than its owner', () => {
+  it('place the replicas of each slot in other zones than its owner', () => {
     const ranking = new Ranking(names.map((name) => ({ name, host: name, zone: name.charAt(0), isSettled: true })));
     for (let slot = 0; slot < 256; slot += 1) {
       const owner = ranking.firstOf(slot) ?? '';
@@ -40,7 +40,7 @@ describe('nodes with the tag zone', function zones() {
   });
 
   for (const [index, lost] of ['x', 'y', 'z'].entries()) {
-    it(`go on with all their data when the zone ${lost} is lost${index > 0 ? ' @slow' : ''}`, async () => {
+    it(`continue with all their data when the zone ${lost} is lost${index > 0 ? ' @slow' : ''}`, async () => {
       const cluster = await startZones(names, ['x1', 'y1', 'z1'], index + 1);
       const node = cluster.node(lost === 'x' ? 'y2' : 'x2');
       await cluster.settle(Promise.all(names.map((name) => cluster.node(name).shared.map('m').get('k0'))));
@@ -75,7 +75,7 @@ describe('nodes with the tag zone', function zones() {
     });
   }
 
-  it('name a zone with most voters, and data that only one zone keeps', async () => {
+  it('warn about a zone with a majority of the voters, and about data stored in only one zone', async () => {
     const cluster = await startZones(['x1', 'x2', 'y1'], ['x1', 'x2', 'y1']);
     const counter = { state: { count: 0 }, methods: { read: () => 0 } };
     for (const name of ['x1', 'x2']) await cluster.settle(cluster.node(name).objects.define('counter', counter));
@@ -86,7 +86,7 @@ describe('nodes with the tag zone', function zones() {
     ]);
   });
 
-  it('name all data once if there is one zone', async () => {
+  it('warn once for all data if there is only one zone', async () => {
     const nodes = ['x1', 'x2', 'x3'];
     assert.deepEqual(listZonePoints(await startZones(nodes, nodes)), [
       'all stored data: all its replicas are in the zone x',

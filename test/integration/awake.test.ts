@@ -13,7 +13,7 @@ describe('a node that stays awake', () => {
     ['TLS', { tls: { key: tlsFile('node-a-key.pem'), cert: tlsFile('node-a.pem'), ca: tlsFile('cluster-ca.pem') } }],
   ];
   for (const [way, options] of ways) {
-    it(`looks for an answer over ${way}, and no more once it has come`, async () => {
+    it(`busy-polls for a response over ${way}, and stops once it has arrived`, async () => {
       const { turns, exchange } = await connect(opened, { ...options, awakeMaxUs: 10_000 });
       await exchange();
       // Nothing else asks for turns on these connections.
@@ -23,7 +23,7 @@ describe('a node that stays awake', () => {
       assert.equal(turns(), looks);
     });
 
-    it(`sleeps at once over ${way} when it was not asked to stay awake`, async () => {
+    it(`sleeps immediately over ${way} if it is not configured to stay awake`, async () => {
       const { turns, exchange } = await connect(opened, options);
       await exchange();
       // The read asks for the end of its turn, unless it falls into the time slice before it. Waiting for the answer would ask once for every look.

@@ -21,7 +21,7 @@ export const roles = {
 };
 `;
 
-describe('the processes of a bench', function processes() {
+describe('the processes of a benchmark', function processes() {
   this.timeout(60_000);
   let dir = '';
   let file = '';
@@ -35,7 +35,7 @@ describe('the processes of a bench', function processes() {
 
   after(() => rmSync(dir, { recursive: true }));
 
-  it('answer, and hand on what a verb throws', async () => {
+  it('respond, and propagate the error that a verb throws', async () => {
     const agent = await start();
     assert.deepEqual(await agent.ask('echo', { a: 1 }), { a: 1 });
     await assert.rejects(agent.ask('fail'), /tester: Error: on purpose/);
@@ -46,13 +46,13 @@ describe('the processes of a bench', function processes() {
     await agent.stop();
   });
 
-  it('miss a deadline with an error that names the verb', async () => {
+  it('time out with an error that names the verb', async () => {
     const agent = await start();
     await assert.rejects(agent.ask('hang', undefined, 50), /did not answer hang in 0.05 s/);
     await agent.stop();
   });
 
-  it('reject every open question when they die, with their last words', async () => {
+  it('reject every pending request when they die, with their last output', async () => {
     const agent = await start();
     const hanging = assert.rejects(agent.ask('hang'), /process ended \(code 3\)\nlast words/);
     await assert.rejects(agent.ask('crash'), /process ended \(code 3\)\nlast words/);

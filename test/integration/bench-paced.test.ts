@@ -10,7 +10,7 @@ import { assembleBus, resetBus } from '../../bench/suite/bus.js';
 describe('events at a fixed rate', function paced() {
   this.timeout(60_000);
 
-  it('are all counted, and those before the settling is over give no delay', async () => {
+  it('are all counted, and those during the warm-up add no latency sample', async () => {
     await compile();
     const parsed = parseOptions(['--smoke'], ['bus']);
     assert.ok(parsed.kind === 'run');

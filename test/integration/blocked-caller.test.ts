@@ -5,8 +5,8 @@ import { createNode } from '../../src/node/create-node.js';
 
 const slow = defineService('slow', { version: '1.0.0', methods: { read: call<number, number>() } });
 
-describe('a caller that works between two calls', () => {
-  it('has the whole time for the second one', async () => {
+describe('a caller that blocks between two calls', () => {
+  it('gets the full timeout for the second one', async () => {
     const node = createNode({ name: 'blocked', port: 0, seeds: [] });
     await node.start();
     try {

@@ -68,7 +68,7 @@ describe('the commands for an MQTT broker', function commands() {
     assert.match(await scalebus('client', 'ls', '--json'), /"subscriptions":\["room\/#"\]/);
   });
 
-  it('say what a rebalancing has reached', async () => {
+  it('report the result of a rebalance', async () => {
     await connect(true);
     assert.equal(await scalebus('client', 'rebalance'), 'a  1 -> 1 clients\ndisconnected 0\nbalanced');
   });
@@ -79,7 +79,7 @@ describe('the commands for an MQTT broker', function commands() {
     assert.match(await scalebus('client', 'rebalance'), /node a runs a release that cannot rebalance/);
   });
 
-  it('say that no broker runs', async () => {
+  it('report that no broker is running', async () => {
     assert.match(await scalebus('client', 'ls'), /no node runs an MQTT broker/);
   });
 });

@@ -8,7 +8,7 @@ const paced = 1000;
 const healthyName = 'c';
 const events = flood + 3 * paced;
 
-describe('bus beside a process that stands still', function besideStill() {
+describe('bus with a stalled process', function besideStill() {
   this.timeout(150_000);
   let programs: Programs;
 
@@ -17,7 +17,7 @@ describe('bus beside a process that stands still', function besideStill() {
   });
   afterEach(() => programs.stop());
 
-  it('bounds memory for it, shows and counts it, and gives the other everything without delay', async () => {
+  it('bounds memory for it, reports and counts it, and delivers everything to the other without delay', async () => {
     const label = drawLabel();
     const publisher = programs.run('a', program('a', label, [], publish));
     const [, address = ''] = await publisher.until(/up at (\S+)/);

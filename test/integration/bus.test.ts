@@ -109,7 +109,7 @@ describe('bus of three processes', function processes() {
   });
   afterEach(() => programs.stop());
 
-  it('keeps order, serves a group once, answers, hands over and reports a gap when a publisher is killed', async () => {
+  it('keeps order, serves a group once, responds, fails over and reports a gap when a publisher is killed', async () => {
     const label = drawLabel();
     const first = programs.run('a', program('a', label, []));
     const [, address = ''] = await first.until(/up at (\S+)/);

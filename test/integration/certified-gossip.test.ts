@@ -40,7 +40,7 @@ describe('gossip with mutual TLS and without a key', () => {
     joinTimeoutMs,
   });
 
-  it('admits a node with a certificate, and answers no stranger', async () => {
+  it('admits a node with a certificate, and does not respond to an unauthenticated one', async () => {
     const a = await startCertified('node-a');
     const seed = `127.0.0.1:${portOf(a)}`;
     const b = await startCertified('node-b', joining(seed, 20_000));
@@ -54,7 +54,7 @@ describe('gossip with mutual TLS and without a key', () => {
     );
   });
 
-  it('trusts the address that the name of a member has now, and no earlier one', async () => {
+  it('trusts only the address that the name of a member currently resolves to', async () => {
     const environment = createNodeEnvironment({ logger: false }, resolveNodeOptions({}, createOptionSources()));
     environment.connections.dial = () => Promise.reject(new Error('nobody shows a certificate'));
     let host = '127.0.0.2';
@@ -77,7 +77,7 @@ describe('gossip with mutual TLS and without a key', () => {
     assert.deepEqual(heard, ['127.0.0.2:1', '127.0.0.3:1']);
   });
 
-  it('answers no stranger that forwards its TCP port to a member', async () => {
+  it('does not respond to an unauthenticated sender that forwards its TCP port to a member', async () => {
     const a = await startCertified('node-a');
     // A port that the system chooses for UDP may still belong to a closed TCP connection.
     const port = await freePort();

@@ -101,7 +101,7 @@ describe('the command line, as processes', function commandLine() {
     assert.equal((JSON.parse(called.out[0] ?? '{}') as { name: string }).name, 'rules');
   });
 
-  it('request: a command reaches a device, and its answer comes back', async () => {
+  it('request: a command reaches a device, and its reply comes back', async () => {
     const client = await connectDevice(mqttUrl, 'b1');
     const answered = await guest(at.rules, 'request', '/device/boiler/b1/command/fan', '{"on":true}', '--json');
     assert.equal(answered.code, 0, answered.errors);
@@ -172,7 +172,7 @@ describe('the command line, as processes', function commandLine() {
     assert.match(top.out.join('\n'), /^members of gateway\n {2}\S+ 127\.0\.0\.1:\d+ alive/);
   });
 
-  it('exit codes: 2 wrong use, 3 nobody there, 5 no node', async () => {
+  it('exit codes: 2 usage error, 3 no recipient, 5 no node', async () => {
     const pub = scalebus('pub', '/a', '1', '--node', '127.0.0.1:1');
     const codes = await Promise.all([
       guest(at.gateway, 'pub', '/a/#/b', '1'),

@@ -48,7 +48,7 @@ describe('the console over HTTP', () => {
     });
   });
 
-  it('answers probes and Prometheus', async () => {
+  it('responds to probes and Prometheus', async () => {
     const node = await startNode('one');
     await open(node);
     assert.equal((await get('livez')).status, 200);
@@ -103,7 +103,7 @@ describe('the console over HTTP', () => {
     }
   });
 
-  it('sends events live, and counts those that are too many', async () => {
+  it('streams events live, and counts those above the limit', async () => {
     const node = await startNode('one');
     await open(node);
     const abort = new AbortController();
@@ -124,7 +124,7 @@ describe('the console over HTTP', () => {
     await eventually('the subscription ends with its viewer', () => node.bus.subscriptions().length === 0);
   });
 
-  it('lets only its users in, and only some of them change things', async () => {
+  it('admits only its users, and lets only some of them make changes', async () => {
     const node = await startNode('one');
     await open(node, {
       users: { anna: { password: 'sailing', mayChange: true }, ben: { password: 'climbing: high' } },
@@ -142,7 +142,7 @@ describe('the console over HTTP', () => {
     assert.equal((await get('api/members', as('anna', 'sailing'))).status, 429);
   });
 
-  it('refuses pages of other sites', async () => {
+  it('rejects cross-site requests', async () => {
     await open(await startNode('one'));
     const foreign = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'cors' };
     assert.equal((await get('api/members', foreign)).status, 403);
@@ -150,7 +150,7 @@ describe('the console over HTTP', () => {
     assert.equal((await post('api/publish', { topic: '/a' }, { origin: new URL(url).origin })).status, 200);
   });
 
-  it('answers the pages of listed sites, with their login', async () => {
+  it('allows CORS requests from listed origins, with a login', async () => {
     const origin = 'https://app.test';
     await open(await startNode('one'), { corsOrigins: [origin], users: { anna: 'sailing' } });
     const page = { origin, 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'cors' };

@@ -4,8 +4,8 @@ import { concernsOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/index.js';
 import { createNode as createCoreNode } from '../../src/node/core.js';
 
-describe('a node of the small entry beside a full one', () => {
-  it('shows its concerns in the status', async () => {
+describe('a node of the core entry point beside a full one', () => {
+  it('shows its warnings in the status', async () => {
     const full = createNode({ name: 'full', port: 0, seeds: [], registry: true, logger: false });
     await full.start();
     const small = createCoreNode({ name: 'small', port: 0, seeds: [full.address] });

@@ -10,7 +10,7 @@ describe('a node without a logger', function suite() {
   });
   afterEach(() => programs.stop());
 
-  it('prints a handler that throws once on standard error, with its stack, and nothing with logger: false', async () => {
+  it('prints the error of a handler once on stderr, with its stack, and nothing with logger: false', async () => {
     const program = programs.run(
       'throwing',
       `import { createNode } from 'scalebus';

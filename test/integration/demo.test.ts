@@ -37,7 +37,7 @@ describe('the demo', function demo() {
     assert.deepEqual(summary['members'], ['gateway alive', 'observer alive', 'rules alive']);
   });
 
-  it('outlives a kill -9 of gateway and rules: both come back and the goal is still reached', async () => {
+  it('survives a kill -9 of gateway and rules: both come back and the goal is still reached', async () => {
     const program = startDemo(copy);
     for (const name of ['gateway', 'rules']) {
       await eventually(`${name} is up`, () => starts(program, name).length === 1, startMaxMs);

@@ -21,7 +21,7 @@ describe('the guide to connecting devices, word for word', function guide() {
     rmSync(folder, { recursive: true });
   });
 
-  it('shows an alarm, an answer and a fan that is on', async () => {
+  it('shows an alarm, a reply and a fan that is on', async () => {
     writeFileSync(join(folder, 'boiler.yaml'), readBlock('product'));
     const gateway = run(readBlock('start'), '127.0.0.1:0');
     const [, node = ''] = await gateway.until(/^node gateway (\S+)$/m);

@@ -51,7 +51,7 @@ async function check(stream) {
 `;
 }
 
-describe('an edge whose hub ends', () => {
+describe('an edge whose hub goes down', () => {
   let programs: Programs;
   let folder: string;
   let edge: ClusterNode | undefined;
@@ -66,7 +66,7 @@ describe('an edge whose hub ends', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('has every acknowledged record there afterwards, with every retention, and never says that nothing waits', async () => {
+  it('still delivers every acknowledged record, with every retention, and never falsely reports an empty backlog', async () => {
     const label = drawLabel();
     const start = async (port: number): Promise<{ readonly hub: Program; readonly port: number }> => {
       const hub = programs.run('hub', hubCode({ label, port, data: join(folder, 'hub') }));

@@ -7,7 +7,7 @@ import { countProcesses } from '../../../src/node/processes/supervise.js';
 import { Supervisor } from '../../../src/node/processes/supervisor.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-describe('the supervisor of processes', () => {
+describe('the process supervisor', () => {
   const crash = new ClusterError('internal', 'crash');
   const effects: string[] = [];
   let clock: Simulator;
@@ -41,7 +41,7 @@ describe('the supervisor of processes', () => {
     expect('end internal');
   });
 
-  it('starts a dead process again, with growing pauses', async () => {
+  it('restarts a crashed process with exponential backoff', async () => {
     ready(2);
     for (const pauseMs of [100, 200, 400]) {
       supervisor.onExit(1, crash);
@@ -83,14 +83,14 @@ describe('the supervisor of processes', () => {
     expect('drain 1');
   });
 
-  it('starts a process again that another program has ended with SIGTERM', async () => {
+  it('restarts a process that another program has stopped with SIGTERM', async () => {
     ready(2);
     supervisor.onExit(2, undefined);
     await clock.runAsync(101);
     expect('start 2 at-1');
   });
 
-  it('leaves a drained process alone, and kills one that does not stop', async () => {
+  it('does not restart a drained process, and kills one that does not stop', async () => {
     ready(2);
     supervisor.onExit(2, undefined, true);
     await clock.runAsync(60_000);
@@ -99,11 +99,11 @@ describe('the supervisor of processes', () => {
     expect('stop 1', 'kill 1');
   });
 
-  it('takes one process for each core with auto', () => {
+  it('runs one process per core with auto', () => {
     assert.equal(countProcesses('auto'), Math.min(availableParallelism(), 64));
   });
 
-  it('gives each process its own name, port and folder, and only the first one the vote', () => {
+  it('gives each process its own name, port and directory, and makes only the first one a voter', () => {
     const shared = { port: 7700, advertise: 'h:9000', data: 'd', registry: true, seeds: ['far:1'] };
     const rows = [1, 2].map((number) => {
       const { name, port, advertise, data, registry, seeds } = toProcessOptions(shared, {

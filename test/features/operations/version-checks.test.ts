@@ -7,7 +7,7 @@ function compare(...nodes: readonly (readonly [node: string, version: string])[]
   return `${result} ${text}`;
 }
 
-describe('the check of versions', () => {
+describe('the version check', () => {
   it('passes with one version, and names the first nodes', () => {
     const nodes = ['g', 'f', 'e', 'd', 'c', 'b', 'a'].map((name) => [name, '0.2.0'] as const);
     assert.equal(compare(...nodes), 'ok 0.2.0 on a, b, c, d, e and 2 more');

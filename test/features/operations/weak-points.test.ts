@@ -44,8 +44,8 @@ async function subjectsOf(cluster: SimCluster, node: ClusterNode): Promise<reado
     .toSorted();
 }
 
-describe('what one failure can lose', () => {
-  it('is named once for each thing in a cluster without replication', async () => {
+describe('the single points of failure', () => {
+  it('are each listed once in a cluster without replication', async () => {
     const cluster = await startAll(() => ({}));
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
     await defineData(cluster);
@@ -55,13 +55,13 @@ describe('what one failure can lose', () => {
     assert.deepEqual(weakPointsToLines(waited), []);
   });
 
-  it('is nothing with replication on three machines @slow', async () => {
+  it('are absent with replication on three machines @slow', async () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     await defineData(cluster);
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
   });
 
-  it('has the queue of a bridge with one copy, until its remedy is followed @slow', async () => {
+  it('include a bridge queue with one replica, until the suggested fix is applied @slow', async () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     const { resources } = cluster.node('b');
     const apply = async (fields: string): Promise<string> => {
@@ -77,7 +77,7 @@ describe('what one failure can lose', () => {
     assert.equal(await apply('queue: { copies: 3 }\nwhenSplit: one'), '');
   });
 
-  it('has a stream from before replication until its first copy is complete @slow', async () => {
+  it('include a stream from before replication was enabled, until its first follower is in sync @slow', async () => {
     const cluster = await startAll(() => ({}));
     const stream = await cluster.settle(cluster.node('a').streams.define('old'));
     for (let count = 0; count < 3; count += 1) await cluster.settle(stream.append(new Uint8Array(500_000)));
@@ -94,7 +94,7 @@ describe('what one failure can lose', () => {
     assert.equal((await cluster.settle(cluster.node('a').streams.list()))[0]?.definition.strict, true);
   });
 
-  it('has a stream with its own copies as long as its receipts mean one disk @slow', async () => {
+  it('include a stream with its own copies option while its appends are confirmed by only one disk @slow', async () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     const node = cluster.node('a');
     const stream = await cluster.settle(node.streams.define('own', { copies: 1 }));
@@ -119,7 +119,7 @@ describe('what one failure can lose', () => {
     assert.ok(isNamed());
   });
 
-  it('has nodes that disagree about replication, in the status and in the log @slow', async () => {
+  it('include nodes that disagree about replication, in the status and in the log @slow', async () => {
     const warnings: string[] = [];
     const logger = { error() {}, info() {}, debug() {}, warn: (text: string) => void warnings.push(text) };
     const cluster = await startAll((name) => (name === 'c' ? {} : { copies: 3, logger }));
@@ -132,7 +132,7 @@ describe('what one failure can lose', () => {
     await cluster.until(() => warnings.some((text) => text.includes('disagree about the option copies')));
   });
 
-  it('has no missing registry in the log of a voter whose start is slow', async () => {
+  it('do not include a missing registry in the log of a voter that starts slowly', async () => {
     const { cluster, logger, lines } = createLogged();
     await cluster.settle(cluster.start('a', { ...stored, copies: 3 }));
     const starting = cluster.start('b', { ...stored, copies: 3, logger });
@@ -143,7 +143,7 @@ describe('what one failure can lose', () => {
     assert.deepEqual(lines.filter(isAboutRegistry), []);
   });
 
-  it('names voters that start later as a cause of a missing registry, and logs that it has found them', async () => {
+  it('name late voters as a possible cause of a missing registry, and log when it is found', async () => {
     const { cluster, logger, lines } = createLogged();
     await cluster.settle(cluster.start('a', { data: 'data', copies: 3, logger }));
     await cluster.pass(31_000);
@@ -155,7 +155,7 @@ describe('what one failure can lose', () => {
     ]);
   });
 
-  it('has a single node, its only voter, and a switch without a registry', async () => {
+  it('include a single node, its only voter, and replication without a registry', async () => {
     for (const [options, expected] of [
       [{ registry: true }, ['all stored data', 'registry', 'stream plain']],
       [{ copies: 2 }, ['option copies', 'all stored data']],
@@ -171,7 +171,7 @@ describe('what one failure can lose', () => {
     }
   });
 
-  it('cannot be mended by replication on a node without a folder', async () => {
+  it('cannot be fixed by replication on a node without a data directory', async () => {
     await assert.rejects(
       async () => new SimCluster(1, ['a']).start('a', { copies: 3 }),
       /copies needs the option data/,

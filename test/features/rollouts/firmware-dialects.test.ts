@@ -39,7 +39,7 @@ async function startDownload(): ReturnType<typeof start> {
 }
 
 describe('features/rollouts/firmware-dialects', () => {
-  it('speaks the firmware messages of JetLinks, also to a device that pulls', async () => {
+  it('uses the JetLinks firmware messages, also with a device that pulls its update', async () => {
     const { site, client, hear, say } = await start('jetlinks', 'd');
     client.ask('/lamp/d/#');
     client.say('/lamp/d/properties/report', { properties: { lit: true } });
@@ -84,7 +84,7 @@ describe('features/rollouts/firmware-dialects', () => {
     assert.equal(await say(telemetry, { fw_state: 'UPDATED', current_fw_version: '2' }), 'd done');
   });
 
-  it('sends a device of ThingsBoard no desired value during its update, and does so afterwards', async () => {
+  it('holds back desired values for a ThingsBoard device until its update has ended', async () => {
     const { site, client, hear, say } = await startDownload();
     await site.plant.settle(site.plant.node('a').devices.want('lamp/d', { limit: 80 }));
     await site.plant.pass(20_000);
@@ -93,7 +93,7 @@ describe('features/rollouts/firmware-dialects', () => {
     assert.equal(await hear(attributes), '{"limit":80}');
   });
 
-  it('counts a failure of ThingsBoard without a reason only if the device does not begin again', async () => {
+  it('counts a ThingsBoard failure without a reason only if the device does not retry', async () => {
     const { site, say } = await startDownload();
     await say(telemetry, { fw_state: 'DOWNLOADED' });
     await say(telemetry, { fw_state: 'FAILED' });
@@ -104,14 +104,14 @@ describe('features/rollouts/firmware-dialects', () => {
     assert.equal((await site.show())[1], 'd failed the device gave no reason');
   });
 
-  it('counts a failure of ThingsBoard with a reason at once', async () => {
+  it('counts a ThingsBoard failure with a reason immediately', async () => {
     const { say } = await startDownload();
     assert.equal(await say(telemetry, { fw_state: 'FAILED', fw_error: 'no room' }), 'd failed no room');
   });
 
   for (const goesOn of [false, true]) {
     const title = goesOn ? 'repeats no order if a download goes on' : 'repeats the order once if a download ends';
-    it(`${title} after a device of ThingsBoard has connected again`, async () => {
+    it(`${title} after a ThingsBoard device has reconnected`, async () => {
       const { site, client } = await startDownload();
       await site.plant.pass(40_000);
       assert.deepEqual(client.sent, []);
@@ -131,7 +131,7 @@ describe('features/rollouts/firmware-dialects', () => {
     });
   }
 
-  it('starts an upgrade of Tasmota only if it has kept the address, and waits beyond the minimal build @slow', async () => {
+  it('starts a Tasmota upgrade only if the device has stored the URL, and waits past the minimal build @slow', async () => {
     const { site, client, hear, say } = await start('tasmota', 'd');
     client.ask('cmnd/d/#');
     client.say('tele/d/LWT', 'Online');
@@ -152,7 +152,7 @@ describe('features/rollouts/firmware-dialects', () => {
     assert.equal(await say('tele/d/INFO1', { Info1: { Version: '14.3.0(release-tasmota)' } }), 'd done');
   });
 
-  it('calls Shelly.Update, and asks for the version afterwards @slow', async () => {
+  it('calls Shelly.Update, and queries the version afterwards @slow', async () => {
     const { site, client, hear, say } = await start('shelly', 'd');
     const answer = async (method: string, result: unknown): Promise<{ url: string }> => {
       const call = JSON.parse(await hear('d/rpc'));

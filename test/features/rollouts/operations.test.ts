@@ -5,7 +5,7 @@ import { makeCommandLine } from '../../cli/cli-fixture.js';
 import { key, publish, subscribe, TenantSite } from '../../cluster/access/tenant-site.js';
 import type { RawClient } from '../broker/gateway/mqtt-fixture.js';
 
-describe('the operations of rollouts', function operations() {
+describe('the rollout operations', function operations() {
   this.timeout(60_000);
   let site: TenantSite;
   const lamps = new Map<string, RawClient>();
@@ -73,7 +73,7 @@ describe('the operations of rollouts', function operations() {
     ]);
   });
 
-  it('let an account with some devices see and steer only a rollout within them', async () => {
+  it('let an account that is limited to some devices view and control only rollouts within them', async () => {
     for (const id of ['n1', 'n2']) {
       await site.read('root', 'devices/put', { device: `lamp/${id}`, entry: { labels: { site: 'north' } } });
     }
@@ -99,7 +99,7 @@ describe('the operations of rollouts', function operations() {
     assert.equal((await site.ask('root', 'rollouts/devices?name=two&limit=501')).status, 400);
   });
 
-  it('let the command watch print each step, and fail after a halt, a cancel or a failed device', async () => {
+  it('let the watch command print each step, and fail after a halt, a cancel or a failed device', async () => {
     const { terminal, guest, run } = makeCommandLine();
     const status: RolloutStatus = JSON.parse(await site.read('root', 'rollouts/status?name=north'));
     for (const [state, failed, isFailure] of [

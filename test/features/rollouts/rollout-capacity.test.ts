@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { countCapacity, weightOf } from '../../../src/features/rollouts/rollout-capacity.js';
 
 describe('features/rollouts/rollout-capacity', () => {
-  it('counts a name by the bytes that are stored of it', () => {
+  it('weighs a name by its stored size in bytes', () => {
     const names = ['x'.repeat(100), 'x'.repeat(101), '"'.repeat(100), '\u6E29'.repeat(100)];
     assert.deepEqual(names.map(weightOf), [1, 2, 2, 3]);
   });
 
-  it('keeps the capacity of the operator, of each tenant and of all tenants apart', () => {
+  it('tracks capacity separately for the operator, each tenant and all tenants together', () => {
     const weights = { own: 150_000, a: 19_000, b: 20_000, c: 20_000, d: 20_000, e: 16_000 };
     const nameOf = (owner: string): string => (owner === 'own' ? 'r' : `tenant--${owner}.r`);
     const rollouts = Object.entries(weights).map(([owner, weight]) => ({ weight, settings: { name: nameOf(owner) } }));

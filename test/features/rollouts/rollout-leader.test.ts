@@ -14,7 +14,7 @@ import { askPart } from '../files/file-fixture.js';
 import { RolloutSite } from './rollout-site.js';
 
 describe('features/rollouts/rollout-leader', () => {
-  it('halts, retries with a new id, resumes, and gives an absent device a fresh ticket', async () => {
+  it('halts, retries with a new id, resumes, and gives an offline device a fresh signed URL', async () => {
     const site = await RolloutSite.start();
     const { plant, rollouts } = site;
     const { devices, registry } = plant.node('a');
@@ -55,7 +55,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual((await plant.settle(registry.list('/rollouts'))).entries, []);
   });
 
-  it('undoes no update when it halts', async () => {
+  it('does not roll back updates when it halts', async () => {
     const site = await RolloutSite.start();
     const updated = site.device('a').connect();
     site.device('b', 'refuses').connect();
@@ -65,7 +65,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual([(await site.status()).state, updated.version, updated.orders.length], ['halted', '2', 1]);
   });
 
-  it('gives a device 30 minutes and its ticket one more, in an order without an address if no node has a port @slow', async () => {
+  it('times out a device after 30 minutes and its ticket after 31, and omits the URL if no node has a port @slow', async () => {
     const site = await RolloutSite.start();
     const device = site.device('a', 'hangs').connect();
     await site.apply();
@@ -82,7 +82,7 @@ describe('features/rollouts/rollout-leader', () => {
     await assert.rejects(fetch(), { code: 'unauthorized' });
   });
 
-  it('takes the devices of a wave in a random order', async () => {
+  it('updates the devices of a wave in random order', async () => {
     const site = await RolloutSite.start();
     const devices = Array.from({ length: 30 }, (_, at) => site.device(`d${at + 10}`, 'hangs').connect());
     await site.apply({ waves: ['10', 'all'] });
@@ -91,7 +91,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.ok(Math.max(...places) - Math.min(...places) > 10, String(places));
   });
 
-  it('updates a device that was added after its end only when it is resumed', async () => {
+  it('updates a device that was added after completion only when the rollout is resumed', async () => {
     const site = await RolloutSite.start();
     site.device('a', 'quick', '1').connect();
     await site.apply();
@@ -103,7 +103,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.equal(added.version, '2');
   });
 
-  it('compares versions as texts, goes back to an earlier one, and updates a device that fell back only under a new name', async () => {
+  it('compares versions as strings, can downgrade, and updates a reverted device only in a new rollout', async () => {
     const site = await RolloutSite.start();
     const device = site.device('a', 'quick', 'v2').connect();
     await site.apply();
@@ -120,7 +120,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.equal(device.version, '1');
   });
 
-  it('takes a new device while it runs, and retries only the device that is named', async () => {
+  it('includes a device that is added while it runs, and retries only the named device', async () => {
     const site = await RolloutSite.start();
     const failing = ['a', 'b'].map((id) => site.device(id, 'refuses').connect());
     site.device('c', 'hangs').connect();
@@ -136,7 +136,7 @@ describe('features/rollouts/rollout-leader', () => {
   });
 
   for (const action of ['pause', 'cancel'] as const) {
-    it(`lets a device with an order go on after ${action}, and sends it nothing`, async () => {
+    it(`lets a device that has an order finish after ${action}, and sends it nothing more`, async () => {
       const site = await RolloutSite.start();
       const device = site.device('a', 'slow').connect();
       await site.apply();
@@ -147,7 +147,7 @@ describe('features/rollouts/rollout-leader', () => {
     });
   }
 
-  it('waits while its file is replaced or missing, and takes a new content only by its checksum @slow', async () => {
+  it('waits while its file is replaced or missing, and accepts new content only by its checksum @slow', async () => {
     const site = await RolloutSite.start();
     const { plant } = site;
     await site.apply();
@@ -167,7 +167,7 @@ describe('features/rollouts/rollout-leader', () => {
     );
   });
 
-  it('gives a device to the newer of two rollouts, after its open order has ended @slow', async () => {
+  it('assigns a device to the newer of two rollouts once its pending order has ended @slow', async () => {
     const site = await RolloutSite.start();
     const [slow, away] = [site.device('a', 'slow').connect(), site.device('b')];
     await site.plant.settle(site.plant.node('a').devices.put('lamp/b'));
@@ -181,7 +181,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual([slow.version, away.version, away.orders.length], ['3', '3', 1]);
   });
 
-  it('leaves a new device to a newer rollout that is done, if it matches its filter', async () => {
+  it('skips a new device that matches the filter of a newer, completed rollout', async () => {
     const site = await RolloutSite.start();
     const { plant, rollouts } = site;
     const put = (id: string, place: string) =>
@@ -202,7 +202,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual([north.orders.length, north.version, south.version], [1, '3', '2']);
   });
 
-  it('takes new limits and labels while it runs, and counts the open orders of an earlier version @slow', async () => {
+  it('applies new limits and labels while it runs, and counts pending orders of an earlier version @slow', async () => {
     const site = await RolloutSite.start();
     const devices = ['a', 'b', 'c', 'd'].map((id) => site.device(id, 'hangs').connect());
     const count = (): number => devices.flatMap(({ orders }) => orders).length;
@@ -220,7 +220,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual([count(), (await site.status()).devices.downloading], [3, 1]);
   });
 
-  it('sends nothing outside its hours, in a pause, or after it is cancelled @slow', async () => {
+  it('sends nothing outside its hours, while paused, or after it is cancelled @slow', async () => {
     const site = await RolloutSite.start();
     const { plant, rollouts } = site;
     const device = site.device('a').connect();
@@ -238,7 +238,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.equal(device.version, '4');
   });
 
-  it('answers a device and a watch on a node that does not lead @slow', async () => {
+  it('serves a device and a watch on a node that is not the leader @slow', async () => {
     const site = await RolloutSite.start(['a', 'b']);
     const { plant } = site;
     await plant.settle(plant.node('a').devices.put('lamp/a'));
@@ -277,7 +277,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.notEqual((await site.status()).node, node);
   });
 
-  it('finds a version that was reported while nobody led, although the directory has lost it @slow', async () => {
+  it('finds a version that was reported while there was no leader, although the directory has lost it @slow', async () => {
     const site = await RolloutSite.start(['a', 'b']);
     const { plant } = site;
     const device = site.device('a', 'hangs').connect();
@@ -295,7 +295,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual(await site.show(), ['done', 'a done']);
   });
 
-  it('repeats no order after progress that has reached only a node which then died @slow', async () => {
+  it('does not resend an order whose progress reached only a node that then died @slow', async () => {
     const site = await RolloutSite.start(['a', 'b']);
     const { plant } = site;
     const device = site.device('a', 'hangs');
@@ -317,7 +317,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual([device.orders.length, await site.show()], [1, ['running', 'a downloading 10']]);
   });
 
-  it('acknowledges progress on a lone node only when the registry has it @slow', async () => {
+  it('acknowledges progress on a single node only once it is stored in the registry @slow', async () => {
     const site = await RolloutSite.start();
     const { plant } = site;
     const client = new FakeClient('lamp/a');
@@ -339,7 +339,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual(await site.show(), ['running', 'a downloading']);
   });
 
-  it('halts if nobody has led for ten minutes, as after a restore, and not after a restart @slow', async () => {
+  it('halts after ten minutes without a leader, as after a restore, but not after a restart @slow', async () => {
     const site = await RolloutSite.start();
     const { plant } = site;
     const restart = async (downMs: number): Promise<void> => {
@@ -388,7 +388,7 @@ describe('features/rollouts/rollout-leader', () => {
     });
   }
 
-  it('names each mistake of a document @slow', async () => {
+  it('reports each error in a document @slow', async () => {
     const site = await RolloutSite.start();
     for (const [fields, message] of [
       [{ waves: ['10%', '1%'] }, /waves.*growing/],

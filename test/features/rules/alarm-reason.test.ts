@@ -77,12 +77,12 @@ describe('the reason of an alarm', () => {
     assert.equal((await changesOf(rule, [report]))[0]?.reason, 'top is 1,864 ppm, above 1,000');
   });
 
-  it('gives a total the title of the property whose name it has', async () => {
+  it('gives a total the title of the property with the same name', async () => {
     const rule = 'total: { every: 1m, properties: { co2: { max: co2 } } }\nalarm: { raise: $.co2 > 1000 }';
     assert.equal((await changesOf(rule, [report]))[0]?.reason, 'CO2 is 1,864 ppm, above 1,000');
   });
 
-  it('stays through a new severity and the end, which add the newer value', async () => {
+  it('is preserved when the alarm changes severity or clears, with the newer value appended', async () => {
     const rule = 'each: device\nalarm: { raise: $.co2 > 1000, severity: { critical: $.co2 > 2000 } }';
     const changes = await changesOf(rule, [{ co2: 1100 }, { co2: 2500 }, { co2: 600 }]);
     assert.deepEqual(
@@ -96,12 +96,12 @@ describe('the reason of an alarm', () => {
     assert.deepEqual(changes[2]?.readings, [{ name: 'CO2', property: 'co2', value: 1100, unit: 'ppm', limit: 1000 }]);
   });
 
-  it('does not pass to another device of a shared key', async () => {
+  it('is not carried over to another device that shares the key', async () => {
     const [, end] = await changesOf('alarm: { raise: $.a > 1 }', [{ a: 2 }, { a: 0 }], ['r1', 'r2']);
     assert.deepEqual([end?.device, end?.reason, end?.readings], ['room/r2', undefined, undefined]);
   });
 
-  it('cuts a long string', async () => {
+  it('truncates a long string', async () => {
     const [alarm] = await changesOf('alarm: { raise: $.mode != "" }', [{ mode: 'x'.repeat(4000) }]);
     assert.match(alarm?.reason ?? '', /^mode is "x{77}…"$/);
   });

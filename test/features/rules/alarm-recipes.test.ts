@@ -32,8 +32,8 @@ async function textsOf(...trial: Parameters<typeof outputsOf>): Promise<string[]
   return (await outputsOf(...trial)).flatMap((line) => /^POST \S+ \{"text":"(.*)"\}/.exec(line)?.slice(1) ?? []);
 }
 
-describe('the recipes for alarms', () => {
-  it('find a stuck value and a silent device, until the value changes', async () => {
+describe('the alarm recipes', () => {
+  it('detect a stuck value and a silent device, until the value changes', async () => {
     const rule = await LocalRule.start(readNamedBlock(page, 'stuck'));
     const send = (id: string, level: number): void =>
       void rule.bus.publish(`/device/boiler/${id}/message/property/report`, { properties: { level } });
@@ -48,7 +48,7 @@ describe('the recipes for alarms', () => {
     assert.deepEqual(await rule.changes(1), ['stuck cleared']);
   });
 
-  it('find a device that is gone for five minutes, until it is back or unknown', async () => {
+  it('detect a device that is offline for five minutes, until it is online or unknown', async () => {
     const rule = await LocalRule.start(readNamedBlock(page, 'offline'));
     const send = (id: string, state: DeviceState): void =>
       void rule.bus.publish(stateTopic({ product: 'boiler', id }), { state });
@@ -63,7 +63,7 @@ describe('the recipes for alarms', () => {
     assert.deepEqual((await rule.changes(1)).toSorted(), ['closed cleared', 'cut cleared']);
   });
 
-  it('take the limit and the switch of the mail from the settings', async () => {
+  it('read the limit and the mail on/off flag from the settings', async () => {
     const text = `${head}alarm: { raise: value.properties.temperature > ${quoted('settings.?limit')} }
 ${notify(quoted('if: settings'), '{key}')}`;
     const devices = readTrialDevices({

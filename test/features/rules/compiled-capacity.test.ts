@@ -27,7 +27,7 @@ describe('the capacity for compiled rules', () => {
     equal(capacity.findFree({ name: 'new' }), 500);
   });
 
-  it('gives a tenant a quarter, and a stored rule what it has', () => {
+  it('limits a tenant to a quarter, and lets a stored rule keep what it already uses', () => {
     const capacity = createCapacity();
     capacity.onRunning({ name: 'a', tenant: 'one' }, 200);
     deepEqual(
@@ -73,7 +73,7 @@ describe('the capacity for compiled rules', () => {
     deepEqual([compile('a'), compile('a,b,c,d')], ['rules', 'faulty']);
   });
 
-  it('counts each name with those that it can use, in steps and in with', () => {
+  it('counts each name together with the names in its scope, in steps and in with', () => {
     const repeat = (make: (at: number) => string): string => Array.from({ length: 100 }, (_, at) => make(at)).join('');
     const steps = repeat((at) => `  - { name: n${at}, select: 1 }\n`);
     const joins = repeat((at) => `  n${at}: { latest: /a }\n`);

@@ -21,7 +21,7 @@ const report = (device: string, properties: object, atMs = 0): TrialEvent => ({
 });
 
 describe('a rule, as its guide says', () => {
-  it('filters an event without a field in place of failing, if it asks with has', async () => {
+  it('filters out an event with a missing field instead of failing, if it checks with has', async () => {
     const rule = await LocalRule.start(`${head}where: has(value.t) && value.t > 80\nto: /out/x`);
     rule.send('a', {}, { t: 81 });
     assert.deepEqual(
@@ -48,7 +48,7 @@ describe('a rule, as its guide says', () => {
   });
 
   for (const state of ['', 'each: device\n']) {
-    it(`stops feeding itself after 16 rounds, with ${JSON.stringify(state)}`, async () => {
+    it(`stops a feedback loop after 16 rounds, with ${JSON.stringify(state)}`, async () => {
       const rule = await LocalRule.start(`name: r\nfrom: /in/{device}\n${state}to: /in/{device}`);
       rule.send('a', 0);
       await rule.simulator.runAsync(minuteMs);
@@ -57,20 +57,20 @@ describe('a rule, as its guide says', () => {
     });
   }
 
-  it('goes on feeding itself through a window, whose result begins a new count', async () => {
+  it('continues a feedback loop through a window, whose result resets the hop count', async () => {
     const rule = await LocalRule.start(`${head}window: 1s\nto: /in/{device}`);
     rule.send('a', 0);
     await rule.simulator.runAsync(minuteMs);
     assert.deepEqual([rule.stats.counters.published, rule.stats.counters.failed], [60, 0]);
   });
 
-  it('ends a window at a round time', async () => {
+  it('aligns the end of a window to the clock', async () => {
     const rule = await LocalRule.start(`${head}window: 5m\nto: /out/x`, { startsAt: '2026-01-05T10:03:00Z' });
     rule.send('a', 1);
     assert.deepEqual([await rule.pass(2 * minuteMs - 1), await rule.pass(1)], [[], [{ count: 1 }]]);
   });
 
-  it('has one window for the namesakes of two tenants, unless the tenant is a part of the key', async () => {
+  it('shares one window between same-named devices of two tenants, unless the key includes the tenant', async () => {
     const events = ['acme', 'zeta'].map((tenant) => ({ topic: `/$tenant/${tenant}/boiler/b1`, value: 1, atMs: 0 }));
     const outputsBy = (each: string): Promise<readonly string[]> =>
       outputsOf(`name: r\nfrom: /$tenant/{tenant}/boiler/{id}\neach: ${each}\nwindow: 1m\nto: /out/{key}`, events);
@@ -107,7 +107,7 @@ aggregate: { mean: { avg: value.properties.t } }\nto: /out/{key}`;
 });
 
 describe('an alarm, as its guide says', () => {
-  it('is raised by for after three bad readings in a row, and after one that nothing follows', async () => {
+  it('with for is raised after three bad readings in a row, or after one followed by silence', async () => {
     const rule = await LocalRule.start(`${head}alarm: { raise: value, for: 25s }`);
     const changes: string[][] = [];
     rule.send('stops', true);
@@ -134,7 +134,7 @@ describe('an alarm, as its guide says', () => {
     });
   }
 
-  it('is raised and acknowledged by itself for each error bit', async () => {
+  it('is raised and acknowledged separately for each error bit', async () => {
     const ofBit = (bit: number): string =>
       `${head.replace('r', `r${bit}`)}alarm: { raise: 'bits(value, ${bit}, 1) > 0' }`;
     const events = [
@@ -194,7 +194,7 @@ notify:
     ['', 'raised minor', 'severity critical', 'cleared critical', 'raised minor'],
     [', repeat: 40m', 'raised minor', 'severity critical', 'cleared critical', 'raised minor', 'repeated minor'],
   ]) {
-    it(`notifies once in every for each severity and for its end${repeat}`, async () => {
+    it(`notifies once per every interval for each severity and for its clearing${repeat}`, async () => {
       const text = `${head}alarm: { raise: value > 0, severity: { critical: value > 1, minor: true }${repeat} }
 notify: { webhook: 'http://chat.test', text: '{alarm.change} {alarm.severity}', body: text, every: 15m }`;
       const events = [1, 2, 0, 1].map((value, at) => ({ topic: '/in/a', value, atMs: at * minuteMs }));

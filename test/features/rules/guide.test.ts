@@ -11,7 +11,7 @@ describe('the guide to connecting devices', () => {
     assert.deepEqual(faultsOf(readNamedBlock(page, 'rule')), []);
   });
 
-  it('shows the very line that its rule is refused with', () => {
+  it('shows the exact error message for its invalid rule', () => {
     const rule = readNamedBlock(page, 'rule');
     const expected = readNamedBlock(page, 'mistake');
     assert.deepEqual(faultsOf(rule.replace('where: value.', 'where: velue.')), [expected.trim()]);

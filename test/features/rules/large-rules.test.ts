@@ -26,12 +26,12 @@ describe('a rule with very many expressions', () => {
     deepEqual(compile(400, 'id').plan.select?.(message), { ...Object.fromEntries(fields), last: 'x' });
   });
 
-  it('reports a mistake in the last one', () => {
+  it('reports an error in the last one', () => {
     const result = compileRules(sourcesOf(400, 'unknown'), clock);
     deepEqual(result.kind === 'faulty' && result.faults.map(({ line }) => line), [405]);
   });
 
-  it('remembers what only the last one names', () => {
+  it('stores state that only the last one references', () => {
     const [short, long, without] = [
       [1, 'previous'],
       [400, 'previous'],
@@ -54,26 +54,26 @@ describe('a rule with very many other parts', () => {
     return result.kind === 'faulty' ? result.faults.map(({ line, expected }) => `${line} ${expected}`) : [];
   };
 
-  it('reads and draws its steps in slices', () => {
+  it('parses and draws its steps in slices', () => {
     ok(countSlices(`steps:\n${repeat(200, () => '  - to: /out\n')}`) >= 8);
     equal([...describeFlow(`steps:\n${repeat(200, () => '  - to: /out\n')}`, builtInSteps)].length, 2);
   });
 
-  it('needs no stack for each step', () => {
+  it('does not use a stack frame per step', () => {
     const step = { path: '', work: { kind: 'action', wait: 'none', create: () => fail() } } as const;
     const steps = Array.from({ length: 12_000 }, () => step);
     const actions = [{ path: 'steps', work: { kind: 'steps', steps } } as const];
     equal(outlastsOutputs({ actions, onFailure: undefined, escalateMs: [], hasProgramStep: false, names: [] }), false);
   });
 
-  it('compiles one long template in slices, and finds its last mistake', () => {
+  it('compiles one long template in slices, and finds an error at its end', () => {
     const template = (last: string): string =>
       `command:\n  product: p\n  name: c\n  device: '${repeat(1200, () => '{id}')}{${last}}'\n`;
     ok(countSlices(template('id')) >= 4);
     deepEqual([findFaults(template('id')).length, findFaults(template('unknown')).length], [0, 1]);
   });
 
-  it('knows which names stand before and after its window, also if they are compiled late', () => {
+  it('tracks which names are used before and after its window, even if they are compiled late', () => {
     const keepsOf = (padding: number, select: string): unknown => {
       const where = `where: topic != "${'a'.repeat(padding)}"`;
       const result = compileRules(rule(`each: id\n${where}\nwindow: 1m\nselect: ${select}\nto: /out\n`), clock);
@@ -85,7 +85,7 @@ describe('a rule with very many other parts', () => {
     );
   });
 
-  it('has at most 200 named steps only if it is a new rule of a tenant', () => {
+  it('is limited to 200 named steps only if it is a new rule of a tenant', () => {
     const steps = `steps:\n${repeat(201, (at) => `  - { name: n${at}, select: 1 }\n`)}`;
     deepEqual(
       [findFaults(steps, { allowsServer: () => true }), findFaults(steps)],

@@ -76,7 +76,7 @@ describe('rules on a node', () => {
     }
   });
 
-  it('are read in UTF-16, and refused in an older encoding with the place of the first wrong byte', async () => {
+  it('are read in UTF-16, and rejected in a legacy encoding with the position of the first invalid byte', async () => {
     const cluster = new SimCluster(8, ['n1']);
     const node = await cluster.settle(cluster.start('n1'), 20_000);
     writeFileSync(file, Buffer.from(`\ufeff${rule}`, 'utf16le'));

@@ -20,7 +20,7 @@ const mailWith = (password: string): string =>
   `notify: { text: a, mail: { server: 'smtp://m', user: u, password: '${password}', from: a@b, to: c@d } }`;
 
 describe('the fields of a rule', () => {
-  it('take every time with a unit, and with its older name', () => {
+  it('accept each duration with a unit, and under its older name', () => {
     for (const line of ['every: 5s', 'everyMs: 5000', 'every_ms: 5000', 'everyMs: 5s']) {
       assert.equal(compile(`each: device\n${line}\nto: /b`).plan.everyMs, 5000, line);
     }
@@ -30,13 +30,13 @@ describe('the fields of a rule', () => {
     assert.deepEqual(faultsOf('steps: [{ every: 1m }, { call: { service: s, method: m, timeout: 1s } }]'), []);
   });
 
-  it('refuse a time without its unit, and one that stands under both names', () => {
+  it('reject a duration without a unit, and one that is set under both names', () => {
     assert.match(faultsOf('every: 5\nto: /b').join(), /3:8: .*with ms, s, m, h or d/);
     assert.match(faultsOf("http: { url: 'http://a', timeout: 5 }").join(), /3:35: .*with ms, s, m, h or d/);
     assert.match(faultsOf('every: 5s\neveryMs: 5000\nto: /b').join(), /4:1: expected the field every once/);
   });
 
-  it('leave the name every to a step of the program', () => {
+  it('let a custom step use the name every', () => {
     const read: string[] = [];
     const every = defineRuleStep({
       read: (field) => read.push(field.literal('a word')),
@@ -46,12 +46,12 @@ describe('the fields of a rule', () => {
     assert.deepEqual([read, plan.everyMs], [['day'], 5000]);
   });
 
-  it('draw every as the step that reports it', () => {
+  it('draw every under the id that the step reports', () => {
     const { stages } = finishNow(describeFlow(`${head}every: 5s\nto: /b`, builtInSteps));
     assert.deepEqual(stages.at(-1), { id: 'everyMs', kind: 'every', line: 3, text: '5s' });
   });
 
-  it('draw no secret, however its field is spelt', () => {
+  it('hide secrets in the flow diagram, however their field is spelled', () => {
     const steps = [
       "http: { url: 'https://a', tls: { passphrase: hunter2 } }",
       "notify: { text: a, mail: { server: 'smtp://a:25', pass_word: hunter2, from: a@b, to: a@b } }",
@@ -61,7 +61,7 @@ describe('the fields of a rule', () => {
     assert.doesNotMatch(drawing, /hunter2/);
   });
 
-  it('keep the shape that stored state has', () => {
+  it('keep the shape hash of stored state stable', () => {
     const texts = [
       'each: device\nalarm: { raise: value > 1, for: 30s }',
       'each: device\ntime: value.at\nwindow: { size: 1h, every: 5m }\naggregate: { mean: { avg: value.t } }\nto: /b',
@@ -87,7 +87,7 @@ describe('the fields of a rule', () => {
     await assert.rejects(check('with: { a: { table: a.csv, key: device } }\nto: /b'), /table: !file a.csv/);
   });
 
-  it('are declared for every built-in step, and give a schema', () => {
+  it('are declared for every built-in step, and produce a schema', () => {
     assert.deepEqual(
       Object.keys(builtInSteps).filter((name) => !(name in stepFields.shape)),
       [],
@@ -106,7 +106,7 @@ describe('retry in a rule', () => {
     ['2', [0, 1000, 3000]],
   ];
   for (const [retry, expected] of forms) {
-    it(`tries at the times that ${retry} says`, async () => {
+    it(`makes its attempts at the times set by ${retry}`, async () => {
       const times: number[] = [];
       const fail = defineRuleStep({
         read: () => undefined,
@@ -129,13 +129,13 @@ describe('retry in a rule', () => {
     });
   }
 
-  it('is refused in a mixture of both forms', () => {
+  it('is rejected if it mixes both forms', () => {
     assert.match(faultsOf('to: /b\nretry: { attempts: 2, wait: 1s }').join(), /one of attempts, backoff, backoffMax/);
   });
 });
 
 describe('a secret in a rule', () => {
-  it('names only variables that begin with RULE_', () => {
+  it('may reference only variables that begin with RULE_', () => {
     for (const step of [
       mailWith('${HOME}'),
       "http: { url: '${HOME}' }",
@@ -146,7 +146,7 @@ describe('a secret in a rule', () => {
     assert.match(faultsOf(mailWith('${RULE_A:-x}')).join(), /with nothing else in the braces/);
   });
 
-  it('is in no error, also where it stands in the wrong place', () => {
+  it('appears in no error, even if it is in the wrong field', () => {
     for (const step of [
       "notify: { text: a, mail: 'smtp://u:hunter2@m' }",
       'notify: https://chat.test/hunter2',
@@ -169,15 +169,15 @@ describe('a secret in a rule', () => {
     }
   });
 
-  it('is no placeholder that is not closed', () => {
+  it('is rejected if its placeholder is not closed', () => {
     assert.match(faultsOf(mailWith('${RULE_A')).join(), /close the placeholder/);
   });
 
-  it('does not let an expression into the host', () => {
+  it('does not allow an expression in the host', () => {
     assert.match(faultsOf("http: { url: '${RULE_URL}{device}' }").join(), /a host without/);
   });
 
-  it('keeps a stored placeholder as text, and warns of it', () => {
+  it('keeps a stored placeholder as a literal, and warns about it', () => {
     const warnings: string[] = [];
     assert.deepEqual(
       faultsOf(mailWith('${HOME}'), { keepsPlaceholders: true, warn: (line) => warnings.push(line) }),
@@ -197,7 +197,7 @@ describe('a secret in a rule', () => {
     assert.equal(warnings.length, 1);
   });
 
-  it('is the only place for !file, beside a table', () => {
+  it('is the only place for !file, apart from a table', () => {
     assert.match(faultsOf('to: !file topic.txt').join(), /3:5: expected !file only for a table or a secret/);
     assert.deepEqual(faultsOf('http: { url: !file url.txt }'), []);
   });

@@ -43,7 +43,7 @@ const extensions: RuleExtensions = {
   },
 };
 
-describe('a rule with steps and functions of the program', () => {
+describe('a rule with custom steps and functions', () => {
   it('runs them with the settings of its file', async () => {
     const simulator = new Simulator({ seed: 1 });
     const bus = new PlainCluster(simulator).bus('n1');
@@ -60,7 +60,7 @@ describe('a rule with steps and functions of the program', () => {
     ]);
   });
 
-  it('runs as a resource on a node that has them in its option resources', async () => {
+  it('runs as a resource on a node that has them in its resources option', async () => {
     const { steps = {}, functions = {} } = extensions;
     const plant = await Plant.of({ a: { resources: { steps, functions } } });
     const { bus } = plant.node('a');
@@ -72,7 +72,7 @@ describe('a rule with steps and functions of the program', () => {
     assert.deepEqual(seen, [50, 212]);
   });
 
-  it('is refused with the place of each mistake in them', () => {
+  it('is rejected with the position of each error in them', () => {
     assert.deepEqual(faultsOf('name: r\nfrom: /t\nsample: x\ncollect: { nmae: a }\n'), [
       'r.yaml:3:9: expected an integer of messages, found "x"',
       'r.yaml:4:10: expected a field "name": a name, found none',
@@ -83,7 +83,7 @@ describe('a rule with steps and functions of the program', () => {
     ]);
   });
 
-  it('is refused when a step throws while it reads its field, or makes nothing that runs', async () => {
+  it('is rejected if a step throws while it parses its field, or compiles to nothing runnable', async () => {
     const odd = defineRuleStep({
       read: () => {
         throw Object.create(null);
@@ -123,7 +123,7 @@ describe('a rule with steps and functions of the program', () => {
     assert.deepEqual([stats?.counters.failed, stats?.lastError?.message], [1, '[handler-failed] the disk is full']);
   });
 
-  it('runs the built-in filters first and its own in the order of the program, and no action after one has thrown', async () => {
+  it('runs built-in filters first, then custom ones in declaration order, and no action if one throws', async () => {
     const ran: string[] = [];
     const filter = (name: string) =>
       defineRuleStep({
@@ -148,7 +148,7 @@ describe('a rule with steps and functions of the program', () => {
     assert.deepEqual([ran, runner.stats()[0]?.counters.failed], [['a 1', 'b 1', 'out', 'a 2'], 1]);
   });
 
-  it('reads a step once, hands on its result, and treats its failure like that of a built-in one', async () => {
+  it('parses a step once, passes on its result, and treats its failure like that of a built-in one', async () => {
     let reads = 0;
     const own = defineRuleStep({
       read: () => (reads += 1),
@@ -169,7 +169,7 @@ to: /out/beside\nonFailure: { to: /out/failure }`;
     assert.deepEqual([reads, outputs], [1, new Set(['result 7', 'beside 1', 'beside 2', 'failure 2'])]);
   });
 
-  it('reads each kind of value for a step, and gives it key, select and a token that ends with the rule', async () => {
+  it('parses each value type for a step, and passes it key, select and a token that is cancelled with the rule', async () => {
     const got: unknown[] = [];
     const own = defineRuleStep({
       read: (field) => {

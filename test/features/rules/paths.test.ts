@@ -22,7 +22,7 @@ describe('a rule reads by path', () => {
     });
   }
 
-  it('and leaves out partial reports without it, and values of bad quality', async () => {
+  it('and skips partial reports without the path, and values of bad quality', async () => {
     const rule = `name: r
 from: /in
 where: value.?quality[?"switch:0.apower"].orValue("good") == "good"

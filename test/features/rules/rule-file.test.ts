@@ -201,7 +201,7 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
 
 describe('a rule file', () => {
   for (const [title, text, ...expected] of faulty) {
-    it(`is refused for ${title}, with the place and what was expected`, () => {
+    it(`is rejected for ${title}, with the position and what was expected`, () => {
       assert.deepEqual(
         faultsOf(text),
         expected.map((line) => `rule.yaml:${line}`),
@@ -209,7 +209,7 @@ describe('a rule file', () => {
     });
   }
 
-  it('reports all faults of its expressions in one error', () => {
+  it('reports all invalid expressions in one error', () => {
     const text = 'name: r\nfrom: /a/{x}\nwhere: y\nkey: z\nto: /b/{q}\n';
     assert.deepEqual(
       faultsOf(text).map((line) => line.split(':').slice(1, 3).join(':')),

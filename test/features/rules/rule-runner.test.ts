@@ -17,7 +17,7 @@ to: /alarm/{device}
 `;
 
 describe('running rules', () => {
-  it('publish what they select of the events for which they hold', async () => {
+  it('publish what they select from matching events', async () => {
     const { bus, runner, alarms, report } = await running(hot);
     report('r1', 31);
     report('r2', 29);
@@ -50,13 +50,13 @@ describe('running rules', () => {
     assert.match(stats?.lastError?.message ?? '', /temperature > 30: no such overload/i);
   });
 
-  it('see names as they are and publish them as segments', async () => {
+  it('see names unescaped, and escape them in topic segments', async () => {
     const { alarms, report } = await running(hot);
     report('a%2Fb', 31);
     assert.deepEqual(alarms, [['/alarm/a%2Fb', { room: 'a/b', temperature: 31 }]]);
   });
 
-  it('pass at most one event of a key in a while', async () => {
+  it('pass at most one event per key and interval', async () => {
     const { alarms, report, simulator } = await running(`${hot}everyMs: 5000\nkey: device\n`);
     for (const capacity of ['r1', 'r2', 'r1', 'r1']) report(capacity, 35);
     assert.deepEqual(
@@ -68,7 +68,7 @@ describe('running rules', () => {
     assert.equal(alarms.length, 3);
   });
 
-  it('that answer to themselves by way of a command end too', async () => {
+  it('that trigger themselves through a command also stop', async () => {
     const rule = `
 name: ring
 from:
@@ -85,7 +85,7 @@ command: { product: room, device: '{device}', name: fan, answerTo: '/alarm/{devi
     assert.match(stats.lastError?.message ?? '', /\[call-depth\] .*came through 16 rules; they feed each other/);
   });
 
-  it('publish an answer once, and report a fault if it cannot be published', async () => {
+  it('publish a reply once, and report an error if it cannot be published', async () => {
     const rule = `
 name: told
 from: /device/room/{device}/message/property/report
@@ -100,7 +100,7 @@ command: { product: room, device: '{device}', name: fan, answerTo: '/alarm/{valu
     assert.match(stats?.lastError?.message ?? '', /No such key: nowhere/);
   });
 
-  it('command a device, and publish its answer or the reason for the failure', async () => {
+  it('send a command to a device, and publish its reply or the reason for the failure', async () => {
     const rule = `
 name: cool
 from: /device/room/{device}/message/property/report
@@ -158,7 +158,7 @@ command:
     assert.equal(runner.stats()[0]?.counters.failed, 2);
   });
 
-  it('do both, and one of them failing does not keep the other', async () => {
+  it('run both actions, even if one of them fails', async () => {
     const rule = `${hot}command: { product: room, device: '{device}', name: fan }\n`;
     const { alarms, report, runner, simulator } = await running(rule);
     report('r1', 35);
@@ -167,7 +167,7 @@ command:
     assert.equal(runner.stats()[0]?.counters.failed, 1);
   });
 
-  it('run on one node of those that loaded them, and on the next when that is gone', async () => {
+  it('run on one of the nodes that loaded them, and fail over to the next', async () => {
     const { cluster, simulator, alarms, report, runner } = await running(hot);
     const second = await join(cluster, simulator, 'n2', hot);
     report('r1', 35);
@@ -178,7 +178,7 @@ command:
     assert.equal(alarms.length, 2);
   });
 
-  it('join the group of their name, placed as their file says', async () => {
+  it('join the group of their name, with the placement from their file', async () => {
     const groups: SubscribeOptions['group'][] = [];
     const simulator = new Simulator({ seed: 1 });
     const bus = new PlainCluster(simulator).bus('n1');
@@ -197,7 +197,7 @@ command:
     ]);
   });
 
-  it('that feed each other in a ring come to an end', async () => {
+  it('that trigger each other in a cycle are stopped', async () => {
     const ring = (name: string, from: string, to: string): string => `name: ${name}\nfrom: ${from}\nto: ${to}\n`;
     const { bus, runner } = await running(`${ring('a', '/x', '/y')}---\n${ring('b', '/y', '/x')}`);
     bus.publish('/x', 1);

@@ -61,7 +61,7 @@ describe('a rule whose outputs wait for a sink', () => {
     assert.deepEqual([await give(1), await give(1), await give(0)], ['waits', 'overloaded', 'kept']);
   });
 
-  it('has capacity for the outputs of rules, so that a ring of full rules goes on', async () => {
+  it('reserves capacity for the outputs of rules, so that a cycle of full rules does not deadlock', async () => {
     const { give } = await startRule(passOn, { queueMax: 1 });
     const outcomes = [await give(1), await give(1, { 'rule-hops': '1' }), await give(1, { 'rule-hops': '1000' })];
     assert.deepEqual(outcomes, ['waits', 'waits', 'overloaded']);

@@ -16,8 +16,8 @@ const product = (property: string): string => `{ kind: product, name: boiler, pr
 const rule = (limit: string): string =>
   `{ kind: rule, name: hot, from: '${topicOf('{device}')}', each: device, alarm: { raise: 'value.properties.t > ${limit}' } }`;
 
-describe('a rule that cannot do its job', () => {
-  it('is named by the change of its product, and starts again after it @slow', async () => {
+describe('a broken rule', () => {
+  it('is reported by the product change that breaks it, and restarts when that is reverted @slow', async () => {
     const plant = await Plant.of({ a: { data: 'data' } });
     await plant.apply(product('t'), rule('80'));
     const [difference] = await plant.settle(plant.resources.diff([{ file: 'f', text: product('celsius') }]));
@@ -40,7 +40,7 @@ describe('a rule that cannot do its job', () => {
     assert.equal(await findTrouble(), undefined);
   });
 
-  it('is named by the change of a product whose property its total reads', async () => {
+  it('is reported by the change of a product whose property its total reads', async () => {
     const plant = await Plant.of({ a: {} });
     const total = `{ kind: rule, name: all, from: '${topicOf('*')}', total: { properties: { top: { max: t } } }, alarm: { raise: value.properties.top > 80 } }`;
     await plant.apply(product('t'), total);
@@ -52,14 +52,14 @@ describe('a rule that cannot do its job', () => {
     );
   });
 
-  it('leaves a list of alarms that is empty, as it is before the first rule', async () => {
+  it('leaves an empty alarm list, as before the first rule', async () => {
     const site = await TenantSite.start();
     for (const user of ['root', 'admin@acme']) {
       assert.deepEqual(JSON.parse(await site.read(user, 'alarms')), { alarms: [], total: 0, partial: false });
     }
   });
 
-  it('says so at the one device for which it fails, and in the status until it works @slow', async () => {
+  it('reports the one device for which it fails, also in the status, until it works again @slow', async () => {
     const plant = await Plant.of({ a: {} });
     const node = plant.node('a');
     await settleLoading(plant.simulator, node.devices.put('boiler/bad', { settings: { limit: '7,5' } }));
@@ -101,7 +101,7 @@ describe('a rule that cannot do its job', () => {
     assert.equal(fail('a', 'd'), 4);
   });
 
-  it('names the one bad device of a tenant, and has not failed as a whole @slow', async () => {
+  it('names the one bad device of a tenant, and is not marked as failed as a whole @slow', async () => {
     const site = await TenantSite.start();
     await site.read('admin@acme', 'resources/apply', { text: rule('80') });
     await site.plant.pass(2000);
@@ -116,7 +116,7 @@ describe('a rule that cannot do its job', () => {
     assert.doesNotMatch(rules + status, /tenant--|\$tenant/);
   });
 
-  it('says only that it may have lost events when a node dies', async () => {
+  it('reports only that it may have lost events when a node dies', async () => {
     const { fleet, cluster } = await startFleet();
     const text = `name: r\nfrom: /device/p/{device}/message/property/report\neach: device\nalarm: { raise: value.properties.t > 80 }`;
     const lines: string[] = [];
@@ -134,7 +134,7 @@ describe('a rule that cannot do its job', () => {
     assert.deepEqual([...said], ['a rule may have lost events']);
   });
 
-  it('tells its tenant, and no other one @slow', async () => {
+  it('is reported to its tenant, and to no other @slow', async () => {
     const site = await TenantSite.start();
     await site.read('admin@acme', 'resources/apply', { text: `${product('t')}\n---\n${rule('80')}` });
     assert.match(

@@ -32,12 +32,12 @@ async function find(query: Parameters<typeof listInScope>[0]): Promise<unknown> 
 }
 
 describe('a filter for active alarms', () => {
-  it('counts the alarms of all pages, and has pages of its own', async () => {
+  it('counts the matches on all pages, and paginates its result', async () => {
     assert.deepEqual(await find({ severity: 'critical', limit: 3 }), ['0499,0999,1499', 5, 'hot 1499']);
     assert.deepEqual(await find({ severity: 'critical', after: 'hot 1499' }), ['1999,2499', 5, undefined]);
   });
 
-  it('shows who was told only to accounts of all devices, and errors only to viewers of rules', async () => {
+  it('shows deliveries only to accounts with access to all devices, and errors only to viewers of rules', async () => {
     const told = { receiver: 'ops', state: 'waiting', change: 'raised', failures: 1 } as const;
     const alarm = { ...(alarms[0] ?? assert.fail()), deliveries: [{ ...told, error: 'chat.test gave no answer' }] };
     const seenBy = async (scope: object, isAllowed: boolean): Promise<unknown> => {

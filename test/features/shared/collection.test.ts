@@ -42,7 +42,7 @@ describe('a shared collection', () => {
     assert.equal(collection.read('new', 1), '1');
   });
 
-  it('reads any bytes, or refuses them with its own error', () => {
+  it('decodes arbitrary bytes, or rejects them with its own error', () => {
     const property = fc.property(
       fc.uint8Array(),
       fc.constantFrom(bytesToPage, bytesToRequest, findRecord),

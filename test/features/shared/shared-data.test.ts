@@ -87,7 +87,7 @@ describe('shared data', () => {
     assert.equal(added.filter(Boolean).length, 1);
   });
 
-  it('reports entries, changes and expiry, also to a local copy', async () => {
+  it('reports entries, changes and expiry, also to a local replica', async () => {
     const map = on('a').map('ttl');
     await run(map.set('kept', 1, { ttlMs: 500 }));
     const events = record(on('b').map('ttl').changes$);
@@ -109,7 +109,7 @@ describe('shared data', () => {
     assert.equal(local.get('kept'), 1);
   });
 
-  it('begins the time to live again at a write, and not at a read', async () => {
+  it('resets the TTL on a write, and not on a read', async () => {
     const map = on('a').map('renewed');
     await all(map.set('written', 1, { ttl: '2s' }), map.set('read', 1, { ttl: '2s' }));
     await sim.pass(1500);
@@ -118,7 +118,7 @@ describe('shared data', () => {
     assert.deepEqual(await all(map.get('written'), map.get('read')), [1, undefined]);
   });
 
-  it('wakes waiting sinks at once, and loses no item to a cancelled one', async () => {
+  it('wakes waiting consumers immediately, and loses no item to a cancelled one', async () => {
     const queue = on('a').queue('q');
     const sinks = ['b', 'c'].map((name) => on(name).queue('q').take({ waitMs: 60_000 }));
     await sim.pass(12_300);
@@ -141,7 +141,7 @@ describe('shared data', () => {
     assert.equal(await run(set.size()), 0);
   });
 
-  it('refuses what it cannot keep', async () => {
+  it('rejects what it cannot store', async () => {
     const map = on('a').map('m');
     assert.throws(() => on('a').map(''), { code: 'invalid-value' });
     await assert.rejects(map.get('\uD800'), { code: 'invalid-value' });
@@ -154,7 +154,7 @@ describe('shared data', () => {
   });
 });
 
-describe('shared data when an owner goes', () => {
+describe('shared data when an owner leaves', () => {
   for (const how of ['reset', 'silent', 'stop'] as const) {
     it(`counts and delivers everything once and in order: ${how}`, async () => {
       await startNodes('abc');
@@ -257,7 +257,7 @@ describe('shared data after a partition', () => {
     assert.match(typesOf('a'), /^add(,delete,add)?$/);
   });
 
-  it('keeps the value of a whole side, although a side that began empty wrote later', async () => {
+  it('keeps the value of a complete side, although a side that started empty wrote later', async () => {
     await startNodes('abc');
     const maps = sim.running.map((name) => on(name).map('m'));
     await run(on('a').map('m').set('x', 'whole'));
@@ -272,7 +272,7 @@ describe('shared data after a partition', () => {
     assert.equal(concerns.filter(({ kind }) => kind === 'lost').length, 1);
   });
 
-  it('says which side began empty, and loses nothing of three sides', async () => {
+  it('marks a side that started empty as partial, and loses nothing in a merge of three sides', async () => {
     await startNodes('abc');
     const counters = sim.running.map((name) => on(name).counter('n'));
     await all(...counters.map((counter) => counter.add(10)));

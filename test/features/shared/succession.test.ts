@@ -52,7 +52,7 @@ describe('shared data at a graceful shutdown', () => {
     });
   }
 
-  it('is served again after a restart of a successor with a data folder', async () => {
+  it('is served again after a restart of a successor with a data directory', async () => {
     await startUsers(['a']);
     await start('b', { data: '/data' });
     await stop('a');
@@ -79,7 +79,7 @@ describe('shared data at a graceful shutdown', () => {
     assert.deepEqual(warnings, []);
   });
 
-  it('stays in a data folder, with a warning if other nodes run on', async () => {
+  it('stays in a data directory, with a warning if other nodes keep running', async () => {
     await startUsers(['a'], { data: '/data' });
     await start('b');
     await stop('a');

@@ -3,8 +3,8 @@ import { ClientWorker } from '../../../src/clients/http/client-worker.js';
 import { ConsoleRequests } from '../../../src/clients/http/console-requests.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-describe('a client worker that only hears retry', () => {
-  it('stops long before its lease ends, and does not take its task for lost', async () => {
+describe('a client worker that only receives retry', () => {
+  it('stops long before its lease expires, and does not treat its task as lost', async () => {
     const sim = new SimCluster(1, ['a']);
     const requests = new ConsoleRequests('http://127.0.0.1', {}, sim.simulator);
     requests.ask = async () => JSON.parse('{"tasks": [{"status": "retry"}]}');

@@ -12,7 +12,7 @@ const service = { service: 'shop', version: '1.0.0', methods: ['price'], oneWay:
 const shop = defineService('shop', { version: '1.2.0', methods: { note: oneWay<number>() } });
 const upTo = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
-describe('the tasks that wait for a worker that leaves', function suite() {
+describe('the queued tasks of a worker that leaves', function suite() {
   this.timeout(60_000);
   let site: WorkerSite;
   let dropped: number;
@@ -44,7 +44,7 @@ describe('the tasks that wait for a worker that leaves', function suite() {
   }
 
   for (const at of ['b', 'c']) {
-    it(`go to a member on ${at}, and to no other subscription again`, async () => {
+    it(`go to a member on ${at}, and are not redelivered to other subscriptions`, async () => {
       await open();
       const others = [subscribe(at), subscribe(at, 'other')];
       const worker = await site.take(group);
@@ -71,7 +71,7 @@ describe('the tasks that wait for a worker that leaves', function suite() {
     });
   }
 
-  it('do not include a broadcast beyond its permission, which the log names', async () => {
+  it('exclude a broadcast that exceeds its permission, which is logged', async () => {
     await open();
     site.user = 'narrow';
     await site.take(group);
@@ -120,7 +120,7 @@ describe('the tasks that wait for a worker that leaves', function suite() {
   });
 
   for (const [kind, source] of Object.entries({ group, service })) {
-    it(`are counted and logged if all workers of a ${kind} leave at once`, async () => {
+    it(`are counted and logged if all workers of a ${kind} leave at the same time`, async () => {
       await open();
       subscribe('c');
       const workers = [await site.take(source), await site.take(source, 'c')];

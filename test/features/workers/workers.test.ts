@@ -85,7 +85,7 @@ describe('workers over HTTP', function suite() {
         assert.equal(seen(other), 'x#1');
       });
 
-      it('get the answer to a result when it is stored', async () => {
+      it('get the response to a result once it is stored', async () => {
         const worker = await site.take(job);
         await start('x');
         const { registry } = site.node('b');
@@ -97,7 +97,7 @@ describe('workers over HTTP', function suite() {
       });
 
       for (const isTaken of [false, true]) {
-        it(`hear retry in an outage, and then ${isTaken ? 'lost if another worker has the run' : 'ok'}`, async () => {
+        it(`receive retry in an outage, and then ${isTaken ? 'lost if another worker has the run' : 'ok'}`, async () => {
           const poll = await site.take({ ...job, limit: 1 });
           await site.pass(6000);
           await start('x');
@@ -124,7 +124,7 @@ describe('workers over HTTP', function suite() {
         });
       }
 
-      it('hear cancel and lost when an outage ends the session of their node', async () => {
+      it('receive cancel and lost when an outage ends the session of their node', async () => {
         const worker = await site.take(job);
         await start('x');
         site.registry.cutOff('b');
@@ -132,7 +132,7 @@ describe('workers over HTTP', function suite() {
         assert.deepEqual([worker.events, await site.tell(worker.tasks[0])], [['cancel'], 'lost']);
       });
 
-      it('hear of a cancellation', async () => {
+      it('are notified of a cancellation', async () => {
         const worker = await site.take(job);
         await start('x', 'y');
         await site.settle(site.node('a').jobs.cancel('own', 'x'));
@@ -193,7 +193,7 @@ describe('workers over HTTP', function suite() {
       });
     }
 
-    it('hold no events of other partitions behind a long task', async () => {
+    it('hold back no events of other partitions during a long task', async () => {
       const stream = await append(['a', 'b', 'c', 'd', 'e'], { partitions: 3 });
       const worker = await site.take({ ...consumer, options: { ackWait: '1s' } });
       await site.pass(1000);
@@ -203,7 +203,7 @@ describe('workers over HTTP', function suite() {
       assert.equal(seen(worker).split(' ').toSorted().join(' '), 'a#1 b#1 c#1 d#1 e#1');
     });
 
-    it('settle after their response has closed, and return what comes later', async () => {
+    it('settle after their response has closed, and leave later events to other workers', async () => {
       const stream = await append(['a']);
       const worker = await site.take({ ...consumer, concurrency: 5 });
       worker.gone.cancel();
@@ -243,7 +243,7 @@ describe('workers over HTTP', function suite() {
       assert.equal(seen(other), 'b#2');
     });
 
-    it('are told to retry until their node is known to be dead', async () => {
+    it('receive retry until their node is known to be dead', async () => {
       await append(['a']);
       const worker = await site.take(consumer);
       site.kill('b', 'silent');
@@ -252,7 +252,7 @@ describe('workers over HTTP', function suite() {
       assert.deepEqual([await site.tell(worker.tasks[0]), seen(await site.take(consumer, 'c'))], ['lost', 'a#2']);
     });
 
-    it('hear no ok for an acknowledgement that an outage drops', async () => {
+    it('receive no ok for an acknowledgement that is lost in an outage', async () => {
       await append(['a']);
       const [task] = (await site.take(consumer)).tasks;
       site.kill('a', 'silent');
@@ -275,7 +275,7 @@ describe('workers over HTTP', function suite() {
     const methods = { price: call<string, number>(), note: oneWay<string>() };
     const client = () => site.node('a').rpc.client(defineService('shop', { version: '1.2.0', methods }));
 
-    it('answer a typed client with results and defined errors', async () => {
+    it('respond to a typed client with results and defined errors', async () => {
       const worker = await site.take(service);
       const answers = Promise.all([client().price('tea'), orError(client().price('rum')), client().note('hi')]);
       await site.pass(100);
@@ -297,7 +297,7 @@ describe('workers over HTTP', function suite() {
       assert.deepEqual([readField(error, 'code'), price], ['link-lost', null]);
     });
 
-    it('are withdrawn when they freeze, although the callers give up first', async () => {
+    it('are deregistered when they freeze, even if the callers time out first', async () => {
       const worker = await site.take({ ...service, lease: '2s' });
       await site.settle(orError(client().price('tea', { timeoutMs: 500 })));
       await site.pass(2000);
@@ -308,7 +308,7 @@ describe('workers over HTTP', function suite() {
   describe('of a group', () => {
     const group = { group: 'own', topics: ['/own/{id}'] };
 
-    it('share the events, and get those that wait before a graceful stop', async () => {
+    it('share the events, and get the queued ones before a graceful stop', async () => {
       const workers = [await site.take(group), await site.take(group, 'c')];
       const values = Array.from({ length: 10 }, (_, index) => index);
       for (const value of values) site.node('a').bus.publish('/own/x', value);
@@ -324,7 +324,7 @@ describe('workers over HTTP', function suite() {
       );
     });
 
-    it('get the broadcasts that their permission covers, and outlast wider ones', async () => {
+    it('get the broadcasts that their permission covers, and stay connected after wider ones', async () => {
       site.user = 'narrow';
       const worker = await site.take(group);
       for (const pattern of ['/**', '/own/*']) site.node('a').bus.broadcast(pattern, pattern);
@@ -336,7 +336,7 @@ describe('workers over HTTP', function suite() {
       for (let count = 0; count < 30; count += 1) assert.deepEqual((await site.take(group)).events, []);
     });
 
-    it('get nothing after their permission has ended', async () => {
+    it('get nothing after their permission is revoked', async () => {
       const account = `kind: account, name: late, key: ${key}, subscribe: ['/**']`;
       await site.apply(`{ ${account}, join: [own] }`);
       site.user = 'late';
@@ -363,7 +363,7 @@ describe('workers over HTTP', function suite() {
     );
   });
 
-  it('are refused without their permission, and for wrong input', async () => {
+  it('are rejected without permission, and for invalid input', async () => {
     await append([]);
     const topics = ['/own/{id}'];
     for (const [user, body, status] of [
@@ -396,7 +396,7 @@ describe('workers over HTTP', function suite() {
     }
   });
 
-  it('settle only their own tasks, and only with one meaning', async () => {
+  it('settle only their own tasks, and only with an unambiguous outcome', async () => {
     await append(['a']);
     const [worker, other] = [await site.take(consumer), await site.take({ ...consumer, consumer: 'other' })];
     const id = worker.tasks[0]?.id;

@@ -8,7 +8,7 @@ import { codeOf } from '../real-brokers.js';
 import { Site } from './site.js';
 import { tryEach } from './way.js';
 
-describe('the quotas for things that a login holds', function suite() {
+describe('the quotas for what a login holds open', function suite() {
   this.timeout(60_000);
   let site: Site;
   before(async () => {

@@ -47,7 +47,7 @@ describe('an MQTT client whose account names a label', function suite() {
     assert.deepEqual(await send(), ['boiler/joins/report']);
   });
 
-  it('takes no messages from the others of a group after the device has lost the label', async () => {
+  it('takes no messages away from the other group members after the device has lost the label', async () => {
     const member = await connect({ clientId: 'member', clean: false, properties: { sessionExpiryInterval: 1000 } });
     const bystander = await connect();
     const other = await site.connect({ username: 'admin' });

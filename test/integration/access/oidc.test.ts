@@ -57,7 +57,7 @@ describe('a console with an OIDC provider', function suite() {
     }
   });
 
-  it('gives one user at most 25 live answers', async () => {
+  it('allows one user at most 25 live responses', async () => {
     const browser = new Browser();
     await browser.visit(await opened.begin(browser, 'operators'), '/');
     const answers = await Promise.all(Array.from({ length: 25 }, () => clientOf(browser).send('live?sample=true')));
@@ -72,7 +72,7 @@ describe('a console with an OIDC provider', function suite() {
     assert.equal(await clientOf(browser).status('members'), 401);
   });
 
-  it('refuses an answer in another browser, with other values of the login, or a second time', async () => {
+  it('rejects a callback in another browser, with altered login parameters, or a second time', async () => {
     for (const wrong of [0, 1, 2]) {
       const browser = new Browser();
       const back = await opened.begin(browser, 'operators');
@@ -86,7 +86,7 @@ describe('a console with an OIDC provider', function suite() {
     assert.deepEqual([(await browser.visit(back, '/')).status, (await browser.visit(back, '/')).status], [303, 403]);
   });
 
-  it('takes only access tokens of its issuer, for its audience, with a mapping and in their time', async () => {
+  it('accepts only unexpired access tokens of its issuer, for its audience and with a mapping', async () => {
     const { provider } = opened;
     const groups = ['operators'];
     const right = await provider.fetchToken('operators');
@@ -103,7 +103,7 @@ describe('a console with an OIDC provider', function suite() {
     for (const token of wrong) assert.equal(await statusOf(token), 401, token);
   });
 
-  it('judges the login of a browser by the time of the node, if that is not the time of its machine', async () => {
+  it('validates a browser login against the time of the node, if that differs from the system time', async () => {
     const logIn = async (): Promise<number> => {
       const browser = new Browser();
       return (await browser.visit(await opened.begin(browser, 'operators'), '/')).status;

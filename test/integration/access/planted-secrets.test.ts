@@ -222,7 +222,7 @@ describe('planted secrets', () => {
     return `127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  it('are in no data folder, backup, log, metric or answer', async () => {
+  it('appear in no data directory, backup, log, metric or response', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'planted-'));
     ends.push(() => rmSync(folder, { recursive: true }));
     const asked = new Set<string>();

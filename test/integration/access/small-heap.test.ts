@@ -38,7 +38,7 @@ describe('a node with a heap of 256 MB and no quotas', function suite() {
     return mqtt.connectAsync(String(readField(addresses, 'broker')), options, false);
   }
 
-  it('refuses an event and a record of five million empty objects from an edge, and takes ordinary ones', async () => {
+  it('rejects an event and a record of five million empty objects from an edge, and accepts ordinary ones', async () => {
     const hub = [String(readField(addresses, 'hub'))];
     const edge = createNode({
       data: join(folder, 'edge'),
@@ -80,7 +80,7 @@ describe('a node with a heap of 256 MB and no quotas', function suite() {
     }
   });
 
-  it('refuses the account that fills it with stored sessions, says so, and serves others', async () => {
+  it('rejects the account that fills it with stored sessions, reports that, and serves others', async () => {
     const open = async (number: number): Promise<void> => {
       const client = await connect('hall', `s${number}`);
       const filters = Array.from({ length: 1000 }, (_, at) => `hall/${number}-${at}/${'a/'.repeat(27)}+`);

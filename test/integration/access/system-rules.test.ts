@@ -28,7 +28,7 @@ describe('the rules for every principal', function suite() {
     return name;
   };
 
-  it('leave a device and its commands alone when a reader subscribes', async () => {
+  it('still deliver commands to a device when a reader subscribes to its topics', async () => {
     const device = await site.connect({ username: 'b1-hook' });
     await device.subscribeAsync('boiler/b1-hook/command/#', { qos: 1 });
     const reader = await site.connect({ username: await addAccount({ subscribe: ['/mqtt/**'] }) });
@@ -38,7 +38,7 @@ describe('the rules for every principal', function suite() {
     assert.match(await got, /command\/off/);
   });
 
-  it('give a device its commands from its first message, if it may only send events', async () => {
+  it('deliver commands to a device after its first message, even if it may only send events', async () => {
     const rights = { subscribe: ['/mqtt/bell/**'], publish: ['/mqtt/bell/*/event/*'] };
     const bell = await site.connect({ username: await addAccount(rights) });
     await bell.subscribeAsync('bell/b1/command/#', { qos: 1 });
@@ -48,7 +48,7 @@ describe('the rules for every principal', function suite() {
     assert.match(await got, /command\/mute/);
   });
 
-  it('keep the headers and topics of the system from an edge', async () => {
+  it('prevent an edge from using system headers and topics', async () => {
     const edge = await startEdge(site, site.nextName(), { call: ['own'], publish: ['/**'] });
     await eventually('the service crosses', () => edge.rpc.instances('own').length > 0);
     assert.equal(await edge.rpc.invoke('own', 'who', null, { headers: { 'scalebus-user': 'anna' } }), 'nobody');
@@ -56,7 +56,7 @@ describe('the rules for every principal', function suite() {
     assert.deepEqual(await tryInOrder(['/audit/own', '/audit/console/x'], send, site.published), [true, false]);
   });
 
-  it('keep the headers of the system from devices and MQTT clients, and refuse the key __proto__', async () => {
+  it('prevent devices and MQTT clients from setting system headers, and reject the key __proto__', async () => {
     const seen: object[] = [];
     const orders: unknown[] = [];
     site.node.bus.subscribe(['/device/pump/h1/message/**', '/mqtt/pump/h1/report'], ({ headers }) => {
@@ -87,7 +87,7 @@ describe('the rules for every principal', function suite() {
     assert.equal(await got, 'hall/light x');
   });
 
-  it('let a hub refuse records that its source does not name', () => {
+  it('let a hub reject records on topics that its source does not list', () => {
     const check = (topic: string): void => {
       const writer = new RecordWriter(100, 0);
       writer.add({ topic, headers: new Uint8Array(), value: new Uint8Array(1) }, 0);
@@ -124,7 +124,7 @@ describe('the rules for every principal', function suite() {
     await eventually('the label is gone', async () => !(await mayPublish('north')));
   });
 
-  it('let a reader tell the log lines of nodes from those of an edge and of the console', async () => {
+  it('let a reader distinguish the log lines of nodes from those of an edge and of the console', async () => {
     const marks = new Map<string, unknown>();
     const subscription = site.node.bus.subscribe('/logging/error/*', ({ value, headers }) => {
       marks.set(String(readField(value, 'text')), [headers['trace-topic'] === '', 'via' in headers]);
@@ -142,7 +142,7 @@ describe('the rules for every principal', function suite() {
     assert.deepEqual(Object.fromEntries(marks), { node: [true, false], edge: [true, true], console: [false, false] });
   });
 
-  it('keep a stored session when its account only gains a right', async () => {
+  it('keep a stored session when its account only gains a permission', async () => {
     const username = await addAccount({ subscribe: ['/mqtt/a'] });
     const first = await site.connect({ username, clientId: username, ...stored });
     await first.subscribeAsync('a', { qos: 1 });
@@ -169,7 +169,7 @@ describe('the rules for every principal', function suite() {
     assert.equal(await got, 'boiler/bea/x x');
   });
 
-  it('end only the sessions that have used a lost line of the ACL file', async () => {
+  it('end only the sessions that have used a removed line of the ACL file', async () => {
     await site.setInPasswordFile('ann', true);
     const setAcl = async (more: string): Promise<void> => {
       site.file('acl', `pattern kept/#\n${more}`);

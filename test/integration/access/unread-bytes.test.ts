@@ -65,7 +65,7 @@ const ways: Record<string, Way> = {
   },
 };
 
-describe('the bytes that wait for the clients of a real node', () => {
+describe('the bytes buffered for the clients of a real node', () => {
   let node: ClusterNode;
   let unread: UnreadBytes;
   let warnings: string[];

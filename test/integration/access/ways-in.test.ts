@@ -80,7 +80,7 @@ function isAdmitted(admit: () => void): boolean {
   }
 }
 
-describe('the ways in', function suite() {
+describe('the entry points', function suite() {
   this.timeout(60_000);
   let site: Site;
   before(async () => {
@@ -89,7 +89,7 @@ describe('the ways in', function suite() {
   });
   after(() => site.stop());
 
-  it('are all in the table, and every right is tried', () => {
+  it('are all in the table, and every permission is tested', () => {
     const [builtIn] = loginField.form.kind === 'either' ? loginField.form.choices : [];
     assert.ok(builtIn?.form.kind === 'union');
     assert.deepEqual(Object.keys(mqttWays).toSorted(), [...Object.keys(builtIn.form.groups), 'hook'].toSorted());
@@ -110,7 +110,7 @@ describe('the ways in', function suite() {
     }
   });
 
-  it('get no more than their second', async () => {
+  it('get no more than one second of clock time in a revocation test', async () => {
     const { clock } = site.node.parts;
     const fired: number[] = [];
     await site.withinSecond(async () => {
@@ -127,9 +127,9 @@ describe('the ways in', function suite() {
     if (typeof way === 'string') continue;
     describe(name, () => {
       for (const [column, probe] of way.probes) {
-        it(`keeps to ${column}`, async () => assert.deepEqual(await probe(site), [true, false]));
+        it(`enforces ${column}`, async () => assert.deepEqual(await probe(site), [true, false]));
       }
-      it('ends within a second with its login', async () => {
+      it('closes within a second after its login is revoked', async () => {
         const { secondsCount } = site;
         await way.revoke(site);
         assert.equal(site.secondsCount, secondsCount + 1);
@@ -138,7 +138,7 @@ describe('the ways in', function suite() {
   }
 
   describe('the operations', () => {
-    it('are all in the table, with their rights', async () => {
+    it('are all in the table, with their permissions', async () => {
       const routes = toRoutes([...ownOperations, ...(await loadOperations())]);
       const declared = routes.map(({ operation: { http, right } }) => `${http}: ${right?.join(' ') ?? 'by input'}`);
       const listed = Object.entries(addressesByRight).flatMap(([right, all]) => all.map((http) => `${http}: ${right}`));
@@ -146,7 +146,7 @@ describe('the ways in', function suite() {
       assert.deepEqual([...sessionAnswers.keys()], openAddresses);
     });
 
-    it('are in the table also if they have no address', async () => {
+    it('are in the table even if they have no HTTP route', async () => {
       const accounts = {
         'without rights': {},
         viewer: { view: ['*'], subscribe: ['/a'] },
@@ -170,7 +170,7 @@ describe('the ways in', function suite() {
       assert.deepEqual(declared.toSorted(), listed.toSorted());
     });
 
-    it('say whether a command with a login needs more than the right', async () => {
+    it('declare whether a command with a login needs more than the permission', async () => {
       const declared = (await loadOperations()).flatMap((one) =>
         one.kind === 'operation' && one.wire !== undefined && !('relay' in one)
           ? `${one.wire.service.name}/${one.wire.name}`

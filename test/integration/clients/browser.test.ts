@@ -159,7 +159,7 @@ describe('clients without Node', () => {
     deepEqual(components.schemas.callShopPriceSoldOutData.required, ['left']);
   });
 
-  it('have the rights of their account, and are in the audit log', async () => {
+  it('have the permissions of their account, and are in the audit log', async () => {
     await rejects(join({}), { code: 'unauthorized' });
     await rejects(join({ ...ann, password: 'wrong' }), { code: 'unauthorized' });
     const audited: string[] = [];
@@ -190,7 +190,7 @@ describe('clients without Node', () => {
     deepEqual(got, [[{ base64: 'AQ==' }, '1970-01-01T00:00:00.000Z', '18446744073709551616', [['a', 1]], [2]]]);
   });
 
-  it('cannot name another user, call a channel or send a form', async () => {
+  it('cannot impersonate another user, call a channel or send a form', async () => {
     const client = await join();
     const forged = { 'scalebus-user': 'boss' };
     const answer = await fetch(`${url}api/services/shop/user`, {
@@ -204,7 +204,7 @@ describe('clients without Node', () => {
     equal((await fetch(`${url}api/services/shop/price`, form)).status, 415);
   });
 
-  it('learn the code, message, details and outcome of a failed call by HTTP', async () => {
+  it('get the code, message, details and outcome of a failed call over HTTP', async () => {
     const { error } = JSON.parse(await (await post('shop/price?node=back&timeout=5s', { item: 'gold' })).text());
     deepEqual([error.code, error.details, error.ran], ['not-found', { item: 'gold' }, true]);
     match(error.message, /no such item/);
@@ -212,7 +212,7 @@ describe('clients without Node', () => {
     match(await (await post('shop/count', -1)).text(), /^event: failed\ndata: .*below 0/);
   });
 
-  it('repeat a call with an idempotency key, for each login apart', async () => {
+  it('repeat a call with an idempotency key, which is scoped to each login', async () => {
     const accounts = { ann: { key: ann.password, call: ['till'] } };
     const node = createNode({ port: 0, seeds: [], logger: false, registry: true, accounts });
     await node.start();
@@ -271,7 +271,7 @@ describe('clients without Node', () => {
     }
   });
 
-  it('cannot answer requests or join a group', async () => {
+  it('cannot respond to requests or join a group', async () => {
     const client = await join();
     equal('respond' in client, false);
     // @ts-expect-error: there is no such option.
@@ -279,7 +279,7 @@ describe('clients without Node', () => {
     await rejects(joinGroup, { code: 'invalid-options', message: /no option group/ });
   });
 
-  it('come only from sites that the console names', async () => {
+  it('connect only from origins that the console lists', async () => {
     const from = (origin: string) => new WebSocket(`${url.replace('http', 'ws')}api/socket`, { origin });
     await rejects(once(from('https://other.test'), 'open'), /403/);
     const listed = from('https://app.test');
@@ -304,7 +304,7 @@ describe('clients without Node', () => {
     await eventually('the handler was told', () => served.hanging === 0);
   });
 
-  it('move to another node with their subscriptions, and learn of the gap', async () => {
+  it('fail over to another node with their subscriptions, and are notified of the gap', async () => {
     const first = await openConsole(back);
     const log: unknown[] = [];
     const client = await join({ ...ann, onState: (state) => log.push(state) }, [first.url, url]);
@@ -316,7 +316,7 @@ describe('clients without Node', () => {
     deepEqual(log, ['reconnecting', 'connected', 'gap', 7]);
   });
 
-  it('pass over an address that the browser refuses to open', async () => {
+  it('skip an address that the browser refuses to open', async () => {
     let last: WebSocket | undefined;
     const Strict = new Proxy(WebSocket, {
       construct(_class, [address]: [string]) {
@@ -361,7 +361,7 @@ describe('clients without Node', () => {
     equal(answer.resume().statusCode, 200);
   });
 
-  it('find the schemas of other nodes in OpenAPI and AsyncAPI, as far as their rights go', async () => {
+  it('find the schemas of other nodes in OpenAPI and AsyncAPI, as far as their permissions allow', async () => {
     const { paths, components } = await read('api/openapi.json');
     deepEqual(paths['/api/services/shop/price'].post.requestBody.content['application/json'].schema, {
       $ref: '#/components/schemas/callShopPriceInput',
@@ -382,7 +382,7 @@ describe('clients without Node', () => {
     );
   });
 
-  it('find every event with the right view, when it was used, and a note for a schema without JSON Schema', async () => {
+  it('find every used event with the view permission, and a note for a schema without JSON Schema', async () => {
     const node = createNode({
       port: 0,
       seeds: [],

@@ -79,7 +79,7 @@ describe('existing devices on a broker', () => {
     await until(light, 'offline');
   });
 
-  it('works as a client of another broker, where it also asks Sparkplug nodes for their birth', async () => {
+  it('works as a client of another broker, where it also requests a rebirth from Sparkplug nodes', async () => {
     await listen(['json'], { devices: false });
     const other = await join();
     const topics: string[] = [];
@@ -187,7 +187,7 @@ describe('existing devices on a broker', () => {
     }
   });
 
-  it('takes profiles in a resource, but no path on the node', async () => {
+  it('accepts profiles in a resource, but no file path on the node', async () => {
     const files = { 'm.yaml': { base64: btoa("product: m\ntopics: [{ topic: 'm/{device}', report: value }]") } };
     const diff = (protocol: string) =>
       node.resources.diff([{ file: 'b.yaml', text: `kind: mqtt-broker\nname: b\nprotocol: ${protocol}`, files }]);

@@ -18,7 +18,7 @@ describe('accounts and roles in the console', function access() {
   const consoles = new Consoles();
   afterEach(() => consoles.stop());
 
-  it('refuses every address without a login, and to an account without rights', async () => {
+  it('refuses every route without a login, and to an account without permissions', async () => {
     const { client } = await consoles.start({ accounts: { nobody: key } }, { accounts: true });
     const { paths } = await client
       .as('nobody')
@@ -121,7 +121,7 @@ describe('accounts and roles in the console', function access() {
     await eventually('the session has ended', async () => (await anna.status('members')) === 401);
   });
 
-  it('follows accounts that are resources, and stays closed when the last one goes', async () => {
+  it('follows accounts that are resources, and stays closed when the last one is deleted', async () => {
     const { node, client } = await consoles.start({ registry: true });
     const apply = async (fields: string): Promise<unknown> =>
       node.resources.wait(
@@ -145,7 +145,7 @@ describe('accounts and roles in the console', function access() {
     assert.equal(await client.status('members'), 401);
   });
 
-  it('records changes and refusals without values, and keeps the right for rules to rules', async () => {
+  it('audits changes and refusals without values, and limits the rules permission to rules', async () => {
     const { node, client } = await consoles.start({
       registry: true,
       accounts: { rita: { key, manage: ['rules'], view: ['audit'], publish: ['/a'] } },
@@ -172,7 +172,7 @@ describe('accounts and roles in the console', function access() {
     assert.deepEqual([await applyAfter('account/more'), await applyAfter('rule/copy')], [403, 409]);
   });
 
-  it('lets a function of the program find the user, and keeps its errors from the client', async () => {
+  it('lets a function of the program identify the user, and hides its errors from the client', async () => {
     const { client } = await consoles.start(
       { accounts: { staff: { key, view: ['cluster'] } } },
       {
@@ -193,7 +193,7 @@ describe('accounts and roles in the console', function access() {
     );
   });
 
-  it('tells a client to try again while too many logins wait for their check', async () => {
+  it('responds with overloaded while too many logins wait for verification', async () => {
     const login = (): never => {
       throw new ClusterError('overloaded', 'a private detail');
     };

@@ -289,7 +289,7 @@ describe('the OpenAPI document', function document() {
     await check('password', { old: key, password: 'another password' });
   }
 
-  it('describes a real answer of every address', async () => {
+  it('describes a real response of every route', async () => {
     ({ node, client } = await consoles.start({ registry: true, history: true, data: consoles.folder() }));
     const whole = JSON.parse(await client.text('openapi.json'), closeObjects) as {
       paths: typeof paths;

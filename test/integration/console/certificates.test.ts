@@ -47,7 +47,7 @@ describe('certificates in files', function certificates() {
     await eventually('the nodes link', () => node.bus.links().some(({ linked }) => linked));
   });
 
-  it('stop the start if a file is missing', async () => {
+  it('fail the startup if a file is missing', async () => {
     const missing = join(consoles.folder(), 'missing.pem');
     await assert.rejects(consoles.start({ tls: { cert: missing, key: missing, ca: missing } }), /missing\.pem/);
   });

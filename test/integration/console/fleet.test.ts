@@ -22,7 +22,7 @@ server: URL
 forwards: [{ from: /device/*/*/message/property/report }]
 `;
 
-describe('the figures of the fleet', function fleet() {
+describe('the fleet statistics', function fleet() {
   this.timeout(60_000);
   const consoles = new Consoles();
   afterEach(() => consoles.stop());
@@ -58,7 +58,7 @@ describe('the figures of the fleet', function fleet() {
     await shows({ devices: 0, connections: 0, alarms: 0 });
   });
 
-  it('are given only for the areas and devices of the caller, and to no tenant', async () => {
+  it('are returned only for the areas and devices of the caller, and to no tenant', async () => {
     const accounts = {
       anna: { key, view: ['*'] },
       ben: { key, view: ['alarms', 'bridges'] },

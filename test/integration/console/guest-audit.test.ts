@@ -23,7 +23,7 @@ describe('the audit log and the command line', function audit() {
     assert.deepEqual([code, ...entries.map(({ result }) => result)], [0, 'done']);
   });
 
-  it('has each change once, also from a node without a console, and no value or password', async () => {
+  it('records each change once, also from a node without a console, and no value or password', async () => {
     const { node, client } = await consoles.start({ registry: true, data: consoles.folder() });
     await createMqttBroker(node, { listen: '127.0.0.1:0', devices: true }).start();
     const plain = await consoles.startNode({ data: consoles.folder() });

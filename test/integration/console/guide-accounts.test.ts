@@ -51,7 +51,7 @@ describe('the accounts of the guides for operators', function suite() {
   const connect = (username: string, password: string): ReturnType<typeof connectAsync> =>
     connectAsync(brokerUrl, { username, password, protocolVersion: 5, reconnectPeriod: 0 });
 
-  it('let each person into the areas of their rights', async () => {
+  it('let each person into the areas that their permissions cover', async () => {
     await apply('console', 'people.yaml');
     const ben = client.as('ben', 'choose a long password');
     assert.equal(await ben.status('members'), 200);

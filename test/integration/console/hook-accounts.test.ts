@@ -13,7 +13,7 @@ async function apply(node: ClusterNode, ...documents: readonly object[]): Promis
   await node.resources.wait((await node.resources.apply([{ file: 'accounts.yaml', text }])).revision);
 }
 
-describe('an account that a function of the console names', function suite() {
+describe('an account that a console hook returns', function suite() {
   this.timeout(30_000);
   const consoles = new Consoles();
   const ends: (() => void)[] = [];
@@ -34,7 +34,7 @@ describe('an account that a function of the console names', function suite() {
     return socket;
   }
 
-  it('leaves its subscriptions to no other account', async () => {
+  it('does not leak its subscriptions to another account', async () => {
     const user = { name: 'ann', account: 'admin@acme' };
     const { node, client } = await start({ authenticate: () => ({ ...user }) });
     for (const tenant of ['acme', 'beta']) {
@@ -100,7 +100,7 @@ describe('an account that a function of the console names', function suite() {
     await assert.rejects(socket.publish('/a', 1));
   });
 
-  it('has no right from the moment of its prefix, and its WebSocket ends', async () => {
+  it('loses all permissions as soon as it has a prefix, and its WebSocket is closed', async () => {
     const { node, client } = await start({ authenticate: () => user });
     await apply(node, hall);
     const [socket, caller] = [await openSocket(client), new Caller(user, node.parts.access)];

@@ -34,7 +34,7 @@ describe('the limits of tokens and of commands with a login', function suite() {
   });
   after(() => consoles.stop());
 
-  it('takes attached files, but runs none as code without the code key', async () => {
+  it('accepts attached files, but runs none as code without the code key', async () => {
     const files = { 'a.js': { base64: btoa('export const authenticate = () => {};'), signature: '00' } };
     const text = 'kind: mqtt-gateway\nname: a\nlisten: 127.0.0.1:0\nauthenticate: !file a.js\n';
     const code = await client.as('root').send('relay', toCall('resources/apply', [{ file: 'a.yaml', text, files }]));
@@ -53,13 +53,13 @@ describe('the limits of tokens and of commands with a login', function suite() {
     assert.match((await node.resources.history('config/late'))[0]?.note ?? '', /^apply \(root\)/);
   });
 
-  it('lets no viewer make the nodes wait for a revision', async () => {
+  it('does not let a viewer make the nodes wait for a revision', async () => {
     const ask = (waitMs: unknown): Promise<number> =>
       client.as('viewer').status('relay', toCall('resources/status', { revision: 1e6, waitMs }, { timeoutMs: 5000 }));
     assert.deepEqual([await ask(3_600_000), await ask('soon')], [200, 400]);
   });
 
-  it('declares no node lost while the audit log says that it was only asked', async () => {
+  it('does not declare a node lost for a request that is audited as a dry run', async () => {
     await client.as('root').text('relay', toCall('operations/lose', { node: 'away', yes: 1 }));
     assert.doesNotMatch(await client.as('root').text('registry'), /away/);
   });
@@ -69,7 +69,7 @@ describe('the limits of tokens and of commands with a login', function suite() {
     assert.equal(await client.as('sensor').status('relay', toCall('node/host', dense)), 400);
   });
 
-  it('lets no token renew itself for ever', async () => {
+  it('does not let a token renew itself forever', async () => {
     const first = await client.as('root').json<{ id: string; token: string }>('tokens/create', { label: 'login' });
     const second = await bearer(first.token).json<{ parent: string; token: string }>('tokens/create', { label: 'a' });
     assert.equal(await bearer(second.token).status('tokens/create', { label: 'b' }), 403);
@@ -77,7 +77,7 @@ describe('the limits of tokens and of commands with a login', function suite() {
     assert.equal(await bearer(second.token).status('members'), 200);
   });
 
-  it('ends a token with the token that has made it, unless the password came with the wish', async () => {
+  it('revokes a token together with its parent token, unless it was created with the password', async () => {
     type Made = { id: string; token: string; expiresMs: number };
     const login = await client.as('root').json<Made>('tokens/create', { label: 'login', lifeMs: 60_000 });
     const create = (more: object = {}): Promise<Made> =>
@@ -95,14 +95,14 @@ describe('the limits of tokens and of commands with a login', function suite() {
     assert.doesNotMatch(await client.as('root').text('tokens'), new RegExp(child.id));
   });
 
-  it('makes no token for a cookie alone', async () => {
+  it('creates no token for a cookie alone', async () => {
     const cookie = (await client.send('login', { name: 'root', password: key })).headers.get('set-cookie') ?? '';
     const page = new Client(client.url, { cookie });
     assert.equal(await page.status('tokens/create', { label: 'a' }), 403);
     assert.equal(await page.status('tokens/create', { label: 'a', password: key }), 200);
   });
 
-  it('lets no account fill the registry with tokens', async () => {
+  it('does not let an account fill the registry with tokens', async () => {
     const sensor = client.as('sensor');
     assert.equal(await sensor.status('tokens/create', { label: 'a', rights: { call: ['a'.repeat(20_000)] } }), 413);
     await Promise.all(
@@ -113,7 +113,7 @@ describe('the limits of tokens and of commands with a login', function suite() {
     assert.equal((await sensor.json<unknown[]>('tokens')).length, 100);
   });
 
-  it('asks the registry once for a wrong token that comes again and again', async () => {
+  it('queries the registry only once for an invalid token that is sent repeatedly', async () => {
     const get = mock.method(node.registry, 'get');
     const stranger = bearer(`sbt_${'1'.repeat(12)}_${'0'.repeat(64)}`);
     for (let count = 0; count < 3; count += 1) assert.equal(await stranger.status('members'), 401);
@@ -121,13 +121,13 @@ describe('the limits of tokens and of commands with a login', function suite() {
     get.mock.restore();
   });
 
-  it('lets no device change the password that its fleet shares', async () => {
+  it('does not let a device change the password that its fleet shares', async () => {
     const text = JSON.stringify({ kind: 'account', name: 'fleet', key, publish: ['/mqtt/**'] });
     await node.resources.wait((await node.resources.apply([{ file: 'fleet.yaml', text }])).revision);
     assert.equal(await client.as('fleet').status('password', { old: key, password: 'only one knows this' }), 403);
   });
 
-  it('leaves a script with the certificate of a node at the cluster port', () => {
+  it('ignores a saved login if a script has a node certificate for the cluster port', () => {
     const env = { XDG_CONFIG_HOME: consoles.folder() };
     const saved = { url: 'https://console.invalid/', token: 'sbt_1' };
     saveLogin(join(env.XDG_CONFIG_HOME, 'scalebus/login.json'), saved);

@@ -44,7 +44,7 @@ describe('logins of people and scripts', function suite() {
   });
   after(() => consoles.stop());
 
-  it('says which password and which permissions token create lacks', async () => {
+  it('reports which password and which permissions are missing for token create', async () => {
     const env = { HOME: consoles.folder() };
     await run(`login ${client.url} --user viewer`, env, [key]);
     assert.match((await run('token create a', env)).notes, /needs the password of your account.*standard input/);
@@ -95,7 +95,7 @@ describe('logins of people and scripts', function suite() {
     );
   });
 
-  it('replaces no account, and asks for the old password', async () => {
+  it('does not overwrite an account, and requires the old password', async () => {
     const env = withToken((await create('root')).token);
     assert.equal((await run('account add ben --view cluster', env, [key])).code, 0);
     assert.match((await run('account add ben', env, ['another password'])).notes, /exists/);
@@ -153,7 +153,7 @@ describe('logins of people and scripts', function suite() {
     await (await node.registry.lock('other')).release();
   });
 
-  it('copies the registry with the rights of a backup, and runs the doctor', async () => {
+  it('copies the registry with the backup permissions, and runs the doctor', async () => {
     const { node: target } = await consoles.start({
       name: 'target',
       seeds: [],
@@ -171,7 +171,7 @@ describe('logins of people and scripts', function suite() {
     assert.ok(out.includes(` at ${client.url}: `) && !out.includes('seeds'), out);
   });
 
-  it('makes a backup and joins a group, with the rights for it', async () => {
+  it('makes a backup and joins a group, given the permissions', async () => {
     const backup = `backup ${join(home, 'backup')}`;
     const some = withToken((await create('root', { rights: { manage: ['cluster'], subscribe: ['/a/*'] } })).token);
     assert.match((await run(backup, some)).notes, /lacks the permission manage for "resources"/);
@@ -200,7 +200,7 @@ describe('logins of people and scripts', function suite() {
     assert.match(terminal.lines.join('\n'), /^\/watched\/a = 1 .*\nend of snapshot .*\nput \/watched\/b = 2 /);
   });
 
-  it('uses the keys and voters of the registry, with the right for it', async () => {
+  it('uses the keys and voters of the registry, given the permission', async () => {
     const env = withToken((await create('root')).token);
     for (const line of ['put /plant/a 1 --if-revision 0', 'put /plant/b 2', 'delete /plant/b']) {
       assert.equal((await run(`registry ${line}`, env)).code, 0, line);
@@ -216,13 +216,13 @@ describe('logins of people and scripts', function suite() {
     );
   });
 
-  it('sends no token in clear to another machine', async () => {
+  it('sends no token in plaintext to another machine', async () => {
     // A name that the rules of DNS never resolve.
     const { code, notes } = await run('members --node http://console.invalid', { SCALEBUS_TOKEN: 'sbt_1' });
     assert.deepEqual([code, /use https/.test(notes)], [2, true]);
   });
 
-  it('stores only a hash, which covers the rights', async () => {
+  it('stores only a hash, which covers the permissions', async () => {
     const { id, token } = await create('root', { rights: { view: ['cluster'] } });
     const path = `/scalebus/tokens/${id}`;
     const value = (await node.registry.get(path))?.value ?? '';
@@ -234,7 +234,7 @@ describe('logins of people and scripts', function suite() {
     await eventually('the token is refused', async () => (await bearer(token).status('members')) === 401);
   });
 
-  it('keeps the tokens of others, and new tokens, from a user or token without the right', async () => {
+  it('denies access to the tokens of others, and new tokens, to a user or token without the permission', async () => {
     const limited = await create('root', { rights: { view: ['cluster'] } });
     assert.equal(await bearer(limited.token).status('tokens/create', { label: 'wider' }), 403);
     assert.equal((await bearer(limited.token).json<unknown[]>('tokens')).length, 1);
@@ -243,7 +243,7 @@ describe('logins of people and scripts', function suite() {
     await client.as('root').text('tokens/revoke', { id: (await create('viewer')).id });
   });
 
-  it('keeps the process of a command that waits between two requests', async () => {
+  it('keeps the process of a command alive while it waits between two requests', async () => {
     const programs = new Programs();
     try {
       const top = programs.runCommand('top', ['top', '--once'], { ...withToken((await create('root')).token) });
@@ -259,7 +259,7 @@ describe('logins of people and scripts', function suite() {
     await eventually('it has expired', async () => (await bearer(token).status('members')) === 401);
   });
 
-  it('counts a token and its revocation on another node', async () => {
+  it('honours a token and its revocation on another node', async () => {
     const other = await consoles.start({ key: clusterKey, accounts }, { accounts: true });
     const { id, token } = await create('root');
     const there = bearer(token, other.client.url);
@@ -269,7 +269,7 @@ describe('logins of people and scripts', function suite() {
     assert.match(await live.text(), /the login has ended/);
   });
 
-  it('limits and records wrong tokens, and still takes a right one', async () => {
+  it('rate-limits and records invalid tokens, and still accepts a valid one', async () => {
     const { token } = await create('root');
     assert.equal(await bearer(token).status('members'), 200);
     const statuses = new Set<number>();

@@ -12,12 +12,12 @@ import { createConsole, createMqttBroker } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import { Consoles, key } from './console-fixture.js';
 
-describe('the addresses of the console', function routes() {
+describe('the HTTP API of the console', function routes() {
   this.timeout(60_000);
   const consoles = new Consoles();
   afterEach(() => consoles.stop());
 
-  it('serves a page of less than 150 KB, with relative names and a strict policy', async () => {
+  it('serves a page of less than 150 KB, with relative URLs and a strict content security policy', async () => {
     const { client } = await consoles.start({}, { accounts: true });
     const names = Array.from((await client.text('..')).matchAll(/(?:src|href)="(.*?)"/g), ([, name]) => name);
     assert.equal(names.length, 3);
@@ -35,7 +35,7 @@ describe('the addresses of the console', function routes() {
     assert.ok(bytes > 10_000 && bytes < 150_000, `${bytes} bytes`);
   });
 
-  it('answers probes while its node stops, and then closes its port', async () => {
+  it('responds to probes while its node stops, and then closes its port', async () => {
     const { node, client } = await consoles.start();
     let seen: number[] = [];
     node.parts.onStop(
@@ -47,7 +47,7 @@ describe('the addresses of the console', function routes() {
     await assert.rejects(client.status('../livez'));
   });
 
-  it('takes a body that a framework has read, and outlasts one that is too deep', async () => {
+  it('accepts a body that a framework has parsed, and survives one that is nested too deeply', async () => {
     const { node } = await consoles.start();
     const { handler } = createConsole(node);
     const server = createServer(
@@ -198,7 +198,7 @@ describe('the addresses of the console', function routes() {
     assert.match(await ben.text('devices/history?device=pump/north'), /"hint"/);
   });
 
-  it('gives each session and each retained message once, in pages', async () => {
+  it('returns each session and each retained message once, in pages', async () => {
     const { node, client } = await consoles.start();
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0' });
     await broker.start();
@@ -220,7 +220,7 @@ describe('the addresses of the console', function routes() {
     }
   });
 
-  it('takes times with units, also as the start in a stream', async () => {
+  it('accepts durations with units, also as the start position in a stream', async () => {
     const { node, client } = await consoles.start({ data: consoles.folder() });
     const stream = await node.streams.define('log');
     await stream.append('a');
@@ -251,7 +251,7 @@ describe('the addresses of the console', function routes() {
     assert.match(JSON.stringify(data), /"value":"rare"/);
   });
 
-  it('takes no address and no path where the command line would', async () => {
+  it('accepts no network address or file path where the command line would', async () => {
     const { node, client } = await consoles.start({ registry: true, data: consoles.folder() });
     const address = new URL(client.url).host;
     assert.equal(await client.status('registry/voters/add', { node: address }), 404);
@@ -266,7 +266,7 @@ describe('the addresses of the console', function routes() {
     assert.equal(node.state, 'running');
   });
 
-  it('shows the text of a rule and what it does only to those who manage rules', async () => {
+  it('shows the source and the activity of a rule only to those who manage rules', async () => {
     const { node, client } = await consoles.start({
       registry: true,
       accounts: { anna: { key, manage: ['rules'] }, ben: { key, view: ['rules'] } },

@@ -83,7 +83,7 @@ describe('import and export of devices', function () {
     assert.equal((await node.devices.get('p/a')).displayName, 'Roof');
   });
 
-  it('have a command that cancels a kept command by its name', async () => {
+  it('have a command that cancels a queued command by its name', async () => {
     const { node } = await brokers.start({ devices: true });
     await node.devices.command('p/a', 'fan', 1, { ifOffline: 'keep' });
     assert.match(
@@ -94,7 +94,7 @@ describe('import and export of devices', function () {
     assert.equal((await node.devices.get('p/a')).kept, undefined);
   });
 
-  it('carry more than a page of entries to another cluster, without secrets and strangers', async () => {
+  it('move more than a page of entries to another cluster, without secrets or unregistered devices', async () => {
     const { node, url } = await brokers.start({ devices: true });
     await (await brokers.connect(url)).publishAsync('p/stranger/report', '{}', { qos: 1 });
     await eventually('the stranger', async () => (await node.devices.count()).online === 1);

@@ -13,7 +13,7 @@ describe('the guide to managing devices', function () {
   this.timeout(240_000);
   const brokers = new RealBrokers();
 
-  it('imports devices, which log in to the broker, get their kept commands and can be kicked', async () => {
+  it('imports devices, which log in to the broker, get their queued commands and can be kicked', async () => {
     const { node, url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] });
     const path = brokers.file('devices.csv', file);
     const type = async (lines: string): Promise<string> => {

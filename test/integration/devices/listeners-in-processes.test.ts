@@ -9,11 +9,11 @@ import { eventually, Programs } from '../process-fixture.js';
 import { RealBrokers } from '../real-brokers.js';
 import { joinTimeoutMs } from '../../patient-join.js';
 
-describe('listeners without connections in two processes', function suite() {
+describe('connectionless listeners in two processes', function suite() {
   this.timeout(240_000);
   const real = new RealBrokers();
 
-  it('keep a device with its commands, and move when their process gives them up', async () => {
+  it('keep a device with its commands, and move when their process releases them', async () => {
     const programs = new Programs();
     real.onEnd(() => programs.stop());
     const config = real.file('node.yaml', 'name: a\nlisten: 127.0.0.1:0\nseeds: []\nprocesses: 2');

@@ -53,7 +53,7 @@ describe('simulated devices', function () {
     return { code: await exit, summary: terminal.json[0], notes: terminal.notes.join('\n') };
   }
 
-  it('log in, pass the check of their model, and obey, except for the share that fails', async () => {
+  it('log in, conform to their model, and execute commands, except for the fraction that fails', async () => {
     const { node, url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] });
     const product = brokers.file('boiler.yaml', `${model}\nifInvalid: refuse`);
     await loadProducts(node, [product]);
@@ -79,7 +79,7 @@ describe('simulated devices', function () {
     await eventually('the good-bye', async () => (await node.devices.get(good)).reason === 'left');
   });
 
-  it('return when their broker does, and say why they are not online', async () => {
+  it('reconnect when their broker returns, and report why they are not online', async () => {
     const { node, broker, url } = await brokers.start({ devices: true });
     const simulation = await simulate({ product: { name: 'p' }, brokers: url, count: 3 });
     await simulation.online();
@@ -94,7 +94,7 @@ describe('simulated devices', function () {
     assert.equal(simulation.stats().connects, 6);
   });
 
-  it('download by HTTP, go on with a range after a break, and refuse a wrong file', async () => {
+  it('download over HTTP, resume with a range after an interruption, and reject a wrong file', async () => {
     const ranges: unknown[] = [];
     const server = createServer(({ url, headers: { range } }, response) => {
       const offset = Number(/\d+/.exec(range ?? '')?.[0] ?? 0);
@@ -165,7 +165,7 @@ describe('simulated devices', function () {
     assert.deepEqual([refused.code, /no device came online/.test(refused.notes)], [5, true]);
   });
 
-  it('trust the authority of --ca and no other, and take one password for all from a variable', async () => {
+  it('trust only the CA of --ca, and take one password for all from a variable', async () => {
     const tls = { cert: pem('node-a'), key: pem('node-a-key') };
     const { node, url } = await brokers.start({
       devices: true,
@@ -186,7 +186,7 @@ describe('simulated devices', function () {
     assert.equal((await run([...words, brokers.file('ca.pem', pem('cluster-ca'))], env, hasReported)).code, 0);
   });
 
-  it('take several brokers in turn, and begin at the number of --first', async () => {
+  it('use several brokers round-robin, and start at the number of --first', async () => {
     const [one, other] = [await brokers.start({ devices: true }), await brokers.start({ devices: true })];
     const list = async (): Promise<string[][]> =>
       Promise.all(
@@ -207,7 +207,7 @@ describe('simulated devices', function () {
     assert.deepEqual(new Set((await list()).map(String)), new Set(['boiler/sim-7', 'boiler/sim-8']));
   });
 
-  it('fail in each run at the same devices, unless the seed is another, and only at what they were told', async () => {
+  it('pick the same failing devices for the same seed, which fail only at the configured operation', async () => {
     const { node, url } = await brokers.start({ devices: true });
     const findFailing = async (options = {}): Promise<string> => {
       const simulation = await simulate({
@@ -242,7 +242,7 @@ describe('simulated devices', function () {
     assert.deepEqual([everyMs, eventEveryMs, installMs], [10_000, 600_000, 2000]);
   });
 
-  it('speak MQTT 5, and count the messages as dropped that a slow broker does not take', async () => {
+  it('speak MQTT 5, and count the messages that a slow broker does not read as dropped', async () => {
     const versions: unknown[] = [];
     const server = createTcpServer((socket) => {
       const send = (packet: Packet): unknown => socket.write(generate(packet, { protocolVersion: 5 }));
@@ -334,7 +334,7 @@ describe('simulated devices', function () {
     assert.equal(readFileSync(lines, 'utf8').split('\n')[0], other);
   });
 
-  it('name the limit of open files, before the start and when it is reached later', function limit() {
+  it('report the limit of open files, before the start and when it is reached later', function limit() {
     if (process.platform !== 'linux') this.skip();
     const limited = (...words: string[]): string =>
       spawnSync('bash', ['-c', 'ulimit -n 200 && exec "$@"', '-', process.execPath, ...words], { encoding: 'utf8' })

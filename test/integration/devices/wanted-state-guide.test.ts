@@ -11,7 +11,7 @@ describe('the guide to desired state', function guide() {
   this.timeout(240_000);
   const brokers = new RealBrokers();
 
-  it('brings an MQTT device to its values, and names a device that refuses', async () => {
+  it('brings an MQTT device to its desired values, and names a device that rejects them', async () => {
     const { node, url } = await brokers.start({ devices: true });
     let code: number | undefined;
     const type = async (lines: string): Promise<string> => {

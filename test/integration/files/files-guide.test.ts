@@ -92,7 +92,7 @@ describe('the guide to files', function guide() {
     assert.match(await client.as('writer').text('audit'), /files\/finish.{0,40}boiler\/1.2.bin/);
   });
 
-  it('keeps to rights, tenants and their quota', async () => {
+  it('enforces permissions, tenants and their quota', async () => {
     const [acme, zeta] = [await createToken('admin@acme'), await createToken('admin@zeta')];
     await type('file put ./boiler-1.2.bin own --resume', acme);
     assert.match(
@@ -111,7 +111,7 @@ describe('the guide to files', function guide() {
     }
   });
 
-  it('opens no file for the rights of streams and of the registry', async () => {
+  it('gives no access to files through permissions for streams or the registry', async () => {
     await node.files.put('closed', bytes.subarray(0, 10));
     const stream = (await node.streams.list()).find(({ name }) => name.startsWith('scalebus-file.'))?.name ?? '';
     const [keeper, token] = [client.as('keeper'), await createToken('keeper')];
@@ -178,7 +178,7 @@ describe('the guide to files', function guide() {
     assert.match(await type('file put ./none'), /cannot read .*none/);
   });
 
-  it('has its files and tickets in a backup, and serves them by HTTPS', async () => {
+  it('has its files and signed URLs in a backup, and serves them over HTTPS', async () => {
     await node.files.put('saved', bytes);
     const { ticket } = await node.files.sign('saved');
     await type('backup ./backup');

@@ -42,7 +42,7 @@ describe('the commands of the guide to the registry', function guide() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('registry');
 
-  it('run the second command with a lock only when the first has got Ctrl-C', async () => {
+  it('run the second command with a lock only after the first is stopped with Ctrl-C', async () => {
     await reader.node(reader.block('start'));
     const first = await reader.open(reader.block('lock'), /hold|has the lock|token/);
     const second = await reader.open(reader.block('lock'), /wait/);
@@ -67,7 +67,7 @@ describe('the commands of the guide to failures', function guide() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('docs/guarantees.md');
 
-  it('name what waits for a node, and give it up only with --yes', async () => {
+  it('list what waits for a node, and declare it lost only with --yes', async () => {
     const [ask, confirm] = reader.lines('lose', 2);
     await reader.node('scalebus node --name b --registry --data b');
     const lost = await reader.node('scalebus node --name a --data a');
@@ -156,7 +156,7 @@ describe('the commands of the guide to production', function guide() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('production');
 
-  it('begin with nothing after the data folder is deleted', async () => {
+  it('start empty after the data directory is deleted', async () => {
     const line = 'scalebus node --name a --registry --data data';
     const node = await reader.node(line);
     await reader.type('scalebus stream define orders');
@@ -174,7 +174,7 @@ describe('a node of the command line', function node() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('cli');
 
-  it('ends at a second Ctrl-C, although a module still stops', async () => {
+  it('exits at a second Ctrl-C, although a module is still stopping', async () => {
     const stop = "() => new Promise(() => console.log('the module stops'))";
     await reader.save(
       'slow.mjs',

@@ -47,7 +47,7 @@ describe('the programs of the guides to nodes', function guides() {
     await eventually(`${name} has left`, () => changes.includes(`left ${name}`));
   }
 
-  it('join by the one seed that answers, and refuse to listen for other machines without a key', async () => {
+  it('join through the one seed that responds, and refuse to listen for other machines without a key', async () => {
     const { address } = await startWatcher({ key });
     const seeds = block('getting-started', 'machines').replace('10.0.0.1:7700', `127.0.0.1:${await freePort()}`);
     const code = seeds.replace('10.0.0.2:7700', address);

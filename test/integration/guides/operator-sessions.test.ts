@@ -82,7 +82,7 @@ describe('the commands of the guide to the command line', function guide() {
     assert.match(await reader.type(call), /"name":"gateway"/);
   });
 
-  it('let a script tell a device that is offline from one that is slow', async () => {
+  it('let a script distinguish an offline device from a slow one', async () => {
     await reader.node(reader.lines('nodes', 3)[0]);
     const script = inShell(reader.block('exit'));
     assert.match(await reader.type(script), /^the boiler is not there$/m);
@@ -136,7 +136,7 @@ describe('the settings of the guide to the console', function guide() {
     assert.deepEqual([answer.status, answer.headers.get('access-control-allow-origin')], [200, origin]);
   });
 
-  it('give a user of the variable every right, and show the version of the node', async () => {
+  it('give a user from the variable every permission, and show the version of the node', async () => {
     await reader.node('SCALEBUS_HTTP_USERS=anna=sailing scalebus node --http 127.0.0.1:7780');
     assert.equal((await ask('api/stats')).status, 401);
     const stats: unknown = await (await ask('api/stats', as('anna:sailing'))).json();
@@ -192,7 +192,7 @@ describe('the nodes of the guide to production', function guide() {
     await eventually('the first node is ready', async () => (await readiness()).startsWith('200'), 90_000);
   });
 
-  it('run as several processes, each with its name and folder', async () => {
+  it('run as several processes, each with its own name and directory', async () => {
     // One process for each core would be too many on a large machine.
     const line = `SCALEBUS_SEEDS= ${reader.block('cores').replace('auto', '2')} --listen 127.0.0.1:0`;
     const plant = await reader.node(line, 'process');
@@ -202,7 +202,7 @@ describe('the nodes of the guide to production', function guide() {
     assert.deepEqual(readdirSync('data'), ['1', '2']);
   });
 
-  it('move to another address with a copy of the data folder', async () => {
+  it('move to another address with a copy of the data directory', async () => {
     const first = await start('a', 7700, '--registry');
     await reader.type('scalebus registry put /a kept');
     await first.end();
@@ -213,7 +213,7 @@ describe('the nodes of the guide to production', function guide() {
     assert.match(moved.text(), /^node a /m);
   });
 
-  it('do not start with a data folder that cannot be written', async () => {
+  it('do not start with a data directory that is not writable', async () => {
     await reader.save('file', '');
     const line = 'scalebus node --listen 127.0.0.1:0 --seed 127.0.0.1:7700 --data file/data';
     assert.match(await reader.type(line, 1), /disk-failed.*ENOTDIR/);
@@ -242,7 +242,7 @@ describe('the commands of the guide to failures', function guide() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('docs/guarantees.md');
 
-  it('say what waits for a node, and give it up only with --yes', async () => {
+  it('list what waits for a node, and declare it lost only with --yes', async () => {
     const [ask, confirm] = reader.lines('lose', 2);
     await reader.node('scalebus node --name b --registry --data b');
     const gone = await reader.node('scalebus node --name a --data a');
@@ -258,7 +258,7 @@ describe('the trace of the guide to monitoring', function guide() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('monitoring');
 
-  it('has the spans that the guide shows, each below its cause', async () => {
+  it('has the spans that the guide shows, each below its parent', async () => {
     const from = '/device/boiler/{device}/message/property/report';
     await reader.save('cool.yaml', `name: cool\nfrom: ${from}\ncommand: { product: boiler, device: b1, name: fan }`);
     await reader.node('scalebus node --name gateway --mqtt 127.0.0.1:1883');

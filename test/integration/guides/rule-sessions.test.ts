@@ -21,7 +21,7 @@ describe('the commands of the guide to rules', function guide() {
     assert.doesNotMatch(listener.text(), /"celsius":70/);
   });
 
-  it('take a changed rule file only when the node starts', async () => {
+  it('load a changed rule file only when the node starts', async () => {
     const save = (to: string): Promise<void> => reader.save('r.yaml', `{ name: r, from: /in, to: /out/${to} }`);
     const findOutput = async (): Promise<string | undefined> => {
       const listener = await reader.listen("scalebus sub '/out/*'");
@@ -81,7 +81,7 @@ describe('the commands of the guide to alarms', function guide() {
     await untilPrinted(listener, /"change":"cleared"/);
   });
 
-  it('mute the devices with a label, whose alarm is listed at once and announced at the end of the mute', async () => {
+  it('mute the devices with a label, whose alarm is listed immediately and announced when the mute ends', async () => {
     const [byLabel, planned, list, unmute = ''] = reader.lines('mute', 4);
     await reader.save('leak.yaml', reader.block('leak'));
     await reader.node('scalebus node --rule leak.yaml --mqtt 127.0.0.1:1883');
@@ -106,7 +106,7 @@ describe('the commands of the guide to testing rules', function guide() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('rule-tools');
 
-  it('try a rule on typed events, and on those that were recorded at a node', async () => {
+  it('dry-run a rule on typed events, and on events that were recorded at a node', async () => {
     await reader.save('cool.yaml', reader.block('cool'));
     const printed = await reader.type(reader.block('try'));
     assert.equal(printed.replaceAll(/^[\d:.]{12}/gm, '10:00:00.000'), reader.block('printed'));

@@ -76,7 +76,7 @@ describe('the guide to the history', function guide() {
     await node.history.remove('fan/f1');
   });
 
-  it('gives devices.history the reports in the form that they had', async () => {
+  it('returns the reports from devices.history in their original form', async () => {
     assert.deepEqual(
       (await node.devices.history('boiler/b1')).map(({ properties }) => properties),
       [{ temperature: 31, motor: { speed: 1400 }, phases: [1, 2], total: '18446744073709551615' }],
@@ -105,7 +105,7 @@ describe('the guide to the history', function guide() {
     assert.deepEqual(filled.toSorted(), ['boiler/b1 31', 'boiler/b2 20']);
   });
 
-  it('refuses a parameter that would not count, because the answer would be that of another question', async () => {
+  it('rejects a parameter that it would ignore, because the result would be that of a different query', async () => {
     for (const path of ['readings', 'readings/all', 'readings/query', 'readings/rows', 'timeline']) {
       assert.equal(await client.status(`${path}?devices=boiler/b1`), 400, path);
     }
@@ -177,7 +177,7 @@ describe('the guide to the history', function guide() {
     }
   });
 
-  it('erases a removed device from the files when it is asked to', async () => {
+  it('erases a removed device from the files on request', async () => {
     const findFiles = (): string[] =>
       readdirSync(data, { recursive: true, encoding: 'utf8' })
         .map((name) => join(data, name))
@@ -198,7 +198,7 @@ describe('the guide to the history', function guide() {
     await type('npx scalebus readings rm clock/c1');
   });
 
-  it('says of a removed history only that its erasure is queued', async () => {
+  it('reports only that the erasure of a removed history is queued', async () => {
     assert.match(await type('npx scalebus readings rm clock/c2'), /^the history of clock\/c2 is hidden .* queued$/);
   });
 
@@ -209,7 +209,7 @@ describe('the guide to the history', function guide() {
     assert.ok(!existsSync(join(folder, 'kept.csv.partial')));
   });
 
-  it('imports the good rows of a file, and names the line of each other one', async () => {
+  it('imports the valid rows of a file, and names the line of each invalid one', async () => {
     const today = new Date().toISOString().slice(0, 10);
     const text = readBlock('table').replace('2026-01-31', today).replace('2026-01-31', '2001-01-01');
     writeFileSync(join(folder, 'old.csv'), `${text}\nboiler/b3,soon,1,on`);
@@ -219,7 +219,7 @@ describe('the guide to the history', function guide() {
     );
   });
 
-  it('answers on a node without a history', async () => {
+  it('responds on a node without a history', async () => {
     const other = await consoles.startNode();
     await eventually('it knows the service', () => other.rpc.instances('scalebus.history').length > 0);
     const { series } = await other.history.query({ devices: ['boiler/b2'] });
@@ -227,7 +227,7 @@ describe('the guide to the history', function guide() {
     await other.stop();
   });
 
-  it('keeps an account to its devices and its rights, and records its changes', async () => {
+  it('limits an account to its devices and permissions, and records its changes', async () => {
     await apply(`{ kind: account, name: anna, key: ${key}, manage: [devices], devices: ['site=north'] }
 ---
 { kind: account, name: root, key: ${key}, manage: ['*'] }`);
@@ -246,7 +246,7 @@ describe('the guide to the history', function guide() {
     assert.match(await client.as('root').text('audit'), /readings\/write.{0,40}mine stored/);
   });
 
-  it('answers a browser with the same rights, and lets it change nothing', async () => {
+  it('serves a browser with the same permissions, and lets it change nothing', async () => {
     const browser = await connect(client.url, { WebSocket, user: 'anna', password: key });
     try {
       const { series } = await browser.history.query({
@@ -310,7 +310,7 @@ describe('the guide to the history', function guide() {
       }
     });
 
-    it('imports and exports only with the right, and only the devices of the account', async () => {
+    it('imports and exports only with the permission, and only the devices of the account', async () => {
       assert.match(await importAs('fitter', 'valve/v1', 'fitter'), /^0 1 readings stored/);
       assert.match(await importAs('operator', 'valve/v2', 'operator'), /^0 1 readings stored/);
       assert.match(await importAs('fitter', 'valve/v2', 'fitter'), /^5 .*may not use device valve\/v2/);
@@ -325,7 +325,7 @@ describe('the guide to the history', function guide() {
       );
     });
 
-    it('keeps the files of a tenant to its own devices, by their own names', async () => {
+    it('limits the files of a tenant to its own devices, under their own names', async () => {
       assert.match(await importAs('operator', 'tank/t1', 'operator'), /^0 1 readings stored/);
       assert.match(await importAs('admin@acme', 'tank/t1', 'acme'), /^0 1 readings stored/);
       assert.deepEqual(await exportAs('admin@acme'), ['tank/t1 acme']);
@@ -334,7 +334,7 @@ describe('the guide to the history', function guide() {
     });
   });
 
-  it('deletes the history with a device only when it is asked to', async () => {
+  it('deletes the history with a device only on request', async () => {
     await node.devices.remove('boiler/b2');
     assert.match(await type(readBlock('remove')), /^removed boiler\/b1; its history is hidden .* queued$/);
     const { items } = await node.history.points({ devices: ['boiler/b1', 'boiler/b2'] });

@@ -89,7 +89,7 @@ class Bench {
 describe('features/rollouts/machine/rollout-machine', () => {
   const waves = [{ percent: 1 }, { percent: 10 }, { percent: 100 }];
 
-  it('fills each wave with present devices, and begins the next when all of them have ended', () => {
+  it('fills each wave with online devices, and starts the next wave when all have finished', () => {
     const bench = new Bench(500, { waves, wavePauseMs: 1000 }, 500);
     for (const size of [10, 90, 400]) {
       const sent = bench.pass(1000);
@@ -105,7 +105,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.deepEqual([bench.pass(), bench.pass(1000)], [[], [bench.row]]);
   });
 
-  it('halts above its share of failures, and counts again after resume', () => {
+  it('halts above the failure threshold, and resets the count on resume', () => {
     const bench = new Bench(10_000, { waves, atOnce: 10 });
     bench.end(bench.pass(), 5);
     bench.end(bench.pass(), 1);
@@ -127,7 +127,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.deepEqual([stateAfter(10, 1), stateAfter(100, 5), stateAfter(100, 6)], ['halted', 'running', 'halted']);
   });
 
-  it('allows a wave of 1,000 twenty failures after 400 orders', () => {
+  it('tolerates 20 failures after 400 orders in a wave of 1,000', () => {
     const stateAfter = (failed: number): string => {
       const bench = new Bench(1000, { waves: [{ percent: 100 }], atOnce: 400 });
       const ordered = bench.pass();
@@ -139,7 +139,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.deepEqual([stateAfter(20), stateAfter(21)], ['running', 'halted']);
   });
 
-  it('does not forget failures in a pause', () => {
+  it('keeps the failure count across a pause', () => {
     const bench = new Bench(1000, { atOnce: 5 });
     bench.end(bench.pass(), 5);
     for (const action of ['pause', 'resume'] as const) bench.machine.control(action);
@@ -147,7 +147,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.deepEqual([bench.pass().length, bench.machine.head.state], [0, 'halted']);
   });
 
-  it('keeps to hours that span midnight, in the local time', () => {
+  it('respects hours that span midnight, in local time', () => {
     const bench = new Bench(3, { atOnce: 1, hours: { from: 23 * 60, to: 60 } });
     const counts = [0, 22 * 60 - 1, 1, 119, 1].map((minutes) => {
       const sent = bench.pass(minutes * 60_000);
@@ -157,7 +157,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.deepEqual(counts, [0, 0, 1, 1, 0]);
   });
 
-  it('fails a device at its deadline only if it can look at it, and takes a late version', () => {
+  it('fails a device at its deadline only if its state can be read, and accepts a late version', () => {
     const bench = new Bench(1);
     bench.pass();
     bench.facts = undefined;
@@ -172,7 +172,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.equal(bench.row.state, 'done');
   });
 
-  it('repeats a doubtful order twice, but not before all nodes have said that they heard nothing', () => {
+  it('resends an unconfirmed order twice, but only after all nodes have reported no progress', () => {
     const bench = new Bench(1);
     bench.outcome = { kind: 'unknown' };
     assert.deepEqual([bench.pass().length, bench.pass(quietMs - 1).length], [1, 0]);
@@ -189,7 +189,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     ['its order', 'r-0', 0],
     ['another order', 'q-0', 1],
   ] as const) {
-    it(`repeats ${repeats} times after a takeover, if a node has heard progress of ${what}`, () => {
+    it(`resends ${repeats} times after a takeover, if a node has received progress of ${what}`, () => {
       const bench = new Bench(1);
       bench.outcome = { kind: 'unknown' };
       bench.pass();
@@ -200,7 +200,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
   }
 
   for (const way of ['is sent', 'is asked for']) {
-    it(`keeps the place of a device for its whole time if its order ${way} late, also after a takeover`, () => {
+    it(`gives a device its full timeout if its order ${way} late, also after a takeover`, () => {
       const bench = new Bench(2, { atOnce: 1, failedPercentMax: 100 });
       bench.outcome = { kind: 'unknown' };
       bench.pass();
@@ -216,7 +216,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     });
   }
 
-  it('counts progress without an id that came before the device has asked a new leader', () => {
+  it('counts progress without an id that arrived before the device polled a new leader', () => {
     const bench = new Bench(1);
     bench.outcome = { kind: 'unknown' };
     bench.pass();
@@ -227,7 +227,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.deepEqual([bench.pass(quietMs).length, bench.row.state], [0, 'downloading']);
   });
 
-  it('lets no device keep its place for ever by asking', () => {
+  it('does not let a device extend its deadline forever by polling', () => {
     const bench = new Bench(1);
     bench.outcome = { kind: 'unknown' };
     for (let ask = 0; ask < 100; ask += 1) {
@@ -237,7 +237,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.equal(bench.row.state, 'failed');
   });
 
-  it('tells no device an order whose time is over, while no order may leave', () => {
+  it('does not return an expired order to a polling device while sending is paused', () => {
     const bench = new Bench(1);
     bench.pass();
     bench.machine.control('pause');
@@ -247,7 +247,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.equal(bench.machine.mayAnswer(bench.row), false);
   });
 
-  it('stores about 100 bytes of a reason, whatever characters a device sends', () => {
+  it('stores about 100 bytes of a failure reason, whatever characters a device sends', () => {
     const bench = new Bench(4);
     const errors = ['x', '\u001B', '"', '\u{1F4A1}'].map((mark) => mark.repeat(200));
     for (const row of bench.pass()) bench.machine.onProgress(row, { state: 'failed', error: errors[row.index] });
@@ -257,7 +257,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     );
   });
 
-  it('ignores the failure of an earlier try, although its time lies ahead', () => {
+  it('ignores the failure of an earlier attempt, even with a timestamp in the future', () => {
     const bench = new Bench(1);
     bench.facts = { progress: [{ state: 'failed', atMs: bench.nowMs + 3000 }] };
     bench.pass();
@@ -265,14 +265,14 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.equal(bench.row.state, 'ordered');
   });
 
-  it('frees the place of an order that was not sent, and tries with growing pauses', () => {
+  it('does not count an unsent order against the concurrency limit, and retries with backoff', () => {
     const bench = new Bench(1);
     bench.outcome = { kind: 'unsent' };
     const tries = Array.from({ length: 8 }, () => bench.pass(1000).length);
     assert.deepEqual([tries, bench.machine.rows.ordered], [[1, 1, 0, 1, 0, 0, 0, 1], 0]);
   });
 
-  it('gives an asking device its turn without sending, within the limit', () => {
+  it('admits a polling device within the concurrency limit, without pushing an order', () => {
     const bench = new Bench(0, { atOnce: 1 }, 2);
     const { machine, row } = bench;
     assert.deepEqual(
@@ -285,7 +285,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.equal(machine.mayAnswer(row), false);
   });
 
-  it('keeps a device that a list lacks, until a look proves that it has left', () => {
+  it('keeps a device that is missing from a listing, until a check confirms its removal', () => {
     const bench = new Bench(0, {}, 1);
     for (const [leftBecause, state] of [
       [undefined, 'waiting'],
@@ -314,7 +314,7 @@ describe('the orders of each wave', () => {
     assert.equal(count(25, 75), '20/20 0/0 5/30 0/50');
   });
 
-  it('leave no capacity for devices that have the version already', () => {
+  it('reserve no capacity for devices that already have the version', () => {
     assert.equal(count(25, 5), '20/20 0/0 5/10 0/0');
   });
 });

@@ -33,7 +33,7 @@ const mistakes: readonly (readonly [string, RegExp, string])[] = [
   ["http: { url: 'http://{device}/a' }", /a host without/, 'http'],
 ];
 
-describe('mistakes in rules', () => {
+describe('errors in rules', () => {
   for (const [rest, expected, field] of mistakes) {
     it(`are found in ${JSON.stringify(rest)}`, () => {
       const faults = faultsOf(head + rest);
@@ -45,7 +45,7 @@ describe('mistakes in rules', () => {
     });
   }
 
-  it('are not seen where the model cannot know', () => {
+  it('are not reported where the model cannot decide', () => {
     assert.deepEqual(faultsOf(`${head}to: /a\nwhere: value.properties["x"] > value.properties.size()`), []);
     assert.deepEqual(faultsOf('name: r\nfrom: [/device/boiler/*/**, /b]\nto: /a\nselect: value.properties.x'), []);
     assert.equal(faultsOf('name: r\nfrom: /device/boiler/*/message/event/laek\nto: /a').length, 1);
@@ -70,7 +70,7 @@ describe('mistakes in rules', () => {
     }
   });
 
-  it('never crash the reader @slow', () => {
+  it('never crash the parser @slow', () => {
     const whole = linesOf(['name', 'from', 'where', 'command', 'http', 'notify', 'steps', 'retry', 'onFailure']);
     const piece = fc.constantFrom(
       '',
@@ -99,7 +99,7 @@ describe('mistakes in rules', () => {
     fc.assert(property, { seed: 1, numRuns: 300 });
   });
 
-  it('that only show at work get a hint', () => {
+  it('that only show at run time get a hint', () => {
     assert.match(findHint(['room/+/t'], {}) ?? '', /wildcards of MQTT/);
     assert.match(findHint(['/küche/*'], {}, ['/Ku\u0308che/1']) ?? '', /letter case/);
     assert.match(findHint(['/room/*'], {}, ['/mqtt/room/1']) ?? '', /begins with \/mqtt/);

@@ -8,7 +8,7 @@ function doubtsOf(fields: string, from = '/device/boiler/{device}/message/**'): 
 }
 
 describe('the warnings about a rule', () => {
-  it('name the query for a total that sums counters', () => {
+  it('suggest a query for a total that sums counters', () => {
     const [energy, power] = ['ENERGY.Total', 'ENERGY.Power'].map((path) =>
       doubtsOf(`total: { byLabel: site, properties: { e: { sum: ${path} } } }`, '/device/m/*/message/property/report'),
     );
@@ -27,7 +27,7 @@ describe('the warnings about a rule', () => {
     'window: 1m\nalarm: { raise: count > 2, clear: count < 1 && count > 1 }',
   ];
   for (const fields of endless) {
-    it(`name an alarm that can never clear: ${JSON.stringify(fields)}`, () =>
+    it(`flag an alarm that can never clear: ${JSON.stringify(fields)}`, () =>
       assert.match(doubtsOf(fields), /^rule r: the alarm can never clear/));
   }
 
@@ -42,9 +42,9 @@ describe('the warnings about a rule', () => {
     'alarm: { raise: true, clear: false }',
     'each: device\nalarm: { silent: 1m }',
   ];
-  for (const fields of right) it(`leave out ${JSON.stringify(fields)}`, () => assert.equal(doubtsOf(fields), ''));
+  for (const fields of right) it(`do not flag ${JSON.stringify(fields)}`, () => assert.equal(doubtsOf(fields), ''));
 
-  it('name a key that has the device without its product', () => {
+  it('flag a key that has the device id without its product', () => {
     const withEach = (each: string, from = '/device/{kind}/{id}/message/**'): string =>
       doubtsOf(`each: ${each}\nalarm: { silent: 1m }`, from);
     assert.match(withEach('id'), /write each: kind \+ "\/" \+ id$/);

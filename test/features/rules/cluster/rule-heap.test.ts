@@ -17,8 +17,8 @@ async function start(limitBytes: number) {
   return { cluster, rules: node.rpc.client(ruleContract) };
 }
 
-describe('the heap for checks and trials of rules', () => {
-  it('holds 201 named steps of an operator', async () => {
+describe('the heap budget for checks and dry runs of rules', () => {
+  it('fits 201 named steps of an operator', async () => {
     const { cluster, rules } = await start(256_000_000);
     deepEqual((await cluster.settle(rules.check({ text: named(201) }))).faults, []);
   });
@@ -31,7 +31,7 @@ describe('the heap for checks and trials of rules', () => {
     }
   });
 
-  it('is shared by those that run at once, and free after them', async () => {
+  it('is shared by concurrent checks, and released after them', async () => {
     const { rules } = await start(2_400_000);
     const countFaults = async (): Promise<number> => (await rules.try({ text: named(30), events: [] })).faults.length;
     deepEqual(new Set(await Promise.all([countFaults(), countFaults()])), new Set([0, 1]));

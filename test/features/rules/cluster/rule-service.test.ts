@@ -11,7 +11,7 @@ const hot =
   '# Too hot\nname: hot\nfrom: /in/{id}\nplacement: spread\nwhere: value.t > 30\nsteps:\n  - parallel: [{ to: /out }]\n';
 const idle = "name: idle\nfrom: /none\nhttp: { url: 'https://chat.test/secret', headers: { a: secret } }\n";
 
-describe('the service for rules', () => {
+describe('the rule service', () => {
   let cluster: SimCluster;
   let rules: ServiceClient<typeof ruleContract.methods>;
   const publish = async (count: number, value: unknown): Promise<void> => {
@@ -30,7 +30,7 @@ describe('the service for rules', () => {
     rules = cluster.node('c').rpc.client(ruleContract);
   });
 
-  it('says that nobody subscribes, except to an alarm, which is listed without a subscriber', async () => {
+  it('hints that an output has no subscriber, except for an alarm, which needs none', async () => {
     const alarm = 'name: alarm\nfrom: /in/{id}\neach: id\nalarm: { raise: value.t > 30 }';
     await cluster.settle(runRuleText(cluster.node('c'), alarm));
     await publish(1, { t: 40 });
@@ -40,7 +40,7 @@ describe('the service for rules', () => {
     assert.match(second?.hint ?? '', /nobody subscribes/);
   });
 
-  it('does not say so either if the first node does not tell that the rule has an alarm', async () => {
+  it('omits that hint even if the first node does not report that the rule has an alarm', async () => {
     const plain = 'name: alarm\nfrom: /in/{id}\nto: /out';
     await cluster.settle(runRuleText(cluster.node('a'), plain));
     await cluster.settle(runRuleText(cluster.node('c'), `${plain}\nalarm: { raise: value.t > 30 }`));
@@ -49,7 +49,7 @@ describe('the service for rules', () => {
     assert.deepEqual([row?.counters['unheard'], row?.hint], [1, undefined]);
   });
 
-  it('sums up a tap with exact counts, so that a flood does not hide a rare step', async () => {
+  it('summarizes a tap with exact counts, so that a flood does not hide a rare step', async () => {
     const counts: Record<string, number> = {};
     let entries = 0;
     const reading = (async (): Promise<void> => {
@@ -87,7 +87,7 @@ describe('the service for rules', () => {
     assert.deepEqual((await cluster.settle(rules.list({}, { node: 'a' }))).missing, ['b']);
   });
 
-  it('gives the text of a rule, and a drawing without secrets', async () => {
+  it('returns the source of a rule, and a flow diagram without secrets', async () => {
     const { text, flow } = await cluster.settle(rules.info({ name: 'hot', here: true }, { node: 'b' }));
     assert.equal(text, hot);
     assert.deepEqual(flow.actions[0]?.steps?.[0]?.steps, [
@@ -98,7 +98,7 @@ describe('the service for rules', () => {
     await assert.rejects(cluster.settle(rules.info({ name: 'none' })), { code: 'not-found' });
   });
 
-  it('hides the key and the passphrase of tls in the text of a rule', async () => {
+  it('hides the key and the passphrase of tls in the source of a rule', async () => {
     const text = "name: keyed\nfrom: /none\nhttp: { url: 'https://a.test', tls: { passphrase: hunter2 } }\n";
     await cluster.settle(runRuleText(cluster.node('c'), text));
     await cluster.pass(500);
@@ -117,7 +117,7 @@ describe('the service for rules', () => {
     assert.deepEqual([counters['paused'], counters['out']], [20, 5]);
   });
 
-  it('forgets a pause and the counters when all nodes of the rule have stopped', async () => {
+  it('resets the pause and the counters when all nodes of the rule have stopped', async () => {
     await cluster.settle(rules.pause({ name: 'hot', paused: true }));
     await publish(20, { t: 31 });
     for (const name of ['a', 'b']) await cluster.settle(cluster.stop(name));
@@ -127,7 +127,7 @@ describe('the service for rules', () => {
     assert.deepEqual([counters['paused'], counters['out']], [0, 5]);
   });
 
-  it('taps all nodes within a limit, outlives one of them, and leaves no watcher @slow', async () => {
+  it('taps all nodes within a limit, survives the loss of one, and leaks no watcher @slow', async () => {
     const seen: RuleActivity[] = [];
     const reading = (async (): Promise<void> => {
       for await (const entry of rules.tap({ name: 'hot' }, { node: 'a' })) {
@@ -147,7 +147,7 @@ describe('the service for rules', () => {
     assert.equal(actionServicesOf(cluster.node('a')).onStep, undefined);
   });
 
-  it('checks and tries a text without any effect, and ends a long trial @slow', async () => {
+  it('checks and dry-runs a rule without side effects, and cuts off a long dry run @slow', async () => {
     const local = cluster.node('b').rpc.client(ruleContract);
     const tried = (text: string, waitMs = 0): ReturnType<typeof local.try> =>
       local.try({ text, waitMs, events: [{ topic: '/in/1', value: { t: 31 } }] }, { node: 'b' });

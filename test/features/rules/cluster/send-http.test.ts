@@ -26,7 +26,7 @@ const answers: readonly (readonly [what: string, type: string, sent: Uint8Array,
   ['the bytes of a failure', '', Buffer.from([0x61, 0xff]), 'a\uFFFD', 400],
 ];
 
-describe('the answer to a request of a rule', () => {
+describe('the response to an HTTP request of a rule', () => {
   const server = createServer(({ url = '' }, response) => {
     const [, type, sent, , status = 200] = answers[Number(url.slice(1))] ?? [];
     response.writeHead(status, type ? { 'content-type': type } : {}).end(sent);
@@ -35,7 +35,7 @@ describe('the answer to a request of a rule', () => {
   after(() => server.close().closeAllConnections());
 
   for (const [at, [what, , , body, status = 200]] of answers.entries()) {
-    it(`is read right for ${what}`, async () => {
+    it(`is read correctly for ${what}`, async () => {
       const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/${at}`;
       const request = { method: 'GET', url, headers: {}, body: undefined, timeoutMs: 60_000 };
       assert.deepEqual(await sendHttp(request, new AbortController().signal), { status, body });

@@ -23,7 +23,7 @@ function faultsOf(text: string): string {
   return result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)).join('\n') : '';
 }
 
-describe('the facts of a device in a rule', () => {
+describe('the device attributes in a rule', () => {
   it('give each device of the guide its own limit', async () => {
     const text = readNamedBlock('docs/guide/alarms.md', 'over-its-limit');
     const device = { settings: { limit: '90' }, labels: { site: 'north' } };
@@ -42,7 +42,7 @@ describe('the facts of a device in a rule', () => {
     );
   });
 
-  it('reach templates, keys, the end of a window and the steps of a timer', async () => {
+  it('are available in templates, in keys, at the end of a window and in the steps of a timer', async () => {
     const device = { labels: { site: 'north' }, wanted: { target: 5 } };
     const rules = [
       "to: '/out/{labels.site}'\nselect: wanted.target",
@@ -58,7 +58,7 @@ describe('the facts of a device in a rule', () => {
     }
   });
 
-  it('have the latest values of earlier reports, merged by path, without those of bad quality', async () => {
+  it('include the latest values of earlier reports, merged by path, except those of bad quality', async () => {
     const lines = await run(
       'name: r\nfrom: /device/boiler/*/message/event/*\nselect: latest\nto: /out',
       { latest: { mode: 'eco', t: 1 } },
@@ -73,7 +73,7 @@ describe('the facts of a device in a rule', () => {
     ]);
   });
 
-  it('give a setting the type that it spells, and a hint for any other text', async () => {
+  it('parse a numeric or boolean setting, and give a hint for any other string', async () => {
     const settings = { a: '90', b: '2.50', c: 'TRUE', d: '007', e: '90 C', f: 3, constructor: 'x' };
     assert.deepEqual(
       await run(
@@ -92,7 +92,7 @@ describe('the facts of a device in a rule', () => {
     assert.match(rule?.findDoubts().join('\n') ?? '', /^rule r: settings.a never equals the text "90"[^\n]*$/);
   });
 
-  it('leave a setting that its product declares as a text, and let a rule compare it with one', async () => {
+  it('keep a setting that its product declares as a string, and let a rule compare it with one', async () => {
     const doubts: string[] = [];
     const lines = await outputsOf(
       `${head}where: settings.pin == "1234"\nselect: settings\nto: /out`,
@@ -106,7 +106,7 @@ describe('the facts of a device in a rule', () => {
     assert.deepEqual([lines, doubts], [['/out {"pin":"1234","limit":90}'], []]);
   });
 
-  it('take no name from a rule that has it already, and cost it nothing', async () => {
+  it('do not shadow a name that a rule already defines, and are then not loaded', async () => {
     const rules = [
       'from: /device/boiler/{labels}/message/**\nselect: labels',
       `from: /device/boiler/*/message/**\nselect: '["b1"].map(settings, settings)[0]'`,
@@ -122,7 +122,7 @@ describe('the facts of a device in a rule', () => {
     assert.deepEqual(await run(both, { settings: { x: '!' } }, report('b1', {})), ['/out "b1!"']);
   });
 
-  it('are refused with the place and the remedy where they cannot work', () => {
+  it('are rejected with the position and a fix where they cannot work', () => {
     const mistakes = [
       ['name: r\nfrom: /room/{id}\nwhere: 1 < settings.max', /:3:12: expected a "from" below \/device/],
       ["name: r\nat: '0 7 * * *'\nselect: labels", /expected a "from" below/],
@@ -137,7 +137,7 @@ describe('the facts of a device in a rule', () => {
     }
   });
 
-  it('belong to the device of the topic, and for a tenant never to that of another one', () => {
+  it('belong to the device in the topic, and never to a device of another tenant', () => {
     const acme = 'tenant--acme.r';
     const cases = [
       ['r', '/device/boiler/a%2Fb/online', 'boiler/a/b'],

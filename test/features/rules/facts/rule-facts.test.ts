@@ -64,8 +64,8 @@ async function startLocal(text: string, bytesMax = Infinity) {
   return { rule, directory, send, announce, doubt: () => cache?.doubt() };
 }
 
-describe('a rule that reads its device', () => {
-  it('reads it once, also if it connects for each report, and again after a change', async () => {
+describe('a rule that reads device attributes', () => {
+  it('reads them once, even if the device reconnects for each report, and again after a change', async () => {
     const { rule, directory, send, announce } = await startLocal(echo);
     send('a', 1, 2);
     await rule.pass(100);
@@ -81,7 +81,7 @@ describe('a rule that reads its device', () => {
     assert.deepEqual([await rule.pass(100), directory.reads], [[['a', 3, 2]], 2]);
   });
 
-  it('does not keep an answer that a change has overtaken', async () => {
+  it('does not cache a response that a change has made stale', async () => {
     const { rule, directory, send, announce } = await startLocal(echo);
     send('a', 1);
     await rule.pass(2);
@@ -94,7 +94,7 @@ describe('a rule that reads its device', () => {
     ]);
   });
 
-  it('goes on with what it knows while it repairs a change that may be lost', async () => {
+  it('uses cached attributes while it refreshes them after a possibly missed change', async () => {
     const { rule, directory, send, doubt } = await startLocal(echo);
     const limits: unknown[] = [];
     for (const before of [() => undefined, doubt, () => undefined]) {
@@ -106,7 +106,7 @@ describe('a rule that reads its device', () => {
     assert.deepEqual(limits, [1, 1, 2]);
   });
 
-  it('judges no event with facts that have been in doubt for a minute', async () => {
+  it('evaluates no event with attributes that may have been stale for a minute', async () => {
     const { rule, directory, send, doubt } = await startLocal(echo);
     const limits: unknown[] = [];
     for (const [before, pauseMs] of [
@@ -123,7 +123,7 @@ describe('a rule that reads its device', () => {
     assert.deepEqual(limits, [1, 2, 3]);
   });
 
-  it('repairs the facts of all devices that report at the same moment', async () => {
+  it('refreshes the attributes of all devices that report at the same moment', async () => {
     const { rule, directory, send, doubt } = await startLocal(echo);
     const sendAll = async (): Promise<unknown[]> => {
       for (const n of range(300)) send(`d${n}`, 0);
@@ -136,7 +136,7 @@ describe('a rule that reads its device', () => {
     assert.deepEqual([new Set(await sendAll()), directory.reads], [new Set([2]), 600]);
   });
 
-  it('goes on with facts in doubt after one failed reading, and repairs them after the outage', async () => {
+  it('uses possibly stale attributes after one failed read, and refreshes them after the outage', async () => {
     const { rule, directory, send, doubt } = await startLocal(echo);
     const sendAll = async (waitMs: number): Promise<unknown[]> => {
       for (const n of range(900)) send(`d${n}`, 0);
@@ -154,7 +154,7 @@ describe('a rule that reads its device', () => {
     assert.deepEqual(await sendAll(1000), all(2));
   });
 
-  it('holds the events of a device that cannot be read in their order, and no others', async () => {
+  it('queues the events of an unreadable device in order, without delaying other devices', async () => {
     const { rule, directory, send } = await startLocal(echo);
     directory.away.add('boiler/a');
     send('a', ...range(500));
@@ -182,7 +182,7 @@ describe('a rule that reads its device', () => {
     assert.equal(rule.stats.counters.lost, 3);
   });
 
-  it('forgets the oldest devices when its capacity is used up', async () => {
+  it('evicts the oldest devices when its cache is full', async () => {
     const { rule, directory, send } = await startLocal(echo, 20_000);
     for (const n of range(200)) send(`d${n}`, n);
     assert.equal((await rule.pass(1000)).length, 200);
@@ -191,7 +191,7 @@ describe('a rule that reads its device', () => {
     assert.deepEqual([(await rule.pass(100)).length, directory.reads], [2, 201]);
   });
 
-  it('gives the timers of an alarm from an earlier version their facts, in the order of the changes', async () => {
+  it('loads attributes for the alarm timers of an earlier version, in the order of the changes', async () => {
     const alarm = `${head}each: device\nalarm: { raise: value.n > 0, repeat: 1m }\n`;
     const { rule, send } = await startLocal(alarm);
     send('a', 1);
@@ -201,7 +201,7 @@ describe('a rule that reads its device', () => {
   });
 });
 
-describe('a rule that reads its device in a cluster', () => {
+describe('a rule that reads device attributes in a cluster', () => {
   const names = ['a', 'b', 'c'];
   const ids = range(12).map((n) => `d${n}`);
 
@@ -224,7 +224,7 @@ describe('a rule that reads its device in a cluster', () => {
     return { rules, cluster, got, put, fill };
   }
 
-  it('reads a setting as a text once its product declares it as one', async () => {
+  it('reads a setting as a string once its product declares it as one', async () => {
     const { cluster, got, fill } = await start(`${head}select: settings.limit\nto: /out/x`);
     await fill();
     const send = async (): Promise<unknown> => {
@@ -239,7 +239,7 @@ describe('a rule that reads its device in a cluster', () => {
     assert.equal(await send(), '90');
   });
 
-  it('follows a setting and the reports at other nodes without a call, and shows no secret', async () => {
+  it('tracks a setting and the reports on other nodes without a call, and exposes no secret', async () => {
     const text = `name: r\nfrom: /device/boiler/*/message/event/*\nselect: '[settings, labels, wanted, latest]'\nto: /out/x`;
     const { cluster, got, put, fill } = await start(text);
     await fill();
@@ -286,7 +286,7 @@ describe('a rule that reads its device in a cluster', () => {
     ['with state', `each: device\nwhere: previous == null || previous.n < value.n\n`],
     ['without state', ''],
   ]) {
-    it(`${what} takes each acknowledged report once and in order while an owner of records dies @slow`, async () => {
+    it(`${what} processes each acknowledged report once and in order while a record owner dies @slow`, async () => {
       const { cluster, got, fill } = await start(`${echo}\n${fields}`, withCopies(names));
       await fill();
       cluster.kill('c', 'silent');
@@ -305,7 +305,7 @@ describe('a rule that reads its device in a cluster', () => {
     });
   }
 
-  it('waits while the only copies of an entry are behind a partition @slow', async () => {
+  it('waits while all replicas of an entry are behind a partition @slow', async () => {
     const { cluster, got, fill } = await start(echo);
     await fill();
     cluster.network.faults.partition(['a'], ['b', 'c']);
@@ -318,7 +318,7 @@ describe('a rule that reads its device in a cluster', () => {
     assert.deepEqual([...new Set((got as unknown[][]).map(([, , limit]) => limit))], [90]);
   });
 
-  it('stores no report without a change, and judges the same report again after a new setting @slow', async () => {
+  it('stores no report that changes nothing, and re-evaluates the same report after a new setting @slow', async () => {
     const { cluster, got, put, fill } = await start(overLimit, withCopies(names));
     await fill();
     const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
@@ -349,7 +349,7 @@ describe('a rule that reads its device in a cluster', () => {
   });
 
   for (const guard of ['', 'settings != null && ', 'has(settings.limit) && ']) {
-    it(`judges the acknowledged reports of a node with an earlier version by their facts: ${guard}value.n @slow`, async () => {
+    it(`uses attributes for acknowledged reports from a node with an earlier version: ${guard}value.n @slow`, async () => {
       const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;
       const { rules, cluster, got, fill } = await start(
         (name) => (name === 'a' ? before : overLimit.replace('raise: ', `raise: ${guard}`)),
@@ -368,7 +368,7 @@ describe('a rule that reads its device in a cluster', () => {
     });
   }
 
-  it('lets no cool report overtake a hot one of an earlier version that waits for its facts @slow', async () => {
+  it('does not let a cool report overtake a hot one of an earlier version that waits for attributes @slow', async () => {
     const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;
     const next = overLimit.replace('raise:', 'raise: value.n > 0 &&');
     const { rules, cluster, got, put, fill } = await start((name) => (name === 'a' ? before : next), withCopies(names));
@@ -394,7 +394,7 @@ describe('a rule that reads its device in a cluster', () => {
     ['wanted.?target', [], [[20]]],
     ['settings.?limit', [[90]], [[90]]],
   ] as const) {
-    it(`gives ${name} its value although the owner of the record reads the desired values late`, async () => {
+    it(`resolves ${name} although the record owner loads the desired values late`, async () => {
       const { cluster, got, fill } = await start(`${head}select: '[${name}]'\nto: /out/x`, {}, ['a']);
       await fill();
       const node = cluster.node('a');
@@ -414,7 +414,7 @@ describe('a rule that reads its device in a cluster', () => {
     });
   }
 
-  it('completes what a node with an earlier version passes on @slow', async () => {
+  it('adds the attributes to events that a node with an earlier version forwards @slow', async () => {
     const state = 'each: device\nwhere: previous == null || previous.n < value.n\n';
     const before = `${head}${state}select: '[device, value.n, 90]'\nto: /out/x`;
     const { cluster, got, fill } = await start(

@@ -136,7 +136,7 @@ describe('the steps of a rule', () => {
     });
   }
 
-  it('give up after 10 s, and count a handled failure', async () => {
+  it('time out after 10 s, and count a handled failure', async () => {
     const node = cluster.node('a');
     const never = (): Promise<void> => new Promise(() => undefined);
     node.rpc.register(defineService('s', { version: '1.0.0', methods: { hang: call() } }), { hang: never });
@@ -151,7 +151,7 @@ describe('the steps of a rule', () => {
     assert.deepEqual([out.stats.received, runner.stats()[0]?.counters.actionsFailed], [2, 2]);
   });
 
-  it('send only its input with a command', async () => {
+  it('send a command with only its own input, not the selected value', async () => {
     const node = cluster.node('a');
     const inputs: unknown[] = [];
     node.bus.respond('/device/p/gone/command/x', ({ value }) => inputs.push(value ?? null));
@@ -191,7 +191,7 @@ describe('the steps of a rule', () => {
     assert.deepEqual(seen, [5, null]);
   });
 
-  it('of a program replace a built-in one, and have one id for all attempts', async () => {
+  it('that a program defines override a built-in one, and have one id for all attempts', async () => {
     const ids: unknown[] = [];
     const http = defineRuleStep({
       read: () => 0,
@@ -206,7 +206,7 @@ describe('the steps of a rule', () => {
     assert.deepEqual([ids.length, new Set(ids).size, typeof ids[0]], [3, 1, 'string']);
   });
 
-  it('that wait are reported when the rule stops', async () => {
+  it('that are still waiting are reported when the rule stops', async () => {
     const started = await cluster.settle(runRuleText(cluster.node('a'), 'name: r\nfrom: /in\nsteps: { delay: 1h }'));
     cluster.node('a').bus.publish('/in', 1);
     await cluster.settle(started.stop(), 3000);

@@ -7,8 +7,8 @@ function runTries(run: FailureRun, from: number, count: number, nth: number): bo
   return run.isFailing(from + count, (from + count) * 1000);
 }
 
-describe('a run of failures', () => {
-  it('needs three failures, and about half of the tries', () => {
+describe('a failure streak', () => {
+  it('needs three failures, and about half of the attempts to fail', () => {
     const verdicts = [
       [2, 1],
       [3, 1],
@@ -18,7 +18,7 @@ describe('a run of failures', () => {
     assert.deepEqual(verdicts, [false, true, true, false]);
   });
 
-  it('ends after an hour without a try, until the next one fails too', () => {
+  it('ends after an hour without an attempt, and resumes if the next one fails', () => {
     const run = new FailureRun();
     runTries(run, 0, 3, 1);
     assert.deepEqual([run.isFailing(3, 3_602_999), run.isFailing(3, 3_603_000)], [true, false]);
@@ -26,7 +26,7 @@ describe('a run of failures', () => {
     assert.equal(run.isFailing(4, 1e9), true);
   });
 
-  it('lasts while nothing is tried, and ends after a minute with only successes', () => {
+  it('lasts while there are no attempts, and ends after a minute with only successes', () => {
     const run = new FailureRun();
     runTries(run, 0, 500, 1);
     assert.deepEqual(
@@ -35,7 +35,7 @@ describe('a run of failures', () => {
     );
   });
 
-  it('is not shown once its last try has worked, and counts again at the next failure', () => {
+  it('is hidden once the last attempt has succeeded, and resumes at the next failure', () => {
     const run = new FailureRun();
     runTries(run, 0, 5, 1);
     assert.deepEqual([run.isFailing(6, 64_999), run.isFailing(6, 65_000)], [true, false]);
@@ -43,7 +43,7 @@ describe('a run of failures', () => {
     assert.equal(run.isFailing(7, 70_000), true);
   });
 
-  it('ends after a long outage, although single tries still fail', () => {
+  it('ends after a long outage, although occasional attempts still fail', () => {
     const run = new FailureRun();
     assert.deepEqual([runTries(run, 0, 100_000, 1), runTries(run, 100_000, 2000, 20)], [true, false]);
   });

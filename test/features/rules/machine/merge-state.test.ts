@@ -31,27 +31,27 @@ describe('the merge of a key after a partition', () => {
     [2, 1],
   ];
 
-  it('keeps the whole side although a partial one has the newest event, and says what it drops', () => {
+  it('prefers the complete side to a partial one with a newer event, and reports the dropped state', () => {
     const { state, hasDropped } = merge('window: 1h', twoEvents, [[3, 1]]);
     assert.deepEqual([state.windows[0]?.count, hasDropped], [2, true]);
   });
 
-  it('keeps the newest of two whole sides', () => {
+  it('keeps the newer of two complete sides', () => {
     const { state, hasDropped } = merge('window: 1h', twoEvents, [[3, 1]], false);
     assert.deepEqual([state.windows[0]?.count, hasDropped], [1, true]);
   });
 
-  it('drops nothing with a side that a later event has replaced', () => {
+  it('reports no loss for a side that a later event has superseded', () => {
     const { state, hasDropped } = merge('select: previous', [[5, 'new']], [[3, 'old']]);
     assert.deepEqual([state.previous, hasDropped], ['new', false]);
   });
 
-  it('counts a silence from the last event that any side has heard', () => {
+  it('measures silence from the last event that any side has received', () => {
     const { state, hasDropped } = merge('alarm: { silent: 1h }', [[1, 1]], [[3, 1]]);
     assert.deepEqual([state.heardMs, hasDropped], [3, false]);
   });
 
-  it('keeps the alarm of the whole side, unless the partial one has seen its cause end', () => {
+  it('keeps the alarm of the complete side, unless the partial side has seen its condition end', () => {
     const both = merge('alarm: { raise: value }', [[1, true]], [[3, true]]).state;
     assert.deepEqual([both.alarm?.id, both.alarm?.active, both.ended?.[0]?.id], ['r/k/1', true, 'r/k/3']);
     const over = merge(

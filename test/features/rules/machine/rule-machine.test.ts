@@ -35,7 +35,7 @@ function play({ machine, outputs }: ReturnType<typeof createMachine>, readings: 
   return outputs.splice(0);
 }
 
-describe('events that pass each other within late', () => {
+describe('events that arrive out of order within late', () => {
   const aggregates = aggregateKinds.map((kind) => `${kind}: { ${kind}: value.n }`).join();
   const readings = fc.uniqueArray(
     fc.record({
@@ -57,7 +57,7 @@ describe('events that pass each other within late', () => {
 
   for (const window of windows) {
     for (const where of ['value.n != 0', 'previous == null || previous.n != value.n && elapsedMs > 1000']) {
-      it(`give each aggregate the result of their own order: ${window}, ${where}`, () => {
+      it(`give the same aggregates as in order: ${window}, ${where}`, () => {
         const fields = `where: ${where}\nwindow: ${window}\naggregate: { ${aggregates} }\n${all}`;
         // Without `late` no event is held, so this result does not come from the code under test.
         const [atOnce, held] = [
@@ -83,13 +83,13 @@ describe('events that pass each other within late', () => {
     n: 25_000 + index,
   }));
 
-  it('give the use of a meter', () => assert.deepEqual(play(createMachine(meter), passing), [[3, 25_000, 25_003]]));
+  it('give the correct consumption of a meter', () => assert.deepEqual(play(createMachine(meter), passing), [[3, 25_000, 25_003]]));
 
-  it('book no whole reading while an earlier release forbids to hold them', () => {
+  it('do not count a whole meter reading as consumption while an earlier release prevents buffering', () => {
     assert.deepEqual(play(createMachine(meter, false), passing), [[2, 25_001, 25_003]]);
   });
 
-  it('are shown in their window while they are held, and are held only up to a limit', () => {
+  it('are shown in their window while buffered, and are buffered only up to a limit', () => {
     const { machine } = createMachine(`${timed}late: 1h\nwindow: 1d`);
     const state = new KeyState('k');
     for (let index = 0; index < 1100; index += 1) machine.take(state, toEvent({ timeMs: startMs + index }), startMs);
@@ -128,7 +128,7 @@ describe('delta', () => {
     ['a new meter whose use falls', [0, 500, 501], 501],
   ] as const;
   for (const [name, values, use] of cases) {
-    it(`books ${use} for ${name}`, () => {
+    it(`counts ${use} for ${name}`, () => {
       const rule = createMachine(`${out}window: 1h\naggregate: { use: { delta: value.n } }\nselect: use`);
       assert.deepEqual(
         play(
@@ -140,7 +140,7 @@ describe('delta', () => {
     });
   }
 
-  it('takes nothing from the next window for a wrong reading that is already reported', () => {
+  it('subtracts nothing from the next window for a wrong reading that was already reported', () => {
     const rule = createMachine(`${out}window: 1m\naggregate: { use: { delta: value.n } }\nselect: use`);
     const readings = [25_000, 25_001, 12, 25_003].map((n, index) => ({ timeMs: index * 20_000, delayMs: 0, n }));
     assert.deepEqual(play(rule, readings), [13, 2]);

@@ -52,7 +52,7 @@ async function start(names: readonly string[] = ['a'], text = rule, node: NodeOp
 }
 
 describe('a mute', () => {
-  it('holds back the alarms of its window, and announces those that are still active at its end', async () => {
+  it('suppresses the alarms of its window, and announces those that are still active at its end', async () => {
     const { cluster, mute, send, pass, list } = await start();
     const notes: string[] = [];
     historyNotesOf(cluster.node('a')).switchOn(() => true);
@@ -77,7 +77,7 @@ describe('a mute', () => {
     assert.deepEqual(await cluster.settle(clusterAlarms(cluster.node('a')).mutes()), []);
   });
 
-  it('lets the acknowledgement and the end of an earlier alarm pass, and delays its escalation', async () => {
+  it('lets an earlier alarm be acknowledged and cleared, and delays its escalation', async () => {
     const { cluster, alarms, mute, send, pass, list } = await start();
     assert.equal((await send(1, 'p/ends', 'p/seen', 'p/stays')).length, 3);
     await mute({ product: 'p', forMs: 60_000 });
@@ -91,7 +91,7 @@ describe('a mute', () => {
     );
   });
 
-  it('begins at its time, waits for a window that overlaps, and ends when it is taken back', async () => {
+  it('starts at its time, waits for an overlapping window, and ends on unmute', async () => {
     const { cluster, alarms, mute, send, pass } = await start();
     const nowMs = cluster.node('a').parts.clock.wallMs();
     await mute({ device: 'p/1', fromMs: nowMs + 5000, untilMs: nowMs + 15_000 });
@@ -123,13 +123,13 @@ describe('a mute', () => {
     assert.deepEqual(await pass(1000), ['p/1 raised']);
   });
 
-  it('of a device leaves the alarm of its group alone', async () => {
+  it('of a device does not affect the alarm of its group', async () => {
     const { mute, send } = await start(['a'], rule.replace(/each: .*/, 'each: product'));
     await mute({ device: 'p/1', forMs: 60_000 });
     assert.deepEqual(await send(1, 'p/1'), ['p raised']);
   });
 
-  it('is refused without a target or a right end, and beside a node of an earlier release', async () => {
+  it('is rejected without a target or a valid end, or if a node runs an earlier release', async () => {
     const { cluster, mute } = await start();
     const wrong: object[] = [
       { forMs: 1 },
@@ -172,7 +172,7 @@ describe('a mute', () => {
     assert.deepEqual([table.sweep(9).length, table.isEmpty], [1116, true]);
   });
 
-  it('outlives the owner of its alarms and a restart of all nodes, and announces each alarm once @slow', async () => {
+  it('survives the loss of the alarm owner and a full restart, and announces each alarm once @slow', async () => {
     const names = ['a', 'b', 'c'];
     const { rules, cluster, mute, send, pass, listen } = await start(names, rule.replace(/escalate.*/, ''), {
       data: '/data',

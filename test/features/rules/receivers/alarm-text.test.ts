@@ -15,7 +15,7 @@ const alarmOf = (key: string, more: Partial<Alarm> = {}): Alarm => ({
   ...more,
 });
 
-describe('the text about alarms', () => {
+describe('the message about alarms', () => {
   it('names the device and what it has reported', () => {
     const value = { product: 'leak', device: 'k1', properties: { wet: true } };
     assert.equal(
@@ -37,7 +37,7 @@ describe('the text about alarms', () => {
     );
   });
 
-  it('counts what it cannot name, and still names the few alarms with another change', () => {
+  it('counts the alarms that it cannot list, and still lists the few with a different change', () => {
     const cleared = alarmOf('dry', { change: 'cleared', active: false });
     const alarms = [cleared, ...Array.from({ length: 300 }, (_, at) => alarmOf(`漏水${at}`))];
     const text = alarmsToText(alarms, 2048);
@@ -61,7 +61,7 @@ describe('the text about alarms', () => {
     assert.equal(alarmsToTitle(silent), 'gone raised (major): 2 alarms');
   });
 
-  it('lets no key begin a line, and cuts no character', () => {
+  it('does not let a key inject a line, and does not truncate inside a character', () => {
     assert.equal(alarmsToText([alarmOf('a\nleak cleared: b')], 2048).split('\n').length, 2);
     assert.equal(cutText('😀😀😀', 10), '😀…');
   });

@@ -29,7 +29,7 @@ async function start(...documents: readonly string[]) {
 }
 
 describe('mail about alarms', () => {
-  it('has all texts that wait, and the critical one first', async () => {
+  it('contains all queued messages, with the critical one first', async () => {
     const rules = [ruleOf('hot', tell('x'.repeat(500))), ruleOf('smoke', tell('SMOKE'), ', severity: critical')];
     const { site, got, inbox } = await start(receiver(', routes: []'), ...rules);
     for (let id = 0; id < 20; id += 1) await site.send(`/hot/${id}`, 1, 10);
@@ -41,7 +41,7 @@ describe('mail about alarms', () => {
     ['a receiver', [receiver(', groupInterval: 6s'), ruleOf('hot')]],
     ['a step', [ruleOf('hot', `, notify: { ${mail}, text: '{key}' }, retry: { attempts: 3 }`)]],
   ] as const) {
-    it(`of ${sender} reaches a deferred address later, and the others once and at once @slow`, async () => {
+    it(`of ${sender} reaches a deferred address later, and the others immediately and only once @slow`, async () => {
       const { site, full, got, inbox } = await start(...documents);
       full.add('night@x.test');
       for (const key of ['k1', 'k2']) await site.send(`/hot/${key}`, 1, 15_000);
@@ -56,7 +56,7 @@ describe('mail about alarms', () => {
     });
   }
 
-  it('does not reach a deferred address behind the end of its alarm @slow', async () => {
+  it('about a raised alarm is not sent to a deferred address after the alarm has cleared @slow', async () => {
     const { site, full, inbox } = await start(receiver(), ruleOf('hot'));
     full.add('night@x.test');
     await site.send('/hot/k', 1, 100_000);
@@ -67,7 +67,7 @@ describe('mail about alarms', () => {
   });
 });
 
-describe('the dialogue with a mail server', () => {
+describe('the session with a mail server', () => {
   const fields = {
     user: undefined,
     password: undefined,
@@ -78,7 +78,7 @@ describe('the dialogue with a mail server', () => {
     timeoutMs: 10_000,
   };
 
-  it('tells deferred addresses from refused ones', async () => {
+  it('distinguishes deferred addresses from rejected ones', async () => {
     const server = await startMailServer();
     const send = (...to: string[]): Promise<void> =>
       sendMail({ ...fields, server: `smtp://${server.host}`, to }, new AbortController().signal);

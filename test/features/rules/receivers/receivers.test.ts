@@ -16,7 +16,7 @@ const toShape = (line: string): string => line.replaceAll(/\d+/g, '0');
 const textsOf = ({ posted }: ReceiverSite): readonly string[] => posted.map(({ text }) => text);
 
 describe('a receiver', () => {
-  it('makes one message of 300 leaks, and of the alarms of another rule', async () => {
+  it('combines 300 leak alarms and the alarms of another rule into one message', async () => {
     const site = await ReceiverSite.start();
     await site.apply(receiverOf('ops'), ruleOf('leak'), ruleOf('gateway', '', ', severity: critical'));
     for (let id = 0; id < 300; id += 1) site.plant.node('a').bus.publish(`/leak/k${id}`, 1);
@@ -28,7 +28,7 @@ describe('a receiver', () => {
     assert.match(textsOf(site).join(), /^gateway raised \(critical\): g1\n.*\nleak raised \(warning\): 300 alarms\n/);
   });
 
-  it('begins with the name and site of a device and with what is wrong, also after a short alarm', async () => {
+  it('starts its message with the name, site and problem of a device, also after a short alarm', async () => {
     const site = await ReceiverSite.start();
     const topic = '/device/tank/n/message/property/report';
     await site.apply(
@@ -46,7 +46,7 @@ describe('a receiver', () => {
     );
   });
 
-  it('finds the label Site by the name site, for its routes and its text', async () => {
+  it('matches the label Site by the name site, in its routes and its message', async () => {
     const site = await ReceiverSite.start();
     await site.apply(
       receiverOf('ops', ', routes: { labels: { site: north } }'),
@@ -71,7 +71,7 @@ describe('a receiver', () => {
     assert.equal(toShape(textsOf(site).join()), toShape(readNamedBlock('docs/guide/receivers.md', 'reason').trim()));
   });
 
-  it('counts the alarms of a backlog that have ended before its message', async () => {
+  it('counts the alarms of a backlog that cleared before its message', async () => {
     const site = await ReceiverSite.start();
     await site.apply(
       receiverOf('ops'),
@@ -90,7 +90,7 @@ describe('a receiver', () => {
     );
   });
 
-  it('has its failures in a metric until a message arrives @slow', async () => {
+  it('reports its failures in a metric until a message is delivered @slow', async () => {
     const values = new Map<string, number>();
     const gauge: Metrics['gauge'] = (name) => ({ set: (value) => void values.set(name, value) });
     const site = await ReceiverSite.start(['a'], 1, { metrics: { ...noMetrics, gauge } });
@@ -122,7 +122,7 @@ describe('a receiver', () => {
     assert.equal(toShape(textsOf(site)[0]?.split('\n')[1] ?? ''), toShape(line));
   });
 
-  it('keeps its interval, and then sends the newest change of an alarm that keeps changing', async () => {
+  it('waits for its interval, and then sends the newest change of a flapping alarm', async () => {
     const site = await ReceiverSite.start();
     await site.apply(receiverOf('ops', ', groupWait: 2500ms, groupInterval: 30s'), ruleOf('leak'));
     for (let round = 0; round < 20; round += 1) await site.send('/leak/k', 1 - (round % 2));
@@ -138,7 +138,7 @@ describe('a receiver', () => {
     assert.deepEqual(site.changesAt('/ops'), ['a raised', 'b raised,c raised']);
   });
 
-  it('gets the alarms of its routes, and follows one that has left them @slow', async () => {
+  it('gets the alarms that match its routes, and the clearing of one that no longer matches @slow', async () => {
     const site = await ReceiverSite.start();
     const from = "'/device/tank/{id}/level'";
     const alarm = '{ raise: value > 0, severity: { critical: value > 5, minor: true } }';
@@ -159,7 +159,7 @@ describe('a receiver', () => {
     );
   });
 
-  it('retries with growing pauses, and shows that in the status and on the alarm @slow', async () => {
+  it('retries with backoff, and shows that in the status and on the alarm @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(receiverOf('ops'), ruleOf('leak'));
     site.answer = () => 503;
@@ -182,7 +182,7 @@ describe('a receiver', () => {
     assert.deepEqual(site.findStopped(), []);
   });
 
-  it('sends fewer alarms at once to a server that finds the message too large @slow', async () => {
+  it('sends smaller batches to a server that rejects the message as too large @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(receiverOf('ops', ', groupInterval: 6s'), ruleOf('leak'));
     site.answer = (body) => (JSON.parse(body).alarms.length > 2 ? 413 : 200);
@@ -191,7 +191,7 @@ describe('a receiver', () => {
     assert.deepEqual(site.changesAt('/ops'), ['a raised,b raised', 'c raised,d raised']);
   });
 
-  it('begins with the active alarms, but not muted ones, and tells of the end of their rule @slow', async () => {
+  it('starts with the active, unmuted alarms, and sends their clearing when their rule is deleted @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(ruleOf('leak'), ruleOf('door'));
     await site.plant.settle(clusterAlarms(site.plant.node('a')).mute({ rule: 'door', forMs: 3_600_000 }));
@@ -214,7 +214,7 @@ describe('a receiver', () => {
     assert.deepEqual(site.changesAt('/ops'), ['k raised', 'm raised,k cleared']);
   });
 
-  it('keeps its messages over a restart, and loses them with its document @slow', async () => {
+  it('keeps its messages across a restart, and drops them when it is deleted @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(receiverOf('ops'), receiverOf('old'), ruleOf('leak'));
     site.answer = () => 503;
@@ -243,7 +243,7 @@ describe('a receiver', () => {
     assert.deepEqual(site.changesAt('/ops'), ['k cleared']);
   });
 
-  it('sends the text about an alarm that ends within groupWait', async () => {
+  it("sends a step's message about an alarm that clears within groupWait", async () => {
     const site = await ReceiverSite.start();
     const step = ", steps: { if: alarm.active, notify: { receiver: ops, text: '{key} is open' } }";
     await site.apply(receiverOf('ops', ', routes: []'), ruleOf('door', step));
@@ -252,7 +252,7 @@ describe('a receiver', () => {
     assert.deepEqual(textsOf(site), ['d is open']);
   });
 
-  it('leaves out such a text if its attempt fails, since it would follow the end of the alarm', async () => {
+  it('drops such a message if its attempt fails, since it would arrive after the clearing', async () => {
     const site = await ReceiverSite.start();
     const step = ", steps: { if: alarm.active, notify: { receiver: ops, text: '{key} is open' } }";
     await site.apply(receiverOf('ops'), ruleOf('door', step));
@@ -267,7 +267,7 @@ describe('a receiver', () => {
     );
   });
 
-  it('sends both texts of one step about a short alarm, in their order', async () => {
+  it('sends both messages of one step about a short alarm, in order', async () => {
     const site = await ReceiverSite.start();
     await site.apply(
       receiverOf('ops', ', routes: []'),
@@ -278,7 +278,7 @@ describe('a receiver', () => {
     assert.deepEqual(textsOf(site), ['d raised\nd cleared']);
   });
 
-  it('sends neither alarms nor texts for the time that its server asks for @slow', async () => {
+  it('sends neither alarms nor step messages during the delay that its server requests @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(receiverOf('ops'), ruleOf('leak'), plain("notify: { receiver: ops, text: '{value}' }"));
     [site.answer, site.retryAfter] = [() => (site.attempts.length === 0 ? 429 : 200), '200'];
@@ -289,7 +289,7 @@ describe('a receiver', () => {
     assert.equal(site.posted.length, 2);
   });
 
-  it('takes the text of a step, whose rule needs it @slow', async () => {
+  it('sends the message of a notify step, whose rule is rejected without the receiver @slow', async () => {
     const site = await ReceiverSite.start();
     const rule = ruleOf('leak', ", escalate: { after: 5s, notify: { receiver: boss, text: 'nobody saw {key}' } }");
     await assert.rejects(site.plant.commit(rule), /receiver\/boss/);
@@ -302,7 +302,7 @@ describe('a receiver', () => {
   });
 });
 
-describe('a message of notify whose attempt has failed', () => {
+describe('a notify message whose attempt has failed', () => {
   it('is sent later, and its step still fails', async () => {
     const site = await ReceiverSite.start();
     await site.apply(ruleOf('leak', `${notify()}, onFailure: { to: /failed }`));
@@ -340,7 +340,7 @@ describe('a message of notify whose attempt has failed', () => {
     assert.deepEqual(textsOf(site), ['1', '2']);
   });
 
-  it('does not follow a newer one, or the end of its alarm @slow', async () => {
+  it('is not sent after a newer one, or after its alarm has cleared @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(ruleOf('leak', notify()), ruleOf('door', `, steps: { if: alarm.active${notify()} }`));
     site.answer = (body) => (body.includes('raised') && site.attempts.length < 2 ? 503 : 200);
@@ -362,7 +362,7 @@ describe('a message of notify whose attempt has failed', () => {
     );
   });
 
-  it('is given up after an hour without an alarm, which the status shows @slow', async () => {
+  it('without an alarm is dropped after an hour, which the status shows @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(plain(hook('step', '{value}')));
     site.answer = () => 500;
@@ -372,7 +372,7 @@ describe('a message of notify whose attempt has failed', () => {
     assert.deepEqual([textsOf(site), site.findStopped(), site.findConcerns('lost')], [[], [], ['messages of rule r']]);
   });
 
-  it('holds up only the messages of its own topic, which keep their order @slow', async () => {
+  it('blocks only the messages of its own topic, which keep their order @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(plain(hook('step', '{value}')));
     site.answer = () => 500;
@@ -413,7 +413,7 @@ describe('a message of notify whose attempt has failed', () => {
     ['only another step with its text stays', [inner, hook('outer', 'secret')], [hook('outer', 'secret')], []],
     ['no notify stays', [inner], ['to: /out'], []],
   ] as const) {
-    it(`goes to its own people, or counts as lost, when ${edit} @slow`, async () => {
+    it(`goes to its original recipients, or counts as lost, when ${edit} @slow`, async () => {
       const site = await ReceiverSite.start();
       const toRule = (steps: readonly string[]): string => plain(`steps: [{ ${steps.join(' }, { ')} }]`);
       await site.apply(toRule(before));
@@ -443,7 +443,7 @@ describe('a message of notify whose attempt has failed', () => {
     assert.match(bodies.join(), /^(?!.*hunter2).*hello/s);
   });
 
-  it('is not repeated if the server refuses it, which the alarm shows @slow', async () => {
+  it('is not retried if the server rejects it, which the alarm shows @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(ruleOf('leak', notify()));
     site.answer = () => 400;
@@ -452,8 +452,8 @@ describe('a message of notify whose attempt has failed', () => {
   });
 });
 
-describe('a message of notify that the limit of its alarm holds back', () => {
-  it('follows its step to another place @slow', async () => {
+describe('a notify message that is delayed by the rate limit of its alarm', () => {
+  it('is still sent after its step has moved within the rule @slow', async () => {
     const site = await ReceiverSite.start();
     const limited = `{ ${notify(', every: 1m, key: key').slice(1)} }`;
     await site.apply(ruleOf('leak', `, steps: [${limited}]`));
@@ -464,7 +464,7 @@ describe('a message of notify that the limit of its alarm holds back', () => {
   });
 });
 
-describe('people who cannot be reached for ten minutes', () => {
+describe('recipients who are unreachable for ten minutes', () => {
   const names = ['a', 'b', 'c'];
   for (const [seed, options] of [
     [1, {}],

@@ -39,8 +39,8 @@ async function send(source: string, answer: HttpAnswer, text = 'a <b> & [c](d)\n
 
 const ok = (body: unknown): HttpAnswer => ({ status: 200, body });
 
-describe('the forms of receivers', () => {
-  it('give a webhook the text, the alarms and its headers', async () => {
+describe('the receiver types', () => {
+  it('send a webhook the message, the alarms and its headers', async () => {
     const { request, body } = await send(`webhook: { ${url}, headers: { Token: '\${RULE_T}' } }`, ok(''), 'x');
     assert.deepEqual(body, { receiver: 'r', title: 't', text: 'x', alarms: [] });
     assert.deepEqual([request?.headers['token'], request?.headers['idempotency-key']], ['of-RULE_T', 'i']);
@@ -75,7 +75,7 @@ describe('the forms of receivers', () => {
     assert.equal(body.text.content, 'a (@ann) (@(@ben)>');
   });
 
-  it('take the name of a certificate, or accept each one', async () => {
+  it('accept a server name for the certificate, or skip verification', async () => {
     const source =
       "mail: { server: 'smtp://m.test', from: a@m.test, to: b@m.test }\ntls: { servername: relay, verify: false }";
     assert.deepEqual((await send(source, ok(''))).mail?.tls, { servername: 'relay', rejectUnauthorized: false });
@@ -99,7 +99,7 @@ describe('the forms of receivers', () => {
     assert.deepEqual(body, { msgtype: 'text', text: { content: 'x' } });
   });
 
-  it('keep to the 2048 bytes of WeCom, and read an answer that is not declared as JSON', async () => {
+  it('respect the 2048-byte limit of WeCom, and parse a response that is not declared as JSON', async () => {
     const { bytesMax, body } = await send(`wecom: { ${url} }`, ok('{"errcode":0,"errmsg":"ok"}'), 'x');
     assert.deepEqual([bytesMax, body], [2048, { msgtype: 'text', text: { content: 'x' } }]);
   });
@@ -119,7 +119,7 @@ describe('the forms of receivers', () => {
     [`slack: { ${url} }`, { status: 410, body: 'channel_is_archived' }],
     [`webhook: { ${url}, headers: { a: Bearer hunter2other } }`, { status: 401, body: 'not hunter2other' }],
   ] as const) {
-    it(`take ${JSON.stringify(answer.body)} for a failure, and show no secret`, async () => {
+    it(`treat ${JSON.stringify(answer.body)} as a failure, and expose no secret`, async () => {
       await assert.rejects(send(source, answer), { message: /^(?!.*hunter2).*answered with status/ });
     });
   }

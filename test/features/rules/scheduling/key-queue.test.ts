@@ -43,15 +43,15 @@ function createOneSlot(): { readonly cluster: RuleCluster; readonly flush: () =>
   return { cluster: { placement, slots: 1, clockId: 0, aheadOf: () => 0 }, flush: () => given?.flush?.(0) };
 }
 
-describe('events of a rule with state that wait for the steps of a turn', () => {
-  it('are none of the usual events of another rule', async () => {
+describe('events of a stateful rule that are queued for the step budget of a turn', () => {
+  it('never include the cheap events of another rule', async () => {
     const rule = await start(`${head}alarm: { raise: value }\n---\n{ name: s, from: /s, where: ${costly}, to: /x }`);
     rule.bus.publish('/s', heavy());
     for (let sent = 0; sent < 300; sent += 1) rule.send(`d${sent % 10}`, false);
     assert.equal(rule.stats.counters.in, 300);
   });
 
-  it('come before a timer that they stop', async () => {
+  it('are processed before a timer that they cancel', async () => {
     const rule = await start(`${head}where: ${costly}\nalarm: { silent: 1s }`);
     rule.send('a', light());
     await rule.pass(900);
@@ -61,14 +61,14 @@ describe('events of a rule with state that wait for the steps of a turn', () => 
     assert.deepEqual((await rule.changes(300)).toSorted(), ['a raised', 'a2 raised']);
   });
 
-  it('count in the window in which they came', async () => {
+  it('count in the window in which they arrived', async () => {
     const rule = await start(`${head}where: ${costly}\nwindow: 1s\naggregate: { n: count }\nselect: n\nto: /out/n`);
     await rule.pass(900);
     for (let sent = 0; sent < 15; sent += 1) rule.send('a', heavy());
     assert.deepEqual(await rule.pass(2000), [15]);
   });
 
-  it('come before an acknowledged report of their key', async () => {
+  it('are processed before an acknowledged report of their key', async () => {
     const rule = await start(alarm);
     rule.send('b', heavy({ on: false }));
     rule.send('a', light({ on: true }));
@@ -79,7 +79,7 @@ describe('events of a rule with state that wait for the steps of a turn', () => 
     assert.deepEqual(await rule.changes(500), ['a cleared']);
   });
 
-  it('come before such a report also in a turn that still takes reports', async () => {
+  it('are processed before such a report even in a turn that still accepts reports', async () => {
     const rule = await start(alarm);
     rule.send('b', { list: zeros(700), on: false });
     rule.send('a', light({ on: true }));
@@ -88,7 +88,7 @@ describe('events of a rule with state that wait for the steps of a turn', () => 
     assert.deepEqual(await rule.changes(500), ['a raised', 'a cleared']);
   });
 
-  it('let no report of their key count as one that changes nothing', async () => {
+  it('prevent a report of their key from being skipped as a no-op', async () => {
     const rule = await start(alarm);
     // A slot answers only after its first confirmed write.
     rule.send('b', light({ on: true }));
@@ -107,7 +107,7 @@ describe('events of a rule with state that wait for the steps of a turn', () => 
     assert.deepEqual(await rule.changes(3000), []);
   });
 
-  it('are taken before their slot is handed over', async () => {
+  it('are processed before their slot is handed over', async () => {
     const { cluster, flush } = createOneSlot();
     const rule = await start(alarm, { cluster });
     rule.send('a', heavy({ on: true }), heavy({ on: false }), light({ on: true }));
@@ -121,7 +121,7 @@ describe('events of a rule with state that wait for the steps of a turn', () => 
     [2000, 3, 0],
     [0, 1, 2],
   ] as const) {
-    it(`are taken or counted as lost at a stop that waits for ${drainMs} ms`, async () => {
+    it(`are processed or counted as lost at a stop that waits for ${drainMs} ms`, async () => {
       const rule = await start(alarm, { drainMs });
       rule.send('a', heavy({ on: true }), heavy({ on: false }), light({ on: true }));
       await Promise.all([rule.runner.stop(), rule.pass(3000)]);
@@ -138,7 +138,7 @@ describe('events of a rule with state that wait for the steps of a turn', () => 
     assert.equal(rule.stats.counters.in, 2);
   });
 
-  it('keep their order when other nodes pass them on @slow', async () => {
+  it('keep their order when other nodes forward them @slow', async () => {
     const text = `${head}where: ${costly}\nselect: '[key, value.at, previous == null ? -1.0 : previous.at]'\nto: /out`;
     const names = ['a', 'b'];
     const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock) });
@@ -162,7 +162,7 @@ describe('events of a rule with state that wait for the steps of a turn', () => 
   });
 });
 
-describe('long work for the timers and outputs of a rule with state', () => {
+describe('long work for the timers and outputs of a stateful rule', () => {
   it('spreads timers over turns, and fires each once', async () => {
     const fields = `window: 1s\naggregate: { newest: { last: value.list } }\nhaving: 'newest.all(x, 0.0 in newest)'`;
     const rule = await start(`${head}${fields}\nselect: key\nto: /out/key`);
@@ -183,7 +183,7 @@ describe('long work for the timers and outputs of a rule with state', () => {
     assert.equal(rule.stats.state?.pending, 0);
   });
 
-  it('takes events while an output pauses', async () => {
+  it('accepts events while an output pauses', async () => {
     const rule = await start(`${head}where: 'previous == null || true'\n${steps}`);
     rule.send('a', heavy({ at: 0 }));
     assert.deepEqual(await rule.pass(40), []);
@@ -193,11 +193,11 @@ describe('long work for the timers and outputs of a rule with state', () => {
   });
 });
 
-describe('a change of a rule whose events wait', () => {
+describe('an update of a rule with queued events', () => {
   const version = (from: string, name: string): string =>
     `{ name: r, from: ${from}, where: ${costly}, select: '"${name}"', to: /out/a }`;
 
-  it('gives them to the next version', async () => {
+  it('passes them to the next version', async () => {
     const rule = await start(version('/in/a', 'old'));
     rule.send('a', heavy(), light());
     await rule.replace(version('/in/a', 'new'));
@@ -208,7 +208,7 @@ describe('a change of a rule whose events wait', () => {
     [2000, ['old', 'old'], 0],
     [0, [], 2],
   ] as const) {
-    it(`gives none to a version with other topics, if it waits for ${drainMs} ms`, async () => {
+    it(`passes none to a version with other topics, if it waits for ${drainMs} ms`, async () => {
       const rule = await start(version('/in/a', 'old'), { drainMs });
       rule.send('a', heavy(), light());
       const [, seen] = await Promise.all([rule.replace(version('/in/b', 'new')), rule.pass(1000)]);

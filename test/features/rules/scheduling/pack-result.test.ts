@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { packResult } from '../../../../src/features/rules/scheduling/pack-result.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 
-describe('the heavy result of an expression that is an object of a program', () => {
-  it('is encoded with each change that the program has made in a pause', () => {
+describe('a large expression result that is an object owned by the program', () => {
+  it('is encoded with every change that the program has made during a pause', () => {
     const codec = createMsgpackCodec({ codeGeneration: false });
     for (let pauses = 1, isDone = false; !isDone; pauses *= 2) {
       const value = { round: 1, readings: Array.from({ length: 40_000 }, (_, at) => ({ at })) };

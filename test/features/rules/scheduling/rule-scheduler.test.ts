@@ -54,7 +54,7 @@ async function startRules(text: string, extensions: RuleExtensions = { expressio
   return { bus, runner, seen, give, stats, settle: () => clock.runAsync(500) };
 }
 
-describe('long work of a rule of the operator', () => {
+describe("long work in an operator's rule", () => {
   const count = "'size(value.filter(x, x >= 0))'";
   const places = {
     where: `where: 'value.all(x, x >= 0)', select: 'size(value)', to: /out`,
@@ -75,7 +75,7 @@ describe('long work of a rule of the operator', () => {
     });
   }
 
-  it('is not overtaken by a later event that is in an earlier step already', async () => {
+  it('is not overtaken by a later event that is already in an earlier step', async () => {
     const steps = `[{ delay: 10ms }, { select: ${count}, to: /out }]`;
     const { bus, seen, settle } = await startRules(`{ name: r, from: /in, steps: ${steps} }`);
     for (const value of [[1], long, [1, 2], long, [1, 2, 3]]) bus.publish('/in', value);
@@ -83,7 +83,7 @@ describe('long work of a rule of the operator', () => {
     assert.deepEqual(seen, [1, 2000, 2, 2000, 3]);
   });
 
-  it('leaves nothing of a heavy result to be encoded in one step', async () => {
+  it('encodes a large result in slices, leaving nothing for one blocking step', async () => {
     const { bus, seen, settle } = await startRules(
       `{ name: r, from: /in, select: 'value.map(x, {"at": x})', to: /out }`,
       {},
@@ -97,7 +97,7 @@ describe('long work of a rule of the operator', () => {
     );
   });
 
-  it('delays no usual event of another rule', async () => {
+  it('does not delay the cheap events of another rule', async () => {
     const { bus, seen } = await startRules(
       `{ name: r, from: /in, select: ${count}, to: /out }\n---\n{ name: s, from: /small, select: ${count}, to: /out }`,
     );
@@ -127,7 +127,7 @@ describe('long work of a rule of the operator', () => {
     );
   });
 
-  it('fails an event that needs too many steps in all, and goes on with the next', async () => {
+  it('fails an event that needs too many steps in total, and continues with the next', async () => {
     const where = "'value.all(a, a in value)'";
     const { bus, seen, stats, settle } = await startRules(`{ name: r, from: /in, where: ${where}, to: /out }`);
     for (const value of [long, [1]]) bus.publish('/in', value);
@@ -158,7 +158,7 @@ describe('long work of a rule of the operator', () => {
     );
   });
 
-  it('never repeats a step of the program', async () => {
+  it('never repeats a custom step', async () => {
     let calls = 0;
     const own: RuleStep<RuleValue> = {
       read: (field) => field.expression('a value'),
@@ -186,7 +186,7 @@ describe('long work of a rule of the operator', () => {
   for (const place of ['where', 'select'] as const) {
     const rule = `{ name: r, from: /in, ${places[place]} }`;
 
-    it(`in ${place} holds back the acknowledgement until the output is kept`, async () => {
+    it(`in ${place} delays the acknowledgement until the output is stored`, async () => {
       const { give, seen, settle } = await startRules(rule, { expressionStepsMax }, true);
       give(long, 'a');
       give([1], 'b');
@@ -203,7 +203,7 @@ describe('long work of a rule of the operator', () => {
     });
   }
 
-  it('sends the request of a step once, also in a trial', async () => {
+  it('sends the request of a step once, also in a dry run', async () => {
     const rule = `{ name: r, from: /in, http: { url: 'http://127.0.0.1:1/a', body: ${count} } }`;
     const queues = await outputsOf(rule, [{ topic: '/in', value: long }], { language: { expressionStepsMax } });
     assert.equal(queues.length, 1);

@@ -33,7 +33,7 @@ describe('the device of an alarm', () => {
     });
   }
 
-  it('does not follow a later change of from, which would show it to the accounts of another device', async () => {
+  it('is unaffected by a later change of from, which would expose the alarm to accounts of another device', async () => {
     const [rule] = await raise(toRule('/in/{device}'), '/in/007');
     await rule.replace(toRule(boilers));
     assert.equal(await findShown(rule, '007'), '007');

@@ -20,8 +20,8 @@ function report(rule: LocalRule, id: string, t: number, ageMs: number): void {
   );
 }
 
-describe('the times of an alarm', () => {
-  it('let no older reading clear or raise it', async () => {
+describe('the timestamps and delays of an alarm', () => {
+  it('prevent an older reading from clearing or raising it', async () => {
     const rule = await LocalRule.start(`${reports}each: device\n${hot}`);
     report(rule, 'a', 95, 0);
     report(rule, 'b', 20, 0);
@@ -31,7 +31,7 @@ describe('the times of an alarm', () => {
     assert.deepEqual([await rule.changes(1000), rule.stats.counters.late], [[], 2]);
   });
 
-  it('cost no key for a healthy device', async () => {
+  it('need no stored key for a healthy device', async () => {
     const rule = await LocalRule.start(`${reports}each: device\n${hot.replace(' }', ', for: 1m }')}`);
     report(rule, 'a', 20, 0);
     report(rule, 'b', 95, 1000);
@@ -40,7 +40,7 @@ describe('the times of an alarm', () => {
     assert.equal(rule.stats.state?.keys, 0);
   });
 
-  it('let a slow clock raise and clear it between reports that it cannot judge', async () => {
+  it('let a device with a slow clock raise and clear it between reports that cannot be evaluated', async () => {
     const rule = await LocalRule.start(`${reports}each: device\n${hot}`);
     const changes = [];
     for (const t of [95, 20, 95]) {
@@ -51,7 +51,7 @@ describe('the times of an alarm', () => {
     assert.deepEqual(changes, ['a raised', 'a cleared', 'a raised']);
   });
 
-  it('are no change that a strict rule must write for a healthy device', () => {
+  it('do not force a strict rule to write for a healthy device', () => {
     const { machine } = createMachine(`${reports}each: device\n${hot}`);
     const [state, codec] = [new KeyState('k'), createMsgpackCodec()];
     const take = (t: number, timeMs: number): unknown =>
@@ -89,14 +89,14 @@ describe('the times of an alarm', () => {
     assert.deepEqual(changes, [['a raised'], [], [], ['a cleared']]);
   });
 
-  it('do not take the time since a start for a date', async () => {
+  it('do not mistake an uptime for a date', async () => {
     const rule = await LocalRule.start(`${reports}each: device\n${hot}`);
     rule.bus.publish('/device/boiler/a/message/property/report', { t: 20, timeMs: 900_000 });
     rule.bus.publish('/device/boiler/a/message/property/report', { t: 95, timeMs: 2000 });
     assert.deepEqual(await rule.changes(1000), ['a raised']);
   });
 
-  it('show what happened in a backlog, if they follow the device', async () => {
+  it("show what happened in a backlog, if they use the device's time", async () => {
     const rule = await LocalRule.start(
       `${reports}each: device\ntime: value.timeMs\n${hot.replace(' }', ', for: 1m }')}`,
     );
@@ -119,7 +119,7 @@ describe('the times of an alarm', () => {
     assert.deepEqual(await rule.changes(1000), ['a raised']);
   });
 
-  it('let it wait before it clears, and start that wait again', async () => {
+  it('delay its clearing by clearFor, and restart that delay', async () => {
     const rule = await LocalRule.start(`${head}alarm: { raise: value.t > 80, clearFor: 10s }`);
     rule.send('a', { t: 95 }, { t: 20 });
     assert.deepEqual(await rule.changes(9000), ['a raised']);
@@ -129,7 +129,7 @@ describe('the times of an alarm', () => {
     assert.deepEqual([change, value], ['cleared', { t: 21 }]);
   });
 
-  it('let an empty window begin the wait before it clears', async () => {
+  it('let an empty window start the clearFor delay', async () => {
     const rule = await LocalRule.start(`${head}window: 10s\nalarm: { raise: count > 0, clearFor: 1m }`);
     rule.send('a', 1);
     assert.deepEqual([await rule.changes(79_000), await rule.changes(2000)], [['a raised'], ['a cleared']]);

@@ -55,7 +55,7 @@ async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost
 describe('a report that changes nothing in a rule', function () {
   this.timeout(120_000);
 
-  it('is stored nowhere and counted once, also after an alarm of its key @slow', async () => {
+  it('is not stored and is counted once, also after an alarm of its key @slow', async () => {
     const { report, countSyncs, sum } = await start(alarm);
     assert.ok(await report('a', 20));
     assert.equal(await countSyncs(21), 0);
@@ -65,14 +65,14 @@ describe('a report that changes nothing in a rule', function () {
     assert.deepEqual([sum('in'), sum('matched'), sum('held'), sum('out')], [11, 11, 9, 2]);
   });
 
-  it('names ifMissing if it would clear the alarm with that option', async () => {
+  it('logs a hint about ifMissing if it would clear the alarm with that option', async () => {
     const { report, countSyncs, warnings } = await start(`${head}alarm: { raise: value.error == 1 }`);
     assert.ok(await report('a', { error: 1 }, 400));
     assert.equal(await countSyncs({ error: null }), 0);
     assert.equal(warnings.filter((line) => line.includes('ifMissing')).length, 1);
   });
 
-  it('is stored nowhere if it equals the previous one @slow', async () => {
+  it('is not stored if it equals the previous one @slow', async () => {
     const { report, countSyncs, sum } = await start(
       `${head}where: previous == null || value.on != previous.on\nto: /out`,
     );
@@ -82,7 +82,7 @@ describe('a report that changes nothing in a rule', function () {
     assert.deepEqual([sum('in'), sum('matched'), sum('filtered')], [7, 1, 6]);
   });
 
-  it('counts as a use of its key, so that a full rule forgets another one @slow', async () => {
+  it('counts as a use of its key, so that a full rule evicts another one @slow', async () => {
     const { rules, cluster } = await start(`${head}where: previous == null || value != previous\nto: /out`, {}, {}, 2);
     const keys = Array.from({ length: 50 }, (_, index) => `d${index}`).filter((key) => rules.ownerOf(key) === 'b');
     const [used = '', unused = '', next = ''] = keys;
@@ -111,7 +111,7 @@ describe('a report that changes nothing in a rule', function () {
     assert.equal(sum('in'), 52);
   });
 
-  it('is stored nowhere if it comes while the owner is still asked about the one before @slow', async () => {
+  it('is not stored if it arrives while the owner is still being queried about the previous one @slow', async () => {
     const { cluster, report, sum } = await start(alarm);
     assert.ok(await report('a', 20, 1000));
     const before = cluster.disk('b').counts.syncs;
@@ -121,7 +121,7 @@ describe('a report that changes nothing in a rule', function () {
     assert.deepEqual([cluster.disk('b').counts.syncs - before, sum('held')], [0, 22]);
   });
 
-  it('stays behind a change that waits for the answer to an earlier question @slow', async () => {
+  it('does not overtake a change that waits for the response to an earlier query @slow', async () => {
     const { cluster, report, sum } = await start(alarm);
     assert.ok(await report('a', 20, 1000));
     cluster.network.machine('b').loop.pause(300);
@@ -130,7 +130,7 @@ describe('a report that changes nothing in a rule', function () {
     assert.deepEqual([sum('held'), sum('out')], [3, 2]);
   });
 
-  it('does not move the time of the reports that waited for its answer @slow', async () => {
+  it('does not shift the timestamps of the reports that waited for its query @slow', async () => {
     const { cluster, report } = await start(`${head}alarm: { raise: value > 80, for: 300ms }`);
     const changes: unknown[] = [];
     cluster.node('c').bus.subscribe('/alarm/**', ({ value }) => void changes.push(readField(value, 'change')));
@@ -144,14 +144,14 @@ describe('a report that changes nothing in a rule', function () {
     assert.deepEqual(changes, ['raised', 'cleared', 'raised', 'cleared']);
   });
 
-  it('waits for the confirmation of the change by which it has no effect @slow', async () => {
+  it('is not acknowledged until the change that made it a no-op is confirmed @slow', async () => {
     const { cluster, report } = await start(alarm);
     assert.ok(await report('b', 90, 1000));
     cluster.network.faults.cut('b', 'a');
     assert.deepEqual([await report('b', 20), await report('c', 20)], [false, false]);
   });
 
-  it('is not acknowledged by an owner whose lease is over @slow', async () => {
+  it('is not acknowledged by an owner whose lease has expired @slow', async () => {
     const { cluster, report } = await start(alarm);
     assert.ok(await report('b', 20));
     cluster.network.faults.isolate('b');
@@ -179,7 +179,7 @@ describe('a report that changes nothing in a rule', function () {
     assert.equal(alarms, devices.length);
   });
 
-  it('is shown to those who watch the rule at the owner @slow', async () => {
+  it('is shown to watchers of the rule on the owner @slow', async () => {
     const { rules, report } = await start(alarm);
     assert.ok(await report('a', 20));
     const outcomes: string[] = [];
@@ -216,7 +216,7 @@ describe('a report that leaves an alarm active', function () {
     ['a filter of the program', 'note: true', { note: { ...note, role: 'filter' } }],
   ] as const;
   for (const [reader, actions, steps] of readers) {
-    it(`survives the owner if ${reader} reads its value @slow`, async () => {
+    it(`survives the death of the owner if ${reader} reads its value @slow`, async () => {
       const { cluster, report } = await start(`${head}alarm: { raise: value > 80, repeat: 1m }\n${actions}`, steps);
       cluster.node('a').bus.subscribe('/out', ({ value }) => void seen.push(value));
       cluster.node('a').bus.subscribe('/out/*', ({ topic }) => void seen.push(Number(topic.slice(5))));
@@ -227,14 +227,14 @@ describe('a report that leaves an alarm active', function () {
     });
   }
 
-  it('is stored while the alarm waits, because it gives the alarm its value @slow', async () => {
+  it('is stored while the alarm is pending, because it sets the value of the alarm @slow', async () => {
     const { rules, cluster, device, report } = await start(`${head}alarm: { raise: value > 80, for: 10s }`);
     for (const value of [90, 91, 92]) assert.ok(await report('a', value, 1000));
     await cluster.pass(10_000);
     assert.equal((await cluster.settle(rules.runner('a').describeKey('r', device)))?.alarm?.value, 92);
   });
 
-  it('is the last hit for a version of the rule that counts hits @slow', async () => {
+  it('counts as the last hit for a new version of the rule that counts hits @slow', async () => {
     const { rules, cluster, device, report } = await start(alarm);
     assert.deepEqual([await report('a', 90, 20_000), await report('a', 91)], [true, true]);
     const next = `${head}alarm: { raise: value > 80, times: 2, within: 10s }`;

@@ -37,7 +37,7 @@ describe('an alarm on a window', () => {
     'raise: n > 0, clear: false',
     "raise: mean > 2, clear: 'mean != null && mean < 1'",
   ]) {
-    it(`stays without a timer if an empty window says so: ${alarm}`, async () => {
+    it(`stays active without a timer if an empty window does not clear it: ${alarm}`, async () => {
       const rule = await LocalRule.start(`${head}window: 1m\n${aggregate}\nalarm: { ${alarm} }`);
       rule.send('a', 5);
       assert.deepEqual(
@@ -47,13 +47,13 @@ describe('an alarm on a window', () => {
     });
   }
 
-  it('is not raised by for if the events stop before', async () => {
+  it('with for is not raised if the events stop earlier', async () => {
     const rule = await LocalRule.start(`${head}window: 1m\nalarm: { raise: count > 0, for: 3m }`);
     rule.send('a', 1);
     assert.deepEqual(await rule.changes(hourMs), []);
   });
 
-  it('is raised by for if the device reports less often than its window ends, and clears when it stops', async () => {
+  it('with for is raised if the device reports less than once per window, and clears when it stops', async () => {
     const rule = await LocalRule.start(`${head}window: 1m\n${aggregate}\nalarm: { raise: mean > 2, for: 7m }`);
     rule.send('a', 5);
     assert.deepEqual(await rule.changes(300_000), []);
@@ -63,7 +63,7 @@ describe('an alarm on a window', () => {
 });
 
 describe('the large alarms of a deleted rule', () => {
-  it('end over several turns, each once and with its value', async () => {
+  it('are cleared over several turns, each once and with its value', async () => {
     const rule = await LocalRule.start(`${head}alarm: { raise: 'true' }`, { turnMs: 1 });
     const [value, keys] = ['x'.repeat(10_000), Array.from({ length: 60 }, (_, at) => `d${at}`).toSorted()];
     for (const key of keys) rule.send(key, value);
@@ -87,7 +87,7 @@ describe('the large alarms of a changed rule', () => {
     ['before the next version raises one again', "strict: true\nalarm: { raise: 'true' }", [...cleared, 'd9 raised']],
     ['if the next version keeps the state', "where: 'previous == 1'\nto: /out/a", cleared],
   ] as const) {
-    it(`end over several turns, ${name}`, async () => {
+    it(`are cleared over several turns, ${name}`, async () => {
       const rule = await LocalRule.start(`${head}alarm: { raise: 'true' }`, { turnMs: 1 });
       for (const key of keys) rule.send(key, value);
       await rule.pass(1000);
@@ -101,7 +101,7 @@ describe('the large alarms of a changed rule', () => {
     });
   }
 
-  it('end before an added node raises one again for an event of the old node @slow', async () => {
+  it('are cleared before an added node raises one again for an event of the old node @slow', async () => {
     let text = `${head}placement: one\nalarm: { raise: 'true' }`;
     const node = { data: '/data', registry: must(withCopies(['a']).registry, 'a registry') };
     const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => textToRules(text, clock), node });
@@ -132,7 +132,7 @@ describe('the large alarms of a changed rule', () => {
 describe('a device whose clock is reset', () => {
   const hot = `${head}time: value[0]\nalarm: { raise: 'value[1] > 80' }`;
 
-  it('raises its alarm at once in 1970, with one warning, until its time is right again', async () => {
+  it('raises its alarm immediately in 1970, with one warning, until its clock is correct again', async () => {
     const rule = await LocalRule.start(hot);
     rule.send('a', [rule.simulator.wallMs(), 20], [5000, 95], [6000, 99]);
     assert.deepEqual(await rule.changes(1000), ['a raised']);
@@ -142,7 +142,7 @@ describe('a device whose clock is reset', () => {
   });
 
   for (const window of ['', '\nwindow: 10s']) {
-    it(`is heard again a minute after it was set back by an hour${window && ', in a window'}`, async () => {
+    it(`is accepted again a minute after it was set back by an hour${window && ', in a window'}`, async () => {
       const rule = await LocalRule.start(hot + window);
       rule.send('a', [rule.simulator.wallMs(), 20]);
       const changes = await rule.changes(20_000);
@@ -154,7 +154,7 @@ describe('a device whose clock is reset', () => {
     });
   }
 
-  it('is not one that sends old events again', async () => {
+  it('is not confused with one that resends old events', async () => {
     const rule = await LocalRule.start(hot);
     const nowMs = rule.simulator.wallMs();
     for (const device of ['backlog', 'same']) rule.send(device, [nowMs, 20]);
@@ -168,7 +168,7 @@ describe('a device whose clock is reset', () => {
 });
 
 describe('a backlog that follows a live reading', () => {
-  it('gives one warning with the remedy, which a repeated reading does not', async () => {
+  it('logs one warning with the fix, which a repeated reading does not', async () => {
     const rule = await LocalRule.start(`${head}time: value.timeMs\nalarm: { raise: value.t > 80 }`);
     const nowMs = rule.simulator.wallMs();
     rule.send('a', { timeMs: nowMs, t: 20 }, { timeMs: nowMs - 1000, t: 20 });
@@ -195,7 +195,7 @@ describe('a device that is removed', () => {
     ['/device/boiler/b1/message/**', ''],
   ] as const;
   for (const [from, each] of own) {
-    it(`takes its alarm and its timer along: ${from}, each: ${each}`, async () => {
+    it(`has its alarm and its timer removed: ${from}, each: ${each}`, async () => {
       const rule = await start(from, each, 'silent: 1m');
       for (const waitMs of [1000, hourMs]) {
         send(rule, 'boiler/b1', report('boiler/b1'));
@@ -214,7 +214,7 @@ describe('a device that is removed', () => {
     ['', 'boiler/b1'],
   ] as const;
   for (const [each, removed] of others) {
-    it(`leaves an alarm that is not only its own: each: ${each}`, async () => {
+    it(`does not clear an alarm that is not exclusively its own: each: ${each}`, async () => {
       const rule = await start(reports, each, 'raise: true');
       send(rule, 'boiler/b1', report('boiler/b1'));
       send(rule, removed, `/device/${removed}/unregistered`);
@@ -222,7 +222,7 @@ describe('a device that is removed', () => {
     });
   }
 
-  it('keeps the alarm that it has raised while the answer of the directory was on its way', async () => {
+  it('keeps an alarm that it raised while the directory response was in flight', async () => {
     const answers: ((timesMs: readonly number[]) => void)[] = [];
     const rule = await LocalRule.start(`name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`, {
       findRemovals: () => new Promise((resolve) => answers.push(resolve)),

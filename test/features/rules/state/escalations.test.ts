@@ -24,7 +24,7 @@ const step = (name: string): string => `to: /out/x, select: { key: key, change: 
 const text = `${alarm}escalate: [{ after: 10m, ${step('first')} }, { after: 30m, ${step('second')} }]`;
 
 describe('an alarm that nobody acknowledges', () => {
-  it('calls the shift and then the manager of the guide', async () => {
+  it('notifies the shift and then the manager, as in the guide', async () => {
     const guide = readNamedBlock('docs/guide/alarms.md', 'leak');
     const event = { topic: '/device/leak/k1/message/property/report', value: { properties: { wet: true } } };
     assert.deepEqual(
@@ -39,7 +39,7 @@ describe('an alarm that nobody acknowledges', () => {
     );
   });
 
-  it('runs each step once, until it is acknowledged or over, and begins again with the next alarm', async () => {
+  it('runs each step once until it is acknowledged or cleared, and starts over with the next alarm', async () => {
     const rule = await LocalRule.start(text);
     for (const key of ['a', 'b', 'c']) rule.send(key, true);
     assert.equal((await rule.changes(10 * minute - 1)).length, 3);
@@ -58,7 +58,7 @@ describe('an alarm that nobody acknowledges', () => {
     assert.deepEqual(later, ['c first', 'a second', 'c second']);
   });
 
-  it('counts from its raise if a version without escalate has stored it, and follows the clock of a new owner otherwise', () => {
+  it("counts from its raise if stored by a version without escalate, and otherwise follows a new owner's clock", () => {
     const codec = createMsgpackCodec({ codeGeneration: false });
     const { machine, outputs } = createMachine(text);
     const store = (raising: typeof machine): KeyState => {
@@ -79,7 +79,7 @@ describe('an alarm that nobody acknowledges', () => {
     assert.equal(machine.dueMs(moved), Infinity);
   });
 
-  it('is refused with wrong times, and hides its secrets like other steps', () => {
+  it('is rejected with invalid delays, and hides its secrets like other steps', () => {
     const mistakes = [
       [`${head}to: /a\nescalate: [{ after: 1m, to: /b }]`, /escalate together with alarm/],
       [`${alarm}escalate: [{ to: /b }]`, /a field "after"/],

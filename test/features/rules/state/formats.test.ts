@@ -16,7 +16,7 @@ describe('the records of rules', () => {
   const codec = createMsgpackCodec({ codeGeneration: false });
   const { random } = new Simulator({ seed: 1 });
 
-  it('keep every number, and are refused when they are cut', () => {
+  it('preserve every number, and are rejected when truncated', () => {
     const draw = (): number => (random.below(9) - 4) * 2 ** random.below(45) + random.below(3);
     for (let round = 0; round < 1000; round += 1) {
       const state = Object.assign(new KeyState('k'), {
@@ -37,7 +37,7 @@ describe('the records of rules', () => {
     }
   });
 
-  it('of version 1 are read: a window, an alarm, a last value and an output that waits', async () => {
+  it('of version 1 are read: a window, an alarm, a last value and a pending output', async () => {
     const stored = JSON.parse(readFileSync('test/fixtures/rule-state-1.json', 'utf8')) as Record<string, string>;
     let role: ReturnType<typeof createLocalRole>;
     const placement: RuleCluster['placement'] = {
@@ -59,7 +59,7 @@ describe('the records of rules', () => {
     assert.deepEqual(await rule.changes(1000), ['a cleared', 'b raised']);
   });
 
-  it('keep held events in a place that version 1 skips', () => {
+  it('store buffered events in a field that version 1 skips', () => {
     const held: KeyState['held'] = [[5, 8, [1, null], undefined]];
     const state = Object.assign(new KeyState('k'), {
       isStored: true,
@@ -109,7 +109,7 @@ describe('a table of a rule', () => {
     assert.deepEqual([...readTable('max,Device\n5,1\n5,2', 'device').keys()], ['1', '2']);
   });
 
-  it('gives a rule its columns whatever the case of their titles', async () => {
+  it('exposes its columns to a rule regardless of the case of their headers', async () => {
     const select = 'select: { max: limit.max, low: limit.lowLimit, row: limit }';
     const text = `name: r\nfrom: /in/{device}\nwith: { limit: { table: t.csv, key: device } }\n${select}\nto: /out/x`;
     const rule = await LocalRule.start(text, { table: 'DEVICE,MAX,Low Limit\na,5,1' });

@@ -29,7 +29,7 @@ async function startPlant(names: readonly string[], each = 'device') {
   return { cluster, start, send, setClock, connect: (name: string) => fleet.connect(name, 'boiler/k') };
 }
 
-describe('a fresh report is not taken for late', () => {
+describe('a fresh report is not treated as late', () => {
   it('after the clock of its device was ahead', async () => {
     const { send, connect } = await startPlant(['a']);
     await send(connect('a'), { t: 20 }, -50_000);
@@ -38,7 +38,7 @@ describe('a fresh report is not taken for late', () => {
     assert.deepEqual(await send(device, { t: 20 }, 10_000), [95, 1]);
   });
 
-  it('after the clock of its device has started again in 1970', async () => {
+  it('after the clock of its device was reset to 1970', async () => {
     const { cluster, send, connect } = await startPlant(['a']);
     const device = connect('a');
     await send(device, { t: 20 }, 0);

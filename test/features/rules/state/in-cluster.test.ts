@@ -14,8 +14,8 @@ const alarm = `${head}alarm: { raise: value }\n`;
 const devices = Array.from({ length: 30 }, (_, index) => `d ${index}`).toSorted();
 const voters: NodeOptions = { data: '/data', registry: { voters: names.map((name) => `${name}:7700`) } };
 
-describe('rules with state in a cluster', () => {
-  it('list each alarm once, in pages, and take an acknowledgement from a node without rules', async () => {
+describe('stateful rules in a cluster', () => {
+  it('list each alarm once, in pages, and accept an acknowledgement from a node without rules', async () => {
     const { cluster } = await start(`${alarm}---\n${alarm.replace('name: r', 'name: r-2')}`);
     const desk = await cluster.settle(cluster.start('d'));
     await send(cluster, 'a', devices, true);
@@ -61,7 +61,7 @@ describe('rules with state in a cluster', () => {
     assert.deepEqual([...new Set(shown)], ['30 of 30, partial: false']);
   });
 
-  it('end a list after a second if keys get no owner, and mark it @slow', async () => {
+  it('return a list marked as partial after a second if keys have no owner @slow', async () => {
     const { cluster } = await start(`${alarm}strict: true`, voters);
     await send(cluster, 'a', devices, true);
     for (const name of ['b', 'c']) cluster.kill(name, 'reset');
@@ -70,7 +70,7 @@ describe('rules with state in a cluster', () => {
     assert.deepEqual([partial, moving], [true, true]);
   });
 
-  it('mark the list of each half as partial, and merge what people did in them', async () => {
+  it('mark the list on each side of a partition as partial, and merge the user actions of both', async () => {
     const rules = await start(alarm, {}, ['a', 'b']);
     const { cluster } = rules;
     await send(cluster, 'a', ['seen', 'cleared'], true);
@@ -92,7 +92,7 @@ describe('rules with state in a cluster', () => {
     assert.equal(await show('b'), 'false both: left: seen:ann');
   });
 
-  it('keep the window of the half that had it, and report what the other half has counted', async () => {
+  it("keep the window of the side that had it, and report the other side's count as lost", async () => {
     const rules = await start(`${head}window: { idle: 1h }\nto: /out/x`);
     const { cluster } = rules;
     await send(cluster, 'a', [...devices, ...devices], 1);
@@ -116,7 +116,7 @@ describe('rules with state in a cluster', () => {
     assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of rule/r'));
   });
 
-  it('hold no event while a node of an earlier release has rules, and hand none over', async () => {
+  it('neither buffer events nor hand them over while a node of an earlier release runs rules', async () => {
     const rules = await start(`${head}time: nowMs\nlate: 1h\nwindow: { count: 1 }\nto: /out/x`, {}, ['a', 'b']);
     const { cluster } = rules;
     const key = devices.find((device) => rules.ownerOf(device) === 'b') ?? assert.fail();
@@ -142,7 +142,7 @@ describe('rules with state in a cluster', () => {
     assert.deepEqual(counts, [0, 1, 2, 2, 2]);
   });
 
-  it('run no action before the copy has the change', async () => {
+  it('run no action before the replica has the change', async () => {
     const rules = await start(alarm, {}, ['a', 'b']);
     const { cluster } = rules;
     await cluster.pass(1000);
@@ -160,7 +160,7 @@ describe('rules with state in a cluster', () => {
     assert.deepEqual(counts(), [1, 1]);
   });
 
-  it('repeat the end of an alarm too, if the actions of its raise were still running', async () => {
+  it('also repeat the clearing of an alarm if the actions of its raise were still running', async () => {
     const rules = await start(`${alarm}steps: [{ if: alarm.active, delay: 20s }]`);
     const { cluster } = rules;
     const key = devices.find((device) => rules.ownerOf(device) !== 'c') ?? assert.fail();
@@ -191,7 +191,7 @@ describe('rules with state in a cluster', () => {
     });
   }
 
-  it('know last values and shared maps after a power failure @slow', async () => {
+  it('restore last values and shared maps after a power failure @slow', async () => {
     const joins = "with: { pump: { latest: '/in/pump/p{device}' }, mode: { map: modes, key: pump } }";
     const rules = await start(`${head}${joins}\nselect: mode\nto: /out/x`, { data: '/data' });
     const { cluster } = rules;
@@ -214,7 +214,7 @@ describe('rules with state in a cluster', () => {
     );
   });
 
-  it('as resources keep their state, say when they do not, and leave nothing behind @slow', async () => {
+  it('as resources keep their state, report when they do not, and leave nothing behind @slow', async () => {
     const cluster = new SimCluster(1, names);
     const nodes = await cluster.settle(Promise.all(names.map((name) => cluster.start(name, voters))));
     const { resources, bus } = cluster.node('a');

@@ -21,7 +21,7 @@ describe('the keys of a rule', () => {
     assert.equal(rule.simulator.pendingCount, 0);
   }).timeout(120_000);
 
-  it('forget the longest unused one at the limit, but none with a timer or an alarm', async () => {
+  it('are evicted least recently used first at the limit, except those with a timer or an alarm', async () => {
     const rule = await LocalRule.start(`${head}alarm: { raise: value, for: 10s }\nselect: previous`, { keysMax: 4 });
     rule.send('alarm', true);
     await rule.pass(10_000);
@@ -41,7 +41,7 @@ describe('the keys of a rule', () => {
     ]);
   });
 
-  it('refuse what they cannot hold, and go on', async () => {
+  it('reject what they cannot store, and keep working', async () => {
     const rule = await LocalRule.start('name: r\nfrom: /in/*\neach: value.id\nselect: previous\nto: /out/x');
     const ids = ['', '\u0001x', 'x'.repeat(257), null, '\uD800'].map((id) => ({ id }));
     rule.send('a', { id: 1, constructor: 2 }, ...ids, { id: 1, text: 'x'.repeat(20_000) }, { id: 1, run: () => 1 });
@@ -50,7 +50,7 @@ describe('the keys of a rule', () => {
     assert.deepEqual([await rule.pass(1), rule.stats.counters.failed], [[{ id: 1, constructor: 2 }], 7]);
   });
 
-  it('throttle each for itself', async () => {
+  it('are throttled independently', async () => {
     const rule = await LocalRule.start(`${head}everyMs: 1000\nto: /out/x`);
     rule.send('a', 1, 2);
     rule.send('b', 3);
@@ -59,7 +59,7 @@ describe('the keys of a rule', () => {
     assert.deepEqual([await rule.pass(1), rule.stats.counters.throttled], [[4], 1]);
   });
 
-  it('stay through a change of the rule that keeps their meaning', async () => {
+  it('survive a change of the rule that keeps their meaning', async () => {
     const rule = await LocalRule.start(`${head}window: 1m\naggregate: { a: { sum: value*2 } }\nto: /out/x`);
     rule.send('a', 1);
     await rule.replace(
@@ -95,7 +95,7 @@ describe('an alarm', () => {
     assert.deepEqual([await rule.changes(60_000), rule.stats.counters.actionsFailed], [['a raised'], 1]);
   });
 
-  it('finds a device of a table that never spoke, and can be cleared by hand', async () => {
+  it('detects a device of a table that has never reported, and can be cleared by hand', async () => {
     const text = `${head}with: { row: { table: t.csv, key: device } }\nalarm: { silent: 1m }\nselect: row.room`;
     const rule = await LocalRule.start(text, { table: 'device,room\na/1,hall' });
     assert.deepEqual(
@@ -108,7 +108,7 @@ describe('an alarm', () => {
     assert.deepEqual(await rule.changes(600_000), ['a/1 cleared']);
   });
 
-  it('waits during a pause, takes a new duration, and ends with its meaning', async () => {
+  it('freezes its timer during a pause, applies a new duration, and clears when its key changes meaning', async () => {
     const rule = await LocalRule.start(`${head}alarm: { silent: 1h }`);
     rule.send('a', 1);
     await rule.pass(20_000);
@@ -123,7 +123,7 @@ describe('an alarm', () => {
   });
 });
 
-describe('a rule with state is refused', () => {
+describe('a stateful rule is rejected', () => {
   it('with key in place of each', () => {
     const text = 'name: r\nfrom: /in/{device}\nkey: device\nalarm: { raise: value }';
     assert.throws(() => textToRules(text, new Simulator({ seed: 1 })), /key without each/);

@@ -53,7 +53,7 @@ describe('a rule with large values', () => {
     assert.ok((rule.runner.alarmRules()[0]?.[1].state.store.changedCount ?? Infinity) < 4);
   });
 
-  it('refuses large keys beyond its capacity, and still raises small alarms and clears large ones', async () => {
+  it('rejects large keys beyond its capacity, and still raises small alarms and clears large ones', async () => {
     const rule = await LocalRule.start(alarm, { host });
     await fill(rule, { hot: true, note });
     assert.deepEqual([rule.stats.state?.alarms, rule.stats.counters.failed], [20, 30]);
@@ -68,7 +68,7 @@ describe('a rule with large values', () => {
     assert.deepEqual([rule.stats.counters.failed, rule.stats.counters.forgotten], [30, 1]);
   });
 
-  it('does not call a device silent whose reports find no capacity', async () => {
+  it('does not treat a device as silent if its reports are rejected for capacity', async () => {
     const rule = await LocalRule.start(`${head}alarm: { silent: 1m }`, { host });
     rule.send('known', 1);
     await fill(rule, note);
@@ -77,7 +77,7 @@ describe('a rule with large values', () => {
     assert.ok((await rule.changes(2000)).includes('known raised'));
   });
 
-  it('calls a device silent whose refused reports do not pass where', async () => {
+  it('treats a device as silent if its rejected reports do not pass where', async () => {
     const rule = await LocalRule.start(`${head}where: previous == null\nalarm: { silent: 1m }`, { host });
     rule.send('known', 1);
     await fill(rule, note);
@@ -87,7 +87,7 @@ describe('a rule with large values', () => {
     assert.deepEqual([rule.stats.counters.failed - failed, changes.includes('known raised')], [1, true]);
   });
 
-  it('has a concern with the remedy at keysMax', async () => {
+  it('raises a warning with the fix at keysMax', async () => {
     const concerns = new Concerns({ wallMs: () => 0 });
     const rule = await LocalRule.start(alarm, { host: { concerns }, keysMax: 48 });
     await fill(rule, { hot: true });
@@ -96,7 +96,7 @@ describe('a rule with large values', () => {
     assert.match(rule.warnings.join(), /48 keys/);
   });
 
-  it('lets no known window grow beyond the capacity, and has capacity again after the windows', async () => {
+  it('does not let an existing window grow beyond the capacity, and frees it when the windows end', async () => {
     const rule = await LocalRule.start(`${head}window: 1m\naggregate: { l: { last: value } }\nto: /out/x`, { host });
     await fill(rule, 1);
     await fill(rule, note);
@@ -105,7 +105,7 @@ describe('a rule with large values', () => {
     assert.deepEqual([await rule.pass(60_000), rule.stats.counters.failed], [[{ l: note }], 10]);
   });
 
-  it('keeps the outputs that wait outside the heap, and runs all in their order', async () => {
+  it('keeps pending outputs outside the heap, and runs all in order', async () => {
     const rule = await LocalRule.start(`${head}every: 1s\nsteps: [{ delay: 1s }, { to: /out/x }]`, { host });
     const values = publishEach(rule, '/in');
     await rule.pass(500);
@@ -131,7 +131,7 @@ describe('a rule with large values', () => {
     assert.match(rule.warnings.join(), /no memory left for latest values/);
   });
 
-  it('opens all stored alarms with a smaller heap, and lists each once in short pages', async () => {
+  it('loads all stored alarms with a smaller heap, and lists each once in short pages', async () => {
     const heap = { heapLimitBytes: 1e9 };
     const text = `${alarm}---\n${alarm.replace('name: r', 'name: s')}`;
     const rules = new SimRules(1, ['a', 'b'], {

@@ -23,7 +23,7 @@ describe('the latest value of a rule', () => {
     assert.deepEqual((await latestAfter([whole, fragment])).latest, joined);
   });
 
-  it('is replaced by a whole report, and by each value that is no report', async () => {
+  it('is replaced by a complete report, and by any value that is not a report', async () => {
     const next = { properties: { 'switch:0': { apower: 1 } } };
     assert.deepEqual((await latestAfter([whole, fragment, next])).latest, next);
     assert.deepEqual((await latestAfter([whole, fragment], '/other')).latest, fragment);
@@ -35,14 +35,14 @@ describe('the latest value of a rule', () => {
     assert.deepEqual(latest, { ...joined, quality: { 'switch:0.output': 'stale' } });
   });
 
-  it('has only the new fields if all together are too large, and says so', async () => {
+  it('keeps only the new fields if the merged value is too large, and reports that', async () => {
     const [first, second] = ['a', 'b'].map((name) => ({ partial: true, properties: { [name]: 'x'.repeat(9000) } }));
     const { latest, rule } = await latestAfter([first ?? {}, second ?? {}]);
     assert.deepEqual(latest, second);
     assert.match(JSON.stringify(rule.stats), /has lost its earlier fields/);
   });
 
-  it('is completed by its record on a node that has heard only a partial report', () => {
+  it('is completed from its record on a node that has received only a partial report', () => {
     const { codec } = createLocalHost({ clock: new Simulator({ seed: 1 }), logger: silentLogger });
     const [old, young] = [new LatestValues(codec), new LatestValues(codec)];
     old.set(topic, whole);

@@ -53,7 +53,7 @@ describe('a report without the field of an alarm', () => {
     });
   }
 
-  it('ends neither the wait nor the alarm, keeps the severity, and is no failure', async () => {
+  it('ends neither the delay nor the alarm, keeps the severity, and is not a failure', async () => {
     const severity = '{ critical: value.p > 5, minor: true }';
     const rule = await LocalRule.start(
       `${head}alarm: { raise: has(value.t) && value.t > 80, for: 3s, severity: ${severity} }`,
@@ -87,7 +87,7 @@ describe('a report without the field of an alarm', () => {
     assert.match(findHint(['/in/*'], { ...rule.stats.counters }) ?? '', /no event had the fields/);
   });
 
-  it('names the field in the hint, also if the rule has only judged latest values', async () => {
+  it('names the field in the hint, even if the rule has only evaluated latest values', async () => {
     const { fleet, cluster, node } = await startFleet();
     fleet.connect('n1', 'p/a').say('report', { wet: true });
     await cluster.pass(1000);
@@ -120,7 +120,7 @@ describe('ifMissing of an alarm', () => {
     'has(value.e) && value.e != 0',
     '(value.e == 1 ? 1 : 2) > 1',
   ]) {
-    it(`with evaluate, gives ${raise} its result in plain CEL, and unknown for its error`, async () => {
+    it(`with evaluate, gives ${raise} its plain CEL result, and unknown on an error`, async () => {
       const { alarm } = createMachine(`${head}alarm: { raise: '${raise}', ifMissing: evaluate }`).machine.plan;
       const plain = await LocalRule.start(`${head}select: '${raise}'\nto: /out/x`);
       for (const value of values) {
@@ -141,7 +141,7 @@ describe('ifMissing of an alarm', () => {
     ['where: value.e != 2\nalarm: { raise: has(value.p)', { e: null, p: 1 }, [], ['a raised']],
     ['window: 1s\naggregate: { n: { count: value.e != 1 } }\nalarm: { raise: n > 0', { e: null }, [], ['a raised']],
   ] as const) {
-    it(`is named once if it is not set and decides: ${fields.replaceAll('\n', ', ')} }`, async () => {
+    it(`is suggested once if it is not set and would change the result: ${fields.replaceAll('\n', ', ')} }`, async () => {
       const run = async (option: string): Promise<unknown> => {
         const rule = await LocalRule.start(`${head}${fields}${option} }`);
         rule.send('a', { e: 1 }, last, last);
@@ -153,7 +153,7 @@ describe('ifMissing of an alarm', () => {
     });
   }
 
-  it('is not named where it would change nothing', async () => {
+  it('is not suggested where it would change nothing', async () => {
     const rule = await LocalRule.start(`${head}alarm: { raise: has(value.t) && value.t > 80 }`);
     rule.send('a', {}, { t: 95 }, { t: null });
     assert.deepEqual([await rule.changes(1000), rule.warnings], [['a raised'], []]);
@@ -173,7 +173,7 @@ describe('a report without a field, in a rule without an alarm', () => {
     [`where: previous != null && ${rise} > 0\nselect: ${rise}`, [1]],
     [`where: previous != null && has(${t}) && ${rise} > 0\nselect: ${rise}`, [1]],
   ] as const) {
-    it(`is no failure with ${fields.replaceAll('\n', ', ')}`, async () => {
+    it(`is not a failure with ${fields.replaceAll('\n', ', ')}`, async () => {
       const rule = await LocalRule.start(head + fields + (fields.startsWith('steps') ? '' : '\nto: /out/x'));
       rule.send('a', ...[{ p: 1 }, { t: 1 }, { p: 2 }, { t: null }, { t: 2 }].map((properties) => ({ properties })));
       assert.deepEqual(await rule.pass(2000), outputs);
@@ -182,7 +182,7 @@ describe('a report without a field, in a rule without an alarm', () => {
     });
   }
 
-  it('still runs the failure path of its step, which may keep it or do without the field', async () => {
+  it('still runs onFailure of its step, which may save the report or work without the field', async () => {
     const fallback = `onFailure: [{ to: /out/y, select: value.properties.p }]`;
     const rule = await LocalRule.start(`${head}steps: [{ to: /out/x, select: ${t} + 1, ${fallback} }]`);
     rule.send('a', { properties: { t: 1 } }, { properties: { p: 7 } });
@@ -210,14 +210,14 @@ describe('a report without a field, in a rule without an alarm', () => {
       0,
     ],
   ] as const) {
-    it(`becomes the previous one if it has what is read there: ${fields.split('\n')[0]}`, async () => {
+    it(`becomes the previous one if it has the fields read from previous: ${fields.split('\n')[0]}`, async () => {
       const rule = await LocalRule.start(head + fields);
       rule.send('a', ...reports.map((properties) => ({ properties })));
       assert.equal((await rule.pass(1000)).length, count);
     });
   }
 
-  it('hides no other mistake of an expression that can do without the field', async () => {
+  it('hides no other error in an expression that does not need the field', async () => {
     const reading = `(has(value.properties.p) ? value.properties.p : ${t})`;
     for (const fields of [`where: "${reading} > 1"\nto: /out/x`, `alarm: { raise: "${reading} > 1" }`]) {
       const rule = await LocalRule.start(head + fields);
@@ -227,7 +227,7 @@ describe('a report without a field, in a rule without an alarm', () => {
     }
   });
 
-  it('gives a hint, while a wrong type and an event that is no report still fail', async () => {
+  it('gives a hint, while a wrong type and an event that is not a report still fail', async () => {
     const rule = await LocalRule.start(`${head}where: ${t} > 1\nto: /out/x`);
     rule.send('a', { properties: { p: 1 } });
     await rule.pass(1);

@@ -23,8 +23,8 @@ async function alarmsAfter(cluster: SimCluster, passMs: number): Promise<string[
   return alarms.map((alarm) => alarmToDevice(alarm));
 }
 
-describe('a rule that begins', () => {
-  it('raises the alarms of devices that are away, with their own times, and not again after a person has cleared one', async () => {
+describe('a rule that starts', () => {
+  it('raises the alarms of offline devices with their own times, and not again after a manual clear', async () => {
     const { fleet, cluster, node } = await startFleet();
     await cluster.settle(node.devices.put('p/slow', { settings: { delay: '1m' } }));
     const [, ...gone] = ['here', 'gone', 'slow'].map((id) => fleet.connect('n2', `p/${id}`).say('report', { t: 1 }));
@@ -38,7 +38,7 @@ describe('a rule that begins', () => {
     assert.deepEqual(await alarmsAfter(cluster, 60_000), ['p/slow']);
   });
 
-  it('judges a device again when its setting is corrected, and names it until then', async () => {
+  it('re-evaluates a device when its setting is corrected, and warns about it until then', async () => {
     const { fleet, cluster, node } = await startFleet();
     await cluster.settle(node.devices.put('p/a', { settings: { limit: '7,5' } }));
     await startOnAll(cluster, `${reports}alarm: { raise: value.properties.t > settings.limit }`);
@@ -55,7 +55,7 @@ describe('a rule that begins', () => {
     assert.deepEqual([await alarmsAfter(cluster, 2000), listConcerns()], [['p/a'], []]);
   });
 
-  it('retries soon if it cannot read the present state, and says so meanwhile', async () => {
+  it('retries soon if it cannot read the current state, and warns meanwhile', async () => {
     const open = new Set<string>();
     let isAway = true;
     const rule = await LocalRule.start(`${reports}alarm: { raise: value.t > 80 }`, {
@@ -79,7 +79,7 @@ describe('a rule that begins', () => {
     assert.deepEqual([await rule.changes(8000), [...open]], [['a raised'], []]);
   });
 
-  it('fills the keys that a node gets after its first look', async () => {
+  it('initializes the keys that a node takes over after its first scan', async () => {
     const { fleet, cluster } = await startFleet();
     const ids = Array.from({ length: 12 }, (_, at) => `p/d${at.toString(16)}`);
     for (const id of ids) fleet.connect('n1', id).say('report', { t: 95 });
@@ -90,7 +90,7 @@ describe('a rule that begins', () => {
     assert.deepEqual(await alarmsAfter(cluster, 20_000), ids);
   });
 
-  it('gives the devices of a node that has died time to return', async () => {
+  it('gives the devices of a dead node time to reconnect', async () => {
     const { fleet, cluster } = await startFleet();
     for (const id of ['back', 'gone']) fleet.connect('n2', `p/${id}`).say('report', { t: 1 });
     await cluster.pass(1000);
@@ -102,7 +102,7 @@ describe('a rule that begins', () => {
     assert.deepEqual(await alarmsAfter(cluster, 30_000), ['p/gone']);
   });
 
-  it('judges the newest values that decide, fills its joins, and repeats no other action', async () => {
+  it('evaluates the newest relevant values, fills its joins, and repeats no other action', async () => {
     const { fleet, cluster, node } = await startFleet();
     const [hot, mended] = [fleet.connect('n2', 'p/hot'), fleet.connect('n3', 'p/mended')];
     for (const report of [() => hot.say('report', { t: 95 }), () => mended.say('report', { fault: 1 })]) report();
@@ -151,7 +151,7 @@ describe('a rule that begins', () => {
     });
   }
 
-  it('judges the value that null has replaced, as a running rule has', async () => {
+  it('evaluates the last value before a null, as a running rule did', async () => {
     const { fleet, cluster } = await startFleet();
     const [hot, broken] = [fleet.connect('n2', 'p/hot'), fleet.connect('n2', 'p/broken')];
     for (const device of [hot, broken]) device.say('report', { t: 95 });
@@ -166,7 +166,7 @@ describe('a rule that begins', () => {
     ['t', { t: 20 }, { t: 'n/a' }, { t: 99 }],
     ['a.t', { a: { t: 20 } }, { a: { t: null } }, { a: { t: 99 } }],
   ] as const) {
-    it(`takes no reading that is older than the latest value ${JSON.stringify(broken)}`, async () => {
+    it(`ignores a reading that is older than the latest value ${JSON.stringify(broken)}`, async () => {
       const { cluster } = await startFleet();
       const fleet = new SimFleet(cluster, createTimedProtocol());
       await cluster.settle(fleet.open(cluster.node('n1')));
@@ -184,7 +184,7 @@ describe('a rule that begins', () => {
     });
   }
 
-  it('raises nothing for a field that later reports leave out, or for a key that devices share', async () => {
+  it('raises nothing for a field that later reports omit, or for a key that devices share', async () => {
     const { fleet, cluster } = await startFleet();
     const [first, second] = [fleet.connect('n2', 'p/a'), fleet.connect('n3', 'p/b')];
     first.say('report', { t: 20, fault: 3, test: true });
@@ -202,7 +202,7 @@ describe('a rule that begins', () => {
     assert.deepEqual(await alarmsAfter(cluster, 40_000), []);
   });
 
-  it('knows the retained messages of its own tenant @slow', async () => {
+  it('reads the retained messages of its own tenant @slow', async () => {
     const site = await TenantSite.start();
     for (const [tenant, payload] of [
       ['acme', '80'],
@@ -230,7 +230,7 @@ describe('a rule that begins', () => {
 });
 
 describe('a silent alarm on all topics of a device', () => {
-  it('takes the offline of a node for no sign of life', async () => {
+  it('does not count an offline event from a node as device activity', async () => {
     const rule = await LocalRule.start('name: r\nfrom: /device/p/{device}/**\neach: device\nalarm: { silent: 4s }');
     const changesAfter = (end: string, passMs: number): Promise<string[]> => {
       rule.bus.publish(`/device/p/a/${end}`, {});

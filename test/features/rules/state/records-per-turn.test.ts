@@ -127,7 +127,7 @@ describe('the stored latest values of a rule', () => {
     assert.deepEqual(placed.read(newer.key), newer.value);
   });
 
-  it('are up to date in the answer for a node that starts, also those that are still unread', async () => {
+  it('are up to date in the response to a starting node, also those that are still unread', async () => {
     const { role } = await startWithNewer();
     const body = writeList(real, ['latest']);
     const { answer } = await role.handle({ key: 'k', slot: 0, body, from: 'b', remainingMs: 1000 });
@@ -135,7 +135,7 @@ describe('the stored latest values of a rule', () => {
     assert.deepEqual(readList(real, new Map(records).get(newer.key) ?? assert.fail()), [{ key: 'newer' }]);
   });
 
-  it('lose only a damaged record, which is reported and deleted', async () => {
+  it('lose only a corrupt record, which is reported and deleted', async () => {
     const damaged = { ...toRecord('a'), value: real.encode('no list') };
     const { rule, placed } = await start(text, [damaged, toRecord('b')]);
     await rule.pass(1000);
@@ -146,7 +146,7 @@ describe('the stored latest values of a rule', () => {
 });
 
 describe('a rule that is deleted before it has read its keys', () => {
-  it('decodes them over several turns, and ends only the active alarms', async () => {
+  it('decodes them over several turns, and clears only the active alarms', async () => {
     const text = `${head}where: 'previous != value'\nalarm: { raise: value.hot }`;
     const { rule, decoded, checkTurns } = await start(text);
     for (const key of keys) rule.send(key, { hot: true, note });

@@ -3,7 +3,7 @@ import { SeenIds } from '../../../../src/features/rules/state/seen-ids.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 
 describe('the ids that a rule has seen', () => {
-  it('are forgotten ten minutes after they were renewed', () => {
+  it('expire ten minutes after they were renewed', () => {
     const [seen, codec] = [new SeenIds(), createMsgpackCodec()];
     const hasFirstAt = (atMs: number): boolean => {
       seen.add(codec, [`at ${atMs}`], atMs, 100);

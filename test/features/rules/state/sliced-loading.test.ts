@@ -40,7 +40,7 @@ describe('a rule that reads its stored keys', () => {
     assert.equal(rule.stats.state?.keys, keyCount);
   });
 
-  it('does not tell an account with a scope that an unread alarm does not exist', async () => {
+  it('does not report an unread alarm as nonexistent to an account with a scope', async () => {
     const caller = { deviceScope: [], principal: { scope: {} } } as unknown as RightHolder;
     const page = { alarms: [], total: 0, partial: true, moving: true } as const;
     await assert.rejects(
@@ -49,7 +49,7 @@ describe('a rule that reads its stored keys', () => {
     );
   });
 
-  it('follows a step of the clock once for an unread key of another node', async () => {
+  it('applies a clock jump once to an unread key from another node', async () => {
     const text = `${head}alarm: { silent: 1m }`;
     const cluster = {
       placement: { join: (role: PlacementRole) => createLocalRole(role).placed },
@@ -70,7 +70,7 @@ describe('a rule that reads its stored keys', () => {
     assert.deepEqual(await rule.changes(4000), ['foreign raised', 'own raised', 'new raised']);
   });
 
-  it('moves each timer once if it begins again before the end @slow', async () => {
+  it('shifts each timer only once if loading restarts before it has finished @slow', async () => {
     const text = `${head}alarm: { silent: 1m }`;
     const { rule, keyed } = await startFilled(text);
     keyed.state.pause(true);

@@ -37,7 +37,7 @@ describe('the owner of a rule that is killed', () => {
     assert.ok(waitedMs < 2000, `${waitedMs} ms`);
   });
 
-  it('is replaced by one that takes the large events which have waited before it ends a timer', async () => {
+  it('is replaced by one that processes the large queued events before it fires a timer', async () => {
     const rule = 'name: r\nfrom: /in/{device}\neach: device\nalarm: { silent: 400ms }';
     const { cluster, device } = await start(['b'], rule);
     const { bus, parts } = cluster.node('a');
@@ -55,7 +55,7 @@ describe('the owner of a rule that is killed', () => {
 });
 
 describe('the owner of a rule after a stall', () => {
-  it('takes the events that waited before it ends a timer', async () => {
+  it('processes the queued events before it fires a timer', async () => {
     for (const seed of [835, 2045]) assert.deepEqual((await rulesScenario.run(seed)).faults, []);
   });
 
@@ -73,8 +73,8 @@ describe('the owner of a rule after a stall', () => {
   });
 });
 
-describe('the owner of a rule that gives way after a partition', () => {
-  it('brings the events that it has not written yet into the merge', async () => {
+describe('the owner of a rule that steps down after a partition', () => {
+  it('includes its unwritten events in the merge', async () => {
     assert.deepEqual((await rulesScenario.run(32_118)).faults, []);
   });
 });

@@ -8,7 +8,7 @@ import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('a rule without state with replication', function () {
+describe('a stateless rule with replication', function () {
   this.timeout(180_000);
   let cluster: SimCluster;
 
@@ -17,7 +17,7 @@ describe('a rule without state with replication', function () {
     await start(...names);
   });
 
-  it('runs the steps behind a delay although their node dies after the acknowledgement @slow', async () => {
+  it('runs the steps after a delay although their node dies after the acknowledgement @slow', async () => {
     const text =
       "{ name: pass, from: '/in/{id}', each: id, steps: [{ delay: 5s }, { to: /out, select: '[key, value]' }] }";
     for (const name of names) await startRule(name, text);
@@ -31,7 +31,7 @@ describe('a rule without state with replication', function () {
     assert.deepEqual(outputs, [['x', 1]]);
   });
 
-  it('runs the steps behind a delay after all nodes were killed, also on one node @slow', async () => {
+  it('runs delayed steps after all nodes were killed, also on a single node @slow', async () => {
     const text = '{ name: pass, from: /in/**, steps: [{ delay: 5s }, { to: /out }] }';
     await startRule('a', text);
     assert.equal((await keep('b', 1)).kind, 'kept');
@@ -44,7 +44,7 @@ describe('a rule without state with replication', function () {
     assert.deepEqual(outputs, [1]);
   });
 
-  it('runs the steps once, in their order and on the node that placement names, and then keeps nothing @slow', async () => {
+  it('runs the steps once, in order and on the node that placement selects, and then stores nothing @slow', async () => {
     const text = '{ name: pass, from: /in/**, steps: [{ delay: 1s }, { to: /out }] }';
     const runners = [];
     for (const name of names) runners.push(await startRule(name, text));

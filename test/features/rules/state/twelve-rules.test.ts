@@ -46,7 +46,7 @@ describe('the rules of the guide', () => {
     const { title, rule, table, rows } = example;
     const effects = rows.filter(({ output }, index) => output !== '' && rows[index - 1]?.atMs !== rows[index]?.atMs);
 
-    it(`${title}: gives its table`, async () => {
+    it(`${title}: produces the outputs in its table`, async () => {
       const local = await LocalRule.start(rule, { table });
       const heard = listen(local.bus, local.simulator);
       for (const row of rows) {
@@ -57,7 +57,7 @@ describe('the rules of the guide', () => {
       compare(heard, rows, 0);
     });
 
-    it(`${title}: gives it also when the owner is killed before an effect${example === examples[0] ? '' : ' @slow'}`, async () => {
+    it(`${title}: produces them also when the owner is killed before an effect${example === examples[0] ? '' : ' @slow'}`, async () => {
       for (const row of effects) await runInCluster(example, row, 'before');
     });
 

@@ -9,7 +9,7 @@ const at = (time: string): number => Date.parse(`2026-01-05T${time}Z`);
 const hourMs = 3_600_000;
 
 describe('windows of rules', () => {
-  it('give each aggregate, skip null, and take all or nothing of an event', async () => {
+  it('compute each aggregate, skip null, and apply an event atomically', async () => {
     const kinds = ['collect', 'delta', 'avg', 'sum', 'min', 'max', 'count', 'first', 'last', 'distinct'];
     const rule = await LocalRule.start(
       `${out}window: 1m\naggregate: { ${kinds.map((kind) => `${kind}: { ${kind}: value }`).join()} }`,
@@ -61,7 +61,7 @@ describe('windows of rules', () => {
     assert.deepEqual(await rule.pass(hourMs), [11, 11, 10]);
   });
 
-  it('stop a list at its limit and count that', async () => {
+  it('truncate a list at its limit, and count that', async () => {
     const rule = await LocalRule.start(
       `${out}window: { count: 3 }\naggregate: { all: { collect: value } }\nselect: size(all)`,
     );
@@ -100,7 +100,7 @@ describe('windows of rules', () => {
 });
 
 describe('the time of rules', () => {
-  it('moves with the events of a key, goes on with the clock, and counts what is late', async () => {
+  it('advances with the events of a key and then with the clock, and counts late events', async () => {
     const rule = await LocalRule.start(timed);
     const until = (time: string): Promise<unknown[]> => rule.pass(at(time) - rule.simulator.wallMs());
     for (const [clock, time] of [
@@ -140,7 +140,7 @@ describe('the time of rules', () => {
     assert.deepEqual([rule.stats.counters.future, rule.stats.counters.late], [2, 0]);
   });
 
-  it('takes the backlog of a device that was away', async () => {
+  it('accepts the backlog of a device that was offline', async () => {
     const rule = await LocalRule.start(timed);
     rule.send('a', at('10:00'));
     await rule.pass(hourMs);
@@ -151,7 +151,7 @@ describe('the time of rules', () => {
     ]);
   });
 
-  it('measures for in the time of the events', async () => {
+  it('measures the for delay in event time', async () => {
     const rule = await LocalRule.start(`${head}time: value[0]\nalarm: { raise: 'value[1]', for: 2s }`);
     for (const device of ['a', 'b']) rule.send(device, [at('10:00:00'), true]);
     await rule.pass(4000);
@@ -161,7 +161,7 @@ describe('the time of rules', () => {
   });
 
   for (const stepMs of [dayMs, -dayMs]) {
-    it(`keeps durations when the wall clock is set by ${stepMs} ms`, async () => {
+    it(`preserves durations when the wall clock jumps by ${stepMs} ms`, async () => {
       const rule = await LocalRule.start(`${head}alarm: { silent: 10m }`);
       rule.send('a', 1);
       await rule.pass(1000);

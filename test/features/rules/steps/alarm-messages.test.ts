@@ -55,7 +55,7 @@ async function startWithDelayed(hasOldNode = false) {
   return { cluster, sent };
 }
 
-describe('the limit of the messages about an alarm', () => {
+describe('the rate limit for messages about an alarm', () => {
   const flaps = (count: number) => Array.from({ length: count }, (_, at) => ['a', at % 2 === 0] as const);
 
   it('delays the newest message, however often the alarm changes', async () => {
@@ -63,12 +63,12 @@ describe('the limit of the messages about an alarm', () => {
     assert.deepEqual(await sentFor(leak + notify(), ...flaps(20)), ['a raised', 'a cleared', 'a cleared']);
   });
 
-  it('sends no message that is no longer true, also if the step gets no end', async () => {
+  it('sends no outdated message, even if the step does not run when the alarm clears', async () => {
     const steps = `steps: [{ if: alarm.active, ${notify()} }]`;
     assert.deepEqual(await sentFor(leak + steps, ...flaps(4)), ['a raised']);
   });
 
-  it('joins the messages that a limit of all alarms has held back', async () => {
+  it('combines the messages that a limit shared by all alarms has delayed', async () => {
     const sent = await sentFor(leak + notify(', key: 1'), ['a', true], ['b', true], ['c', true]);
     assert.deepEqual(sent, ['a raised', String.raw`b raised\nc raised`]);
   });
@@ -78,7 +78,7 @@ describe('the limit of the messages about an alarm', () => {
     assert.deepEqual(sent, ['a raised', String.raw`a cleared\nb cleared`]);
   });
 
-  it('joins no messages for different addresses, and keeps the limit', async () => {
+  it('does not combine messages for different addresses, and still applies', async () => {
     const step = notify(', key: 1').replace('chat.test', 'chat.test/{key}');
     const sent = await sentFor(leak + step, ['a', true], ['b', true], ['c', true]);
     assert.deepEqual(sent, ['a raised', 'b raised', 'c raised']);
@@ -97,7 +97,7 @@ describe('the limit of the messages about an alarm', () => {
     assert.deepEqual(sent, ['k raised', 'k cleared', 'k raised']);
   });
 
-  it('stores no message beside a node of 23bcc59, which knows no mute', async () => {
+  it('stores no message while a node runs 23bcc59, which does not support mutes', async () => {
     const { cluster, sent } = await startWithDelayed(true);
     await cluster.pass(600_000);
     assert.deepEqual(sent, ['k raised', 'k cleared']);

@@ -65,7 +65,7 @@ checkRuleNode(mocha, 'command', () => {
 });
 
 describe('the step everyMs', () => {
-  it('passes a key again after its time, and forgets the oldest key beyond its limit', () => {
+  it('passes a key again after its interval, and evicts the oldest key beyond its limit', () => {
     const simulator = new Simulator({ seed: 1 });
     const counters = createRuleCounters();
     const options = { periodMs: 1000, key: ({ topic }: RuleMessage) => topic, keysMax: 2 };

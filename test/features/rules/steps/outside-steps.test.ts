@@ -12,7 +12,7 @@ import { runRuleText } from '../cluster-rules.js';
 import { outputsOf } from '../trial-fixture.js';
 import { type KeepingServer, type KeptRequest, startMailServer, startWebServer } from './outside-servers.js';
 
-describe('steps that reach other servers', () => {
+describe('steps that call other servers', () => {
   const statuses: number[] = [];
   let node: ClusterNode;
   let web: KeepingServer<KeptRequest>;
@@ -44,7 +44,7 @@ describe('steps that reach other servers', () => {
     return end;
   }
 
-  it('repeat a request with the same key, and hand on the answer', async () => {
+  it('retry a request with the same idempotency key, and pass on the response', async () => {
     statuses.push(503, 429);
     const http = `{ url: 'http://${web.host}/a/{value.id}', headers: { Authorization: { env: RULE_TEST_TOKEN } } }`;
     assert.deepEqual(await run(`http: ${http}, retry: { times: 2, wait: 1ms }`, { id: 'ü/?' }), {
@@ -58,7 +58,7 @@ describe('steps that reach other servers', () => {
     );
   });
 
-  it('say why a request failed, and do not repeat what cannot work', async () => {
+  it('report why a request failed, and do not retry permanent failures', async () => {
     const step = `http: { url: 'http://${web.host}/{value}' }, retry: 2`;
     statuses.push(400, 302);
     assert.match(String(await run(step)), /status 400/);
@@ -108,7 +108,7 @@ describe('steps that reach other servers', () => {
     }
   });
 
-  it('read only the secrets that are meant for rules, and none in a trial', async () => {
+  it('read only the secrets that are meant for rules, and none in a dry run', async () => {
     const step = (secret: string): string => `http: { url: 'http://${web.host}', headers: { token: { ${secret} } } }`;
     await assert.rejects(run(step('env: SCALEBUS_KEY')), /begins with RULE_/);
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-secrets-'));
@@ -133,7 +133,7 @@ describe('steps that reach other servers', () => {
     assert.deepEqual(tried, ['POST { env: RULE_TEST_TOKEN } 1']);
   });
 
-  it('hide a secret that the server repeats in its refusal', async () => {
+  it('hide a secret that the server echoes in its error response', async () => {
     process.env['RULE_TEST_TOKEN'] = `http://${web.host}/ticket`;
     statuses.push(404);
     assert.equal(
@@ -163,7 +163,7 @@ describe('steps that reach other servers', () => {
     assert.deepEqual(JSON.parse(web.got[0]?.body ?? ''), { content: 'is "hot"' });
   });
 
-  it('give no password without TLS to a mail server that may be on another machine', async () => {
+  it('send no password without TLS to a mail server that may be on another machine', async () => {
     // This spelling reaches the same server, but is none of the names of this machine.
     const server = `smtp://${mail.host.replace('127.0.0.1', '[::ffff:127.0.0.1]')}`;
     const fields = `server: '${server}', user: u, password: p, from: a@x.test, to: b@x.test`;
@@ -187,7 +187,7 @@ describe('steps that reach other servers', () => {
     }
   });
 
-  it('send texts and bytes as they are', async () => {
+  it('send strings and bytes as they are', async () => {
     for (const value of ['"a"=1', Uint8Array.of(97, 61)]) await run(`http: { url: 'http://${web.host}' }`, value);
     assert.deepEqual(
       web.got.map(({ body }) => body),
@@ -195,7 +195,7 @@ describe('steps that reach other servers', () => {
     );
   });
 
-  it('have the text as the result of notify, and null if it was held back', async () => {
+  it('return the message as the result of notify, or null if it was throttled', async () => {
     const step = `notify: { webhook: 'http://${web.host}', text: hot, every: 1h }`;
     assert.deepEqual([await run(step), await run(step)], ['hot', null]);
   });
@@ -224,18 +224,18 @@ describe('steps that reach other servers', () => {
     }
   });
 
-  it('look for the file of a secret in /run/secrets/rules', async () => {
+  it('look up the file of a secret in /run/secrets/rules', async () => {
     const step = `http: { url: 'http://${web.host}', headers: { token: { file: missing-in-this-test } } }`;
     assert.match(String(await run(step)), /\/run\/secrets\/rules/);
   });
 
-  it('repeat a request after the status 408', async () => {
+  it('retry a request after status 408', async () => {
     statuses.push(408);
     await run(`http: { url: 'http://${web.host}' }, retry: { attempts: 2, backoff: 1ms }`);
     assert.equal(web.got.length, 2);
   });
 
-  it('send a mail in which the text of a device stays text', async () => {
+  it('send a mail in which a string from a device cannot inject headers or recipients', async () => {
     const step = (to: string): string =>
       `notify: { mail: { server: 'smtp://${mail.host}', user: u, password: p, from: a@x.test, to: '${to}' }, text: 'hot {value}' }`;
     assert.equal(await run(step('b@x.test'), '1\r\n.\r\nend'), 'hot 1\r\n.\r\nend');
@@ -248,7 +248,7 @@ describe('steps that reach other servers', () => {
   });
 });
 
-describe('the repeat limit of notify', () => {
+describe('the rate limit of notify', () => {
   it('reads an entry of version 1', async () => {
     const { map, key, value } = JSON.parse(readFileSync('test/fixtures/rule-notices-1.json', 'utf8')) as {
       map: string;

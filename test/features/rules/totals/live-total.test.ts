@@ -54,7 +54,7 @@ async function startMeters() {
 }
 
 describe('a total', () => {
-  it('has the latest number of each device, until that is too old', async () => {
+  it('uses the latest number of each device, until it expires', async () => {
     const results =
       '{ sum: { sum: m.w }, avg: { avg: m.w }, min: { min: m.w }, max: { max: m.w }, n: { count: m.w }, on: { sum: on } }';
     const text = `${head}total: { every: 10s, maxAge: 25s, properties: ${results} }\nselect: value.properties\nto: /out`;
@@ -130,7 +130,7 @@ describe('a total', () => {
     });
   }
 
-  it('begins with the directory, and follows reports, labels and removals', async () => {
+  it('starts from the directory, and follows reports, labels and removals', async () => {
     const { cluster, node, devices, meters } = await startMeters();
     await startOn(cluster, published);
     assert.deepEqual(await totalsAfter(cluster, node, 3000), ['north 3/2', 'south 4/1']);
@@ -145,7 +145,7 @@ describe('a total', () => {
     assert.deepEqual(await totalsAfter(cluster, node, 60_000), ['north 6/2']);
   });
 
-  it('is right after each node has died, and after all have stopped @slow', async () => {
+  it('is correct after each node has died, and after all have stopped @slow', async () => {
     const { cluster, fleet } = await startMeters();
     await startOn(cluster, published);
     await cluster.pass(5000);
@@ -178,7 +178,7 @@ describe('a total', () => {
     assert.deepEqual(await listAfter(10_000), ['north']);
   });
 
-  it('has only the devices of its tenant, is recorded like a report, and does not count itself @slow', async () => {
+  it('includes only the devices of its tenant, is recorded like a report, and does not count itself @slow', async () => {
     const site = await TenantSite.start();
     const rule = `{ kind: rule, name: r, from: '/device/*/*/message/property/report', to: '/device/site/{key}/message/property/report',
   total: { every: 1s, properties: { w: { sum: w }, n: { count: w } } } }`;
@@ -223,7 +223,7 @@ describe('a total', () => {
     assert.equal(seen.readCount, 3);
   });
 
-  it('names its mistakes', () => {
+  it('reports errors in its definition', () => {
     const total = 'total: { properties: { w: { sum: w } } }\n';
     for (const [text, expected] of [
       [`name: r\nfrom: /in/*\n${total}to: /out`, /2:7: expected the reports of devices for a total/],

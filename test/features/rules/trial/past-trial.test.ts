@@ -180,7 +180,7 @@ describe('a rule that runs over the history', () => {
     assert.ok(alarmCount > 5 * rules.length);
   });
 
-  it('gives the events and connects of a device, and says what the history lacks', async () => {
+  it('replays the events and connects of a device, and reports what is missing from the history', async () => {
     const past = await Past.start();
     const { bus } = past.plant.node('a');
     for (const [end, value] of Object.entries({
@@ -211,7 +211,7 @@ with:\n  row:\n    table: !file limits.csv\n    key: device\nalarm: { raise: val
     assert.deepEqual(past.show(await past.run({ text })), ['same a 0-1']);
   });
 
-  it('gets each report once and in the order of time, however little fits into memory', async () => {
+  it('gets each report once and in time order, however little fits into memory', async () => {
     const past = await Past.start();
     const values = Array.from({ length: 40 }, (_, at) => at);
     await past.write('p/a', values, 7 * minuteMs);
@@ -234,7 +234,7 @@ with:\n  row:\n    table: !file limits.csv\n    key: device\nalarm: { raise: val
     await assert.rejects(past.plant.settle(read(100)), { code: 'too-large' });
   });
 
-  it('answers at its deadline with what it has', async () => {
+  it('returns a partial result at its deadline', async () => {
     const past = await Past.start();
     await past.write('p/a', [90]);
     const run = await past.run({ text: hot(80), deadlineMs: 1 });
@@ -244,7 +244,7 @@ with:\n  row:\n    table: !file limits.csv\n    key: device\nalarm: { raise: val
     );
   });
 
-  it('fills the past with derived readings, windows and totals', async () => {
+  it('backfills derived readings, windows and totals', async () => {
     const past = await Past.start();
     await past.write('p/a', [1, 2, 3, 4, 5]);
     await past.write('p/b', [10]);
@@ -279,7 +279,7 @@ with:\n  row:\n    table: !file limits.csv\n    key: device\nalarm: { raise: val
     }
   });
 
-  it('keeps to the tenant, the devices and the rights of its caller @slow', async () => {
+  it('is limited to the tenant, the devices and the permissions of its caller @slow', async () => {
     const site = await TenantSite.start();
     const timeMs = Math.floor(site.node.parts.clock.wallMs()) - minuteMs;
     await site.apply(

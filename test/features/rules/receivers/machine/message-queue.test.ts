@@ -17,8 +17,8 @@ function start(...messages: readonly QueuedMessage[]) {
   return { queue, records, take: (nowMs = 0) => queue.takeDue(nowMs).batches };
 }
 
-describe('a queue of messages', () => {
-  it('sends nothing for changes that a new owner repeats, and forgets an ended alarm later', () => {
+describe('a message queue', () => {
+  it('sends nothing for changes that a new owner repeats, and removes a cleared alarm later', () => {
     const changes = [messageOf(1, true), messageOf(2, false)];
     const { queue, records, take } = start(...changes);
     queue.finish(take()[0] ?? assert.fail(), sent, 0, 0);
@@ -27,7 +27,7 @@ describe('a queue of messages', () => {
     assert.deepEqual([take(600_000), records.size], [[], 0]);
   });
 
-  it('repeats a message of a step that an older one on its way may have followed', () => {
+  it('resends a message of a step if an older in-flight message may have arrived after it', () => {
     const { queue, take } = start(messageOf(1, true));
     const [older = assert.fail()] = take();
     queue.add({ message: messageOf(2, false, { outcome: { state: 'sent', failures: 0 } }), waitMs: 0 }, 0);
@@ -61,7 +61,7 @@ describe('a queue of messages', () => {
     );
   });
 
-  it('retries ever fewer deferred addresses, also at a new owner, for a day', () => {
+  it('retries only the addresses that are still deferred, also on a new owner, for a day', () => {
     const first = start(messageOf(1, true));
     first.queue.finish(first.take()[0] ?? assert.fail(), { ...sent, deferred: ['a', 'b'] }, 0, 0);
     const { queue, take } = start();
@@ -96,7 +96,7 @@ describe('a queue of messages', () => {
     });
   }
 
-  it('gives up an old message only when an attempt fails', () => {
+  it('drops an old message only when an attempt fails', () => {
     const { queue, take } = start(messageOf(1, true, { untilMs: 100 }));
     const failAt = (nowMs: number, wallMs: number): number =>
       queue.finish(take(nowMs)[0] ?? assert.fail(), { kind: 'failed', error: 'away' }, nowMs, wallMs).expired;
@@ -106,14 +106,14 @@ describe('a queue of messages', () => {
     ]);
   });
 
-  it('keeps a text that waits for its turn when its alarm ends, and forgets it once it is sent', () => {
+  it('keeps a queued message when its alarm clears, and removes it once it is sent', () => {
     const { queue, records, take } = start(messageOf(1, true, { line: 'notify' }));
     queue.contradict(messageOf(2, false).alarm ?? assert.fail(), true, 0);
     queue.finish(take()[0] ?? assert.fail(), sent, 0, 0);
     assert.equal(records.size, 0);
   });
 
-  it('lets a failing address hold up no other one', () => {
+  it('does not let a failing address block the others', () => {
     const { queue, take } = start(messageOf(1, true));
     queue.finish(take()[0] ?? assert.fail(), { kind: 'failed', error: 'away' }, 0, 0);
     queue.add({ message: messageOf(1, true, { place: 'r m', group: 'other' }), waitMs: 0 }, 0);
