@@ -15,8 +15,8 @@ const echo = defineService('echo', {
 /** Below, at and above what is copied into shared blocks, goes through slabs, and goes by reference in fragments. */
 const lengths: readonly number[] = [4, 100, 1024, 1025, 4096, 16_384, 16_385, 65_536, 70_001, 262_144, 1_048_576];
 
-describe('answers that the caller keeps', () => {
-  it('stay as they came while many others arrive and slabs and buffers are used again', async () => {
+describe('responses that the caller retains', () => {
+  it('stay unchanged while many others arrive and slabs and buffers are reused', async () => {
     const label = drawLabel();
     const server = createNode({ name: 'server', label, port: 0, seeds: [] });
     await server.start();

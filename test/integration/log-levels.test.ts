@@ -40,7 +40,7 @@ describe('the log of a node', function suite() {
     lines.filter((line) => !line.includes('updated')).map((line) => line.replace(/127\.0\.0\.1:\d+/, 'ADDRESS'));
   const mine = ({ notes }: KeptTerminal): string[] => notes.filter((line) => line.includes('mine'));
 
-  it('has with --json the lines and fields of earlier releases, and the time behind them', async () => {
+  it('with --json has the lines and fields of earlier releases, followed by the time', async () => {
     const terminal = await runNode(['--json']);
     const time = `"time":"${timeToText(terminal.clock.wallMs())}"`;
     assert.deepEqual(withoutPorts(terminal.lines), [
@@ -56,7 +56,7 @@ describe('the log of a node', function suite() {
     ]);
   });
 
-  it('has as text the lines that scripts wait for, at every level, and a flag wins over a variable', async () => {
+  it('in text format has the lines that scripts wait for at every level, and a flag overrides a variable', async () => {
     const terminal = await runNode(['--log-level', 'error'], { SCALEBUS_LOG_LEVEL: 'debug' });
     const time = timeToText(terminal.clock.wallMs());
     const lines = ['node a ADDRESS', 'members a', 'mqtt ADDRESS', 'joined b ADDRESS', 'stopped a'];
@@ -64,7 +64,7 @@ describe('the log of a node', function suite() {
     assert.deepEqual(terminal.notes, [`${time} error  mine  n=1`]);
   });
 
-  it('leaves the entries of the audit log to standard output', () => {
+  it('omits audit entries, which go to standard output', () => {
     const terminal = new KeptTerminal();
     const logger = terminalLogger(terminal, false, 'info');
     for (const text of ['audit', 'mine']) logger.info(text, {});
@@ -79,7 +79,7 @@ describe('the log of a node', function suite() {
     assert.deepEqual(levels, ['error', 'warn', 'info']);
   });
 
-  it('ends with the exit code of its fault, and in the format that a variable names', async () => {
+  it('ends with the exit code of the error, in the format that an environment variable sets', async () => {
     const { address } = await consoles.startNode();
     const terminal = new KeptTerminal();
     assert.equal(await createProgram(terminal).run(['node', '--log-level', 'loud']), 2);
@@ -101,7 +101,7 @@ describe('the log of a node', function suite() {
     assert.throws(() => createNode({ logLevel: 'info', logger: new JsonLogger() }), /set them in your logger/);
   });
 
-  it('changes its level while it runs, for one node or all, and the audit log says who did it', async () => {
+  it('changes its level at runtime, for one node or all, and the audit log records who did it', async () => {
     const [one, two] = [new KeptTerminal(), new KeptTerminal()];
     const { node, client } = await consoles.start({ name: 'core', logger: terminalLogger(one, true) });
     const gateway = await consoles.startNode({ name: 'gateway', logger: terminalLogger(two, false, 'error') });

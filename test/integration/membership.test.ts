@@ -4,7 +4,7 @@ import { Crew, stallPlaces } from '../../bench/membership/crew.js';
 import { buildTimeoutMs, compileProgram, createModuleFolder } from './built-package.js';
 
 /** Short forms of `npm run bench -- membership stalls`, which measures the times. `stalls.test.ts` checks them on a simulated clock. */
-describe('nodes in processes of their own', function processes() {
+describe('nodes in separate processes', function processes() {
   this.timeout(60_000);
   let crew: Crew;
   let folder: string;
@@ -27,12 +27,12 @@ describe('nodes in processes of their own', function processes() {
   after(() => crew.stop());
   after(() => rmSync(folder, { recursive: true }));
 
-  it('know everyone who was there as soon as start has resolved', () => {
+  it('know all existing members as soon as start resolves', () => {
     const seen = crew.members.map((member) => member.atStart.length);
     assert.deepEqual(seen, [1, 2, 3, 4, 5]);
   });
 
-  it('keep a node that was stopped for five seconds, and see it alive again', async () => {
+  it('keep a node that was paused for five seconds, and see it alive again', async () => {
     const third = crew.get('p3');
     const stoppedAt = Date.now();
     third.child.kill('SIGSTOP');
@@ -51,7 +51,7 @@ describe('nodes in processes of their own', function processes() {
     assert.deepEqual(await accusedBesides(crew, 'p3'), []);
   });
 
-  it('accept a node again that was blocked for ten seconds, with its epoch, subscription and service', async () => {
+  it('readmit a node that was blocked for ten seconds, with its epoch, subscription and service', async () => {
     const third = crew.get('p3');
     const others = crew.names.filter((name) => name !== 'p3');
     const blockedAt = Date.now();
@@ -89,7 +89,7 @@ describe('nodes in processes of their own', function processes() {
     assert.deepEqual(await accusedBesides(crew, 'p3'), []);
   });
 
-  it('remove no member however their event loops stall', async () => {
+  it('remove no member when their event loops stall', async () => {
     let stalls = 0;
     for (let round = 0; round < 5; round += 1) {
       const durations = [50, 200, 800, 2500];
@@ -110,7 +110,7 @@ describe('nodes in processes of their own', function processes() {
     assert.deepEqual(crew.all('failed'), []);
   });
 
-  it('find one that was killed', async () => {
+  it('detect a killed node', async () => {
     const killedAt = await crew.kill('p2');
     await crew.until(() => crew.seen('failed', 'p2').length === 4, 'all others to remove it', 20_000);
     const after = (kind: string): readonly number[] => crew.seen(kind, 'p2').map(({ atMs }) => atMs - killedAt);

@@ -45,7 +45,7 @@ describe('devices on the port of an MQTT broker', function devices() {
   });
 
   for (const filter of ['room/r1/command/+', 'room/r1/#']) {
-    it(`get only their commands by ${filter}, also beside a watcher and in a resumed session`, async () => {
+    it(`receive only their commands through ${filter}, even beside an observer and in a resumed session`, async () => {
       const { node, url } = await real.start({ devices: true });
       const kept = { clientId: 'r1', clean: false, protocolVersion: 4 } as const;
       const first = await real.connect(url, kept);
@@ -94,7 +94,7 @@ describe('devices on the port of an MQTT broker', function devices() {
     });
   }
 
-  it('are read by the resource mqtt-broker only with devices: true', async () => {
+  it('are decoded by the mqtt-broker resource only with devices: true', async () => {
     const { node, broker } = await real.start({}, { registry: true });
     await broker.stop();
     const reported: string[] = [];
@@ -109,7 +109,7 @@ describe('devices on the port of an MQTT broker', function devices() {
     assert.deepEqual(reported, ['on']);
   });
 
-  it('get what another client publishes on their command topic, also if it does not fit the model', async () => {
+  it('receive what another client publishes on their command topic, even if it violates the model', async () => {
     const { node, url } = await real.start({ devices: true });
     const model = 'name: room\ncommands: { fan: { input: { on: boolean } } }';
     await loadProducts(node, [{ file: 'room.yaml', text: model }]);
@@ -133,7 +133,7 @@ describe('devices on the port of an MQTT broker', function devices() {
     assert.equal((await node.bus.request(fan, 1)).value, 1);
   });
 
-  it('get commands from their first report when they come back with # beside their old connection', async () => {
+  it('receive commands after their first report if they reconnect with # while the old connection is open', async () => {
     const { node, url } = await real.start({ devices: true });
     const [older, newer] = [await real.connect(url), await real.connect(url)];
     for (const client of [older, newer]) await client.subscribeAsync('room/r1/#');
@@ -147,7 +147,7 @@ describe('devices on the port of an MQTT broker', function devices() {
   });
 
   for (const qos of [0, 1] as const) {
-    it(`cause one warning when they send to a topic that nobody wants, at QoS ${qos}`, async () => {
+    it(`cause one warning when they publish to a topic without subscribers, at QoS ${qos}`, async () => {
       const topics: unknown[] = [];
       const logger = {
         ...silentLogger,
@@ -160,7 +160,7 @@ describe('devices on the port of an MQTT broker', function devices() {
     });
   }
 
-  it('get a reason for a bad report and for a foreign device, and may use other topics', async () => {
+  it("get a reason code for an invalid report and for another device's topic, and may use other topics", async () => {
     const { url } = await real.start({
       devices: true,
       authenticate: () => ({ kind: 'admitted', allows: ({ id }) => id === 'r1' }),

@@ -37,7 +37,7 @@ describe('the logins of an MQTT broker', function logins() {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   };
 
-  it('are asked in order, and the first one that knows the user decides', async () => {
+  it('are tried in order, and the first one that knows the user decides', async () => {
     const key = 'the secret of the hall';
     const file = real.file('users', `\ufeff# users\r\n${anna}\r\n${ben}\r\ncleo:${hashSync(password, 4)}`);
     const { url } = await real.start(
@@ -110,7 +110,7 @@ describe('the logins of an MQTT broker', function logins() {
     });
   }
 
-  it('take tokens from a clock that is ahead, without kid, and with the user in any claim', async () => {
+  it('accept tokens from a clock that is ahead, without kid, and with the user in any claim', async () => {
     const [old, next, foreign] = [1, 2, 3].map(() => generateKeyPairSync('ec', { namedCurve: 'P-256' }));
     const keys = [old, next].map((pair, kid) => ({ ...pair?.publicKey.export({ format: 'jwk' }), kid: String(kid) }));
     const jwksUrl = await serve((_request, response) => response.end(JSON.stringify({ keys })));
@@ -132,7 +132,7 @@ describe('the logins of an MQTT broker', function logins() {
     );
   });
 
-  it('take a token beyond its exp only for a tolerance that is given', async () => {
+  it('accept a token past its exp only within the configured tolerance', async () => {
     const { url } = await real.start({ logins: [{ kind: 'jwt', secret: password, clockToleranceMs: 600_000 }] });
     const loginAfter = async (seconds: number): Promise<MqttClient> => {
       const token = new SignJWT({ sub: 'anna', exp: Math.floor(Date.now() / 1000) - seconds });
@@ -142,7 +142,7 @@ describe('the logins of an MQTT broker', function logins() {
     assert.equal(await codeOf(loginAfter(601)), 0x86);
   });
 
-  it('differ by listener, and a name proves nothing at an open one', async () => {
+  it('differ by listener, and a user name grants nothing at an open listener', async () => {
     const passwords = (name: string, text: string) => [{ kind: 'password-file', file: real.file(name, text) } as const];
     const { broker } = await real.start({
       logins: passwords('one', anna),
@@ -175,7 +175,7 @@ describe('the logins of an MQTT broker', function logins() {
     assert.deepEqual(await publishCodes(posing, 'a', 'b', 'public'), [0x87, 0x87, 0]);
   });
 
-  it('of a listener with its own ACL file or authorizer use neither of the broker', async () => {
+  it("ignore the broker's ACL file and authorizer at a listener that has either of its own", async () => {
     const answering = (result: string): Promise<string> =>
       serve((_request, response) => response.end(JSON.stringify({ result })));
     const { broker } = await real.start({
@@ -191,7 +191,7 @@ describe('the logins of an MQTT broker', function logins() {
     assert.deepEqual(await Promise.all(codes), [[0], [0x87], [0x87]]);
   });
 
-  it('give a user, and all clients without one, the same sessions at every listener', async () => {
+  it('share sessions across listeners, for a user and for anonymous clients', async () => {
     const own = { url: '127.0.0.1:0', logins: [() => ({ kind: 'admitted' }) as const] };
     const { broker } = await real.start({ listen: [own, own] });
     const [first = '', second = ''] = broker.urls;
@@ -215,7 +215,7 @@ describe('the logins of an MQTT broker', function logins() {
     assert.equal((await end).reasonCode, 0xa0);
   });
 
-  it('can be the function of the guide', async () => {
+  it('can be the custom function from the guide', async () => {
     const isPassword = async (_user: string, given: Uint8Array): Promise<boolean> => bytesToText(given) === password;
     const block = readNamedBlock('docs/guide/mqtt-access.md', 'authenticate');
     const authenticate = await runBlock<BrokerAuthenticate>(block, { isPassword }, 'authenticate');
@@ -224,14 +224,14 @@ describe('the logins of an MQTT broker', function logins() {
     assert.deepEqual([await codeOf(login(url, 'anna', 'x')), await codeOf(real.connect(url))], [0x86, 0]);
   });
 
-  it('can refuse the filter # alone', async () => {
+  it('can deny the filter # without denying others', async () => {
     const aclFile = real.file('acl.conf', '{deny, all, subscribe, [{eq, "#"}]}.\n{allow, all}.');
     const client = await real.connect((await real.start({ aclFile })).url);
     await assert.rejects(client.subscribeAsync('#'));
     await client.subscribeAsync('+/#');
   });
 
-  it('give a session that comes from another listener only the rights of this one', async () => {
+  it('give a session resumed from another listener only the permissions of this one', async () => {
     const narrow = () => ({ kind: 'admitted', maySubscribe: (filter: string) => filter === 'own' }) as const;
     const { broker } = await real.start({
       logins: [() => ({ kind: 'admitted' })],
@@ -248,7 +248,7 @@ describe('the logins of an MQTT broker', function logins() {
     assert.equal(await got, 'own x');
   });
 
-  it('of a listener can come with a resource, which attaches their files and hides their secrets', async () => {
+  it('of a listener can be set in a resource, which attaches their files and hides their secrets', async () => {
     const { node, broker } = await real.start({}, { registry: true });
     await broker.stop();
     const socket = real.file('socket');
@@ -280,7 +280,7 @@ describe('the logins of an MQTT broker', function logins() {
     });
   });
 
-  it('leave topics to an authorizer, and disconnect when it fails or is late', async () => {
+  it('delegate topics to an authorizer, and disconnect when it fails or times out', async () => {
     const asked: unknown[] = [];
     const service = await serve((request, response) => {
       void json(request).then((body) => {
@@ -301,7 +301,7 @@ describe('the logins of an MQTT broker', function logins() {
     }
   });
 
-  it('ask a service, and close connections without a CONNACK when it fails', async () => {
+  it('query an HTTP service, and close connections without a CONNACK when it fails', async () => {
     const answers: Record<string, object> = {
       anna: { result: 'allow', acl: [{ permission: 'allow', action: 'publish', topic: 'a' }] },
       ben: { result: 'deny' },
@@ -337,7 +337,7 @@ describe('the logins of an MQTT broker', function logins() {
     assert.deepEqual([await codeOf(login(url, "o'hara", 'x')), await codeOf(login(url, 'ben'))], [0x86, 0x86]);
   });
 
-  it('disconnect a client when its account gets another key', async () => {
+  it('disconnect a client when the key of its account changes', async () => {
     const { node, url } = await real.start({ logins: [{ kind: 'accounts' }] }, { registry: true });
     const ann = { username: 'ann', password: 'the first long secret' };
     await node.resources.apply([real.file('a.yaml', `{ kind: account, name: ann, key: ${ann.password} }`)]);

@@ -35,7 +35,7 @@ describe('the listeners of an MQTT broker', function listeners() {
     return url.replace(/\d+$/, String((server.address() as AddressInfo).port));
   };
 
-  it('carry large messages between all transports, and notice the end of each', async () => {
+  it('carry large messages between all transports, and detect a disconnect on each', async () => {
     const { broker } = await real.start({ listen: urls, tls: identity('node-a') });
     const clients = await Promise.all(broker.urls.map((url) => real.connect(url, { ca })));
     await Promise.all(clients.map((client) => client.subscribeAsync('all', { qos: 1 })));
@@ -49,7 +49,7 @@ describe('the listeners of an MQTT broker', function listeners() {
     await eventually('no client is left', () => broker.stats().clients === 0);
   });
 
-  it('take the address of a client from a trusted load balancer only', async () => {
+  it('accept the client address from a trusted load balancer only', async () => {
     const remotes: string[] = [];
     const trusting = urls.map((url) => ({ url, proxyProtocol: ['127.0.0.0/8'] }));
     const { broker, url: strict } = await real.start({
@@ -99,7 +99,7 @@ describe('the listeners of an MQTT broker', function listeners() {
     });
   }
 
-  it('refuse a certificate as soon as the list of its authority revokes it', async () => {
+  it('refuse a certificate as soon as the CRL of its authority revokes it', async () => {
     const { url } = await real.start({
       listen: 'mqtts://127.0.0.1:0',
       tls: { ...identity('node-a'), ca: pem('device-ca'), crl: real.file('crl', pem('empty-crl')), mutual: true },
@@ -112,7 +112,7 @@ describe('the listeners of an MQTT broker', function listeners() {
     await early.publishAsync('still', 'here', { qos: 1 });
   });
 
-  it('[6.0.0-1, -2, -4] read packets across frames, close at a text frame, and refuse foreign pages', async () => {
+  it('[6.0.0-1, -2, -4] read packets across frames, close on a text frame, and refuse foreign origins', async () => {
     const { url } = await real.start({ listen: 'ws://127.0.0.1:0/mqtt' });
     const socket = new WebSocket(url, ['other', 'mqtt'], { origin: 'http://localhost:3000' });
     await once(socket, 'open');
@@ -125,7 +125,7 @@ describe('the listeners of an MQTT broker', function listeners() {
     await assert.rejects(once(new WebSocket(`${url}x`, 'mqtt'), 'open'), /403/);
   });
 
-  it('take TLS 1.2, and log why the handshake of a client has failed', async () => {
+  it("accept TLS 1.2, and log why a client's handshake failed", async () => {
     const { broker, node } = await real.start({
       tls: identity('node-a'),
       listen: [
@@ -189,7 +189,7 @@ describe('the listeners of an MQTT broker', function listeners() {
     await eventually('it is counted', () => node.metricsText().includes('handshakesFailed"} 1'));
   });
 
-  it('send the clients of a stopping node to a listener of their own kind', async () => {
+  it('redirect the clients of a stopping node to a listener with the same transport', async () => {
     const stays = await real.start({ listen: ['127.0.0.1:0', { url: 'ws://127.0.0.1:0', advertise: 'b.example:80' }] });
     const stops = await real.start({ listen: ['ws://127.0.0.1:0', '127.0.0.1:0'] }, { seeds: [stays.node.address] });
     const ends = (await Promise.all(stops.broker.urls.map((url) => real.connect(url)))).map(nextDisconnect);

@@ -53,14 +53,14 @@ describe('MQTT over TCP', function overTcp() {
         await open.close();
       });
 
-      it('refuses a filter that is not its own, and says so', async () => {
+      it("refuses a filter outside the client's own topics with an error code", async () => {
         const open = await openGateway();
         const client = await open.connect({ protocolVersion, clientId: 'b1' });
         await assert.rejects(client.subscribeAsync('#'), /Unspecified error|Not authorized/);
         await open.close();
       });
 
-      it('gives a client id up to the newer connection', async () => {
+      it('lets a newer connection take over a client id', async () => {
         const open = await openGateway();
         const first = await open.connect({ protocolVersion, clientId: 'b1' });
         const closed = new Promise<void>((resolve) => first.once('close', () => resolve()));
@@ -72,7 +72,7 @@ describe('MQTT over TCP', function overTcp() {
     });
   }
 
-  it('takes a payload of many chunks and refuses one beyond the limit', async () => {
+  it('accepts a payload of many chunks and refuses one over the limit', async () => {
     const open = await openGateway({ packetBytesMax: 300_000 });
     const client = await open.connect({ protocolVersion: 5, clientId: 'b1' });
     await client.publishAsync('boiler/b1/report', JSON.stringify({ text: 'x'.repeat(250_000) }), { qos: 1 });
@@ -86,7 +86,7 @@ describe('MQTT over TCP', function overTcp() {
   });
 
   for (const protocolVersion of [4, 5] as const) {
-    it(`takes QoS 2 and retained messages at protocol level ${protocolVersion}, once each`, async () => {
+    it(`accepts QoS 2 and retained messages at protocol level ${protocolVersion}, once each`, async () => {
       const open = await openGateway();
       const client = await open.connect({ protocolVersion, clientId: 'b1' });
       await client.publishAsync('boiler/b1/report', '{}', { qos: 2 });
@@ -97,7 +97,7 @@ describe('MQTT over TCP', function overTcp() {
     });
   }
 
-  it('survives floods of random bytes, and its other clients notice nothing', async () => {
+  it('survives floods of random bytes without affecting other clients', async () => {
     const open = await openGateway();
     const client = await open.connect({ protocolVersion: 5, clientId: 'b1' });
     const random = new SeededRandom(4);
@@ -132,7 +132,7 @@ describe('MQTT over TCP', function overTcp() {
     await open.close();
   });
 
-  it('understands mosquitto_pub and mosquitto_sub', async function mosquitto() {
+  it('works with mosquitto_pub and mosquitto_sub', async function mosquitto() {
     if (!hasMosquitto) this.skip();
     const open = await openGateway();
     const where = ['-h', '127.0.0.1', '-p', String(open.port)];

@@ -26,7 +26,7 @@ describe('five nodes in network namespaces', function namespaces() {
 
   after(() => wire?.stop());
 
-  it('hold through loss and delay, see a cut of a minute, and have one view within fifteen seconds of its end', async () => {
+  it('tolerate loss and delay, detect a one-minute partition, and converge within 15 seconds after it heals', async () => {
     wire = new Wire();
     wire.set({ ...bad, groups: together });
     // Each process compiles the source first, which can take over a minute on a busy machine.

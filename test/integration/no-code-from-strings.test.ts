@@ -20,10 +20,10 @@ const own = got.map((value) => Buffer.from(encoder.encode(value)).toString('hex'
 console.log(JSON.stringify({ forbidden, taken, got, own, definitions: encoder.definitionCount }));
 `;
 
-describe('a process that forbids code from strings', function forbids() {
+describe('a process that disallows code generation from strings', function forbids() {
   this.timeout(60_000);
 
-  it('reads what compiled senders write, and is read by them', async () => {
+  it('exchanges values with peers that use generated code', async () => {
     const codec = createMsgpackCodec();
     const encoder = codec.createEncoder(new Set(codec.capabilities));
     const sent = Array.from({ length: 30 }, (_, index) => ({ id: `d ${index}`, half: index / 2, inner: { on: true } }));

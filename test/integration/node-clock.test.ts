@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createNode } from '../../src/node/create-node.js';
 import { drawLabel, Programs } from './process-fixture.js';
 
-describe('the clock of this machine', function suite() {
+describe('the system clock', function suite() {
   this.timeout(60_000);
   let programs: Programs;
 
@@ -21,7 +21,7 @@ describe('the clock of this machine', function suite() {
     assert.deepEqual([await program.exit(), program.out], [0, '']);
   });
 
-  it('keeps a process alive until a request without a node has its error', async () => {
+  it('keeps a process alive until a request on a local bus times out', async () => {
     const program = programs.run(
       'local',
       `import { createLocalBus } from 'scalebus';
@@ -33,7 +33,7 @@ describe('the clock of this machine', function suite() {
     assert.deepEqual([await program.exit(), program.out], [0, 'deadline-exceeded\nended in order\n']);
   });
 
-  it('keeps a process alive until a guest whose node is away has its error', async () => {
+  it('keeps a process alive until the call of a guest whose node is down fails', async () => {
     const node = createNode({ port: 0, seeds: [], label: drawLabel() });
     await node.start();
     const program = programs.run(

@@ -63,7 +63,7 @@ describe('nodes with certificates, over TCP', () => {
     assert.equal(await b.rpc.client(hello).say('b'), 'hello b');
   });
 
-  it('have no link with a node whose certificate names another', async () => {
+  it('do not link to a node whose certificate names another node', async () => {
     const a = await start('node-a', 'node-a', []);
     a.rpc.register(hello, { say: (to) => `hello ${to}` });
     const b = await start('node-c', 'node-b', [a.address]);
@@ -71,7 +71,7 @@ describe('nodes with certificates, over TCP', () => {
     await warned(/its TLS certificate does not contain its name/);
   });
 
-  it('compare the name in the certificate of the dialed node without mutual TLS, too', async () => {
+  it("check the name in the dialed node's certificate even without mutual TLS", async () => {
     const a = await start('node-a', 'node-b', [], false);
     a.rpc.register(hello, { say: (to) => `hello ${to}` });
     const b = await start('node-c', 'node-b', [a.address], false);
@@ -79,7 +79,7 @@ describe('nodes with certificates, over TCP', () => {
     await warned(/its TLS certificate does not contain its name/);
   });
 
-  it('log the certificate of another authority', async () => {
+  it('log a certificate from another authority', async () => {
     const a = await start('node-a', 'node-a', []);
     const b = await start('stranger', 'stranger', [a.address]);
     await assert.rejects(b.rpc.whenAvailable(hello, { timeoutMs: 1500 }), { code: 'deadline-exceeded' });
@@ -90,7 +90,7 @@ describe('nodes with certificates, over TCP', () => {
     ['stranger', /UNABLE_TO_VERIFY_LEAF_SIGNATURE/],
     ['node-b', /does not contain its name/],
   ] as const) {
-    it(`have a concern that names a member with the certificate of ${certificate}, until it has gone`, async () => {
+    it(`raise a warning that names a member with the certificate of ${certificate}, until it leaves`, async () => {
       const a = await start('node-a', 'node-a', []);
       const x = await start('x', certificate, [a.address]);
       const find = (): string | undefined =>
@@ -105,7 +105,7 @@ describe('nodes with certificates, over TCP', () => {
     });
   }
 
-  it('take an edge only with TLS, and with a certificate that has the name of its account', async () => {
+  it('accept an edge only with TLS, and with a certificate that names its account', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-edge-tls-'));
     const key = 'the key of every edge';
     const openIn = (name: string, more: object): Promise<ClusterNode> =>
@@ -132,7 +132,7 @@ describe('nodes with certificates, over TCP', () => {
     }
   });
 
-  it('take an edge whose certificate has another name if the hub has mutual: false', async () => {
+  it('accept an edge whose certificate has another name if the hub has mutual: false', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-edge-tls-'));
     const key = 'the key of this edge';
     try {
@@ -148,7 +148,7 @@ describe('nodes with certificates, over TCP', () => {
     }
   });
 
-  it('hide the calls on a link, which the cluster key alone does not', async () => {
+  it('encrypt the calls on a link, which the cluster key alone does not', async () => {
     const key = 'the key of this cluster';
     const seen: boolean[][] = [];
     for (const more of [{}, { tls: tlsOf('node-a') }]) {
@@ -175,7 +175,7 @@ describe('nodes with certificates, over TCP', () => {
     ]);
   });
 
-  it('take the certificates of two authorities, until the old one is removed', async () => {
+  it('accept certificates from two authorities, until the old one is removed', async () => {
     const both = `${pem('stranger-ca.pem')}\n${pem('cluster-ca.pem')}`;
     const admitted: string[][] = [];
     for (const ca of [both, pem('cluster-ca.pem')]) {

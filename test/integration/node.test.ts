@@ -12,7 +12,7 @@ const echoService = defineService('echo', {
   methods: { echo: call<string, string>({ idempotent: true }) },
 });
 
-describe('nodes in processes of their own', function processes() {
+describe('nodes in separate processes', function processes() {
   this.timeout(90_000);
   let programs: Programs;
 
@@ -36,7 +36,7 @@ describe('nodes in processes of their own', function processes() {
     assert.deepEqual([await first.exit(), await second.exit()], [0, 0], first.errors + second.errors);
   });
 
-  it('notice a killed node, continue, and accept it again under its name', async () => {
+  it('detect a killed node, continue, and readmit it under the same name', async () => {
     const label = drawLabel();
     const start = (name: string, seeds: readonly string[]): Program => {
       const options = `{ name: '${name}', label: '${label}', port: 0, seeds: ${JSON.stringify(seeds)} }`;
@@ -61,7 +61,7 @@ describe('nodes in processes of their own', function processes() {
     await again.until(/one answers hi three/);
   });
 
-  it('end by themselves when their start fails', async () => {
+  it('exit when they fail to start', async () => {
     const taken = createServer().listen(0, '127.0.0.1');
     await once(taken, 'listening');
     const { port } = taken.address() as AddressInfo;
@@ -85,7 +85,7 @@ describe('a node on real sockets', function sockets() {
     await Promise.all(nodes.splice(0).map((node) => node.stop()));
   });
 
-  it('outlives bytes of any kind on both of its ports, and goes on serving', async () => {
+  it('survives arbitrary bytes on both of its ports, and keeps serving', async () => {
     const one = await start({ seeds: [] });
     const two = await start({ seeds: [one.address] });
     one.rpc.register(echoService, { echo: (text) => `${text} one` });
@@ -123,7 +123,7 @@ describe('a node on real sockets', function sockets() {
     assert.equal(one.state, 'running');
   });
 
-  it('counts what it did', async () => {
+  it('exports counters in its metrics', async () => {
     const one = await start({ seeds: [] });
     await start({ seeds: [one.address] });
     assert.match(one.metricsText(), /^# TYPE \w+ counter$/m);

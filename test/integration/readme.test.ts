@@ -6,7 +6,7 @@ import { installedFolder, installTimeoutMs, type UserFolder } from '../package/u
 import { skipBecause } from '../servers/needs.js';
 import { rootFolder } from './process-fixture.js';
 
-describe('every example of the documents', function examples() {
+describe('every example in the documentation', function examples() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
   const found = findExamples(rootFolder);
@@ -20,13 +20,13 @@ describe('every example of the documents', function examples() {
     assert.ok(found.some(({ name }) => name === 'README.md hello'));
   });
 
-  it('has a network of its own, where the machine has namespaces', async function alone() {
+  it('runs in its own network namespace, where the machine supports it', async function alone() {
     if (!hasNamespaces()) skipBecause(this, 'a network namespace needs Linux and root');
     await folder.isolate();
     assert.notEqual((await folder.type('readlink /proc/self/ns/net')).trim(), readlinkSync('/proc/self/ns/net'));
   });
 
   for (const example of found) {
-    it(`runs and prints what it says: ${example.name}`, () => runExample(example, folder));
+    it(`runs and prints the documented output: ${example.name}`, () => runExample(example, folder));
   }
 });

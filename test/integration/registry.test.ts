@@ -95,7 +95,7 @@ describe('the registry in real processes', function registry() {
     assert.match(second.errors, /lock job was lost/);
   });
 
-  it('refuses a holder that SIGSTOP has stopped beyond its session', async () => {
+  it('refuses a lock holder that SIGSTOP paused until its session expired', async () => {
     node = await start({ registry: true });
     const holder = programs.run(
       'holder',

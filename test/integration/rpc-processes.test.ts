@@ -18,7 +18,7 @@ describe('calls between processes', function processes() {
   });
   afterEach(() => programs.stop());
 
-  it('do not fail while three nodes restart one after the other and drain', async () => {
+  it('do not fail during a rolling restart of three nodes that drain', async () => {
     const label = drawLabel();
     const caller = createNode({ name: 'caller', label, port: 0, seeds: [] });
     await caller.start();

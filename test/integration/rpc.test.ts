@@ -7,7 +7,7 @@ import { startWholePair, type WholeNode } from '../cluster/rpc/whole-pair.js';
 import { realWaiter } from './link/link-waiter.js';
 import { drawLabel } from './process-fixture.js';
 
-describe('calls between whole nodes over TCP', () => {
+describe('calls between full nodes over TCP', () => {
   const pairs: readonly (readonly [string, EngineName, EngineName])[] = [
     ['our engine', 'scalebus', 'scalebus'],
     ['our engine, at a node of rsocket-js', 'scalebus', 'rsocket-js'],

@@ -95,7 +95,7 @@ checkConnections(runner, 'Unix sockets', async (lingerMs = 30_000) => {
 });
 
 describe('UDP', function suite() {
-  it('takes IPv4 and IPv6 on one socket that is bound to ::', async function dualStack() {
+  it('receives IPv4 and IPv6 on one socket that is bound to ::', async function dualStack() {
     if (!hasIPv6) this.skip();
     const datagrams = new UdpDatagrams({ clock });
     const both = await datagrams.bind({ host: '::', port: 0 });
@@ -138,7 +138,7 @@ describe('UDP', function suite() {
     await assert.rejects(datagrams.bind({ host: '127.0.0.1', port: 70_000 }), { code: 'unavailable' });
   });
 
-  it('sends datagrams that were given to it just before close', async () => {
+  it('sends datagrams that were queued just before close', async () => {
     const datagrams = new UdpDatagrams({ clock });
     const [left, right] = [
       await datagrams.bind({ host: '127.0.0.1', port: 0 }),
@@ -160,7 +160,7 @@ describe('TCP', () => {
 
   afterEach(() => opened.close());
 
-  it('reports silent when nothing answers in time', async () => {
+  it('reports "silent" when nothing responds in time', async () => {
     const never = new Socket();
     const dial = awaitDial({
       to: { host: '192.0.2.1', port: 1 },
@@ -276,7 +276,7 @@ describe('TLS', () => {
     });
   });
 
-  it('shows each side the names in the certificate of the other', async () => {
+  it("exposes to each side the names in the peer's certificate", async () => {
     const { dialed, accepted, close } = await tlsPair(make(nodeA), make(nodeB), 'localhost');
     const names = (connection: Connection) => connection.certificate?.names.toSorted();
     assert.deepEqual(names(dialed), ['0:0:0:0:0:0:0:1', '127.0.0.1', 'localhost', 'node-a']);
@@ -333,7 +333,7 @@ describe('TLS', () => {
     );
   });
 
-  it('gives up when the other side never finishes the handshake', async () => {
+  it('times out when the peer never finishes the handshake', async () => {
     const mute = createServer((socket) => opened.onClose(() => socket.destroy())).listen(0, '127.0.0.1');
     opened.onClose(() => mute.close());
     await once(mute, 'listening');
@@ -350,7 +350,7 @@ describe('TLS', () => {
     await server.close();
   });
 
-  it('closes a connection with invalid bytes and goes on', async () => {
+  it('closes a connection that sends invalid bytes, and keeps serving', async () => {
     const metrics = new ProcessMetrics();
     const accepted: Connection[] = [];
     const server = await make({ ...nodeA, metrics }).listen({ host: '127.0.0.1', port: 0 }, (one) =>

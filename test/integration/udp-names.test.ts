@@ -54,7 +54,7 @@ const notFound = Object.assign(new Error('not found'), { code: 'ENOTFOUND' });
 describe('UDP to a host name', () => {
   afterEach(() => Promise.all(opened.splice(0).map((socket) => socket.close())));
 
-  it('delivers the first datagrams after one look-up, and later ones without', async () => {
+  it('delivers the first datagrams after one DNS lookup, and later ones without another', async () => {
     const [sender, peer] = [await createSender(), await createReceiver('127.0.0.1')];
     const reused = Uint8Array.of(1);
     sender.socket.send(`peer.test:${peer.port}`, reused);
@@ -67,7 +67,7 @@ describe('UDP to a host name', () => {
     assert.deepEqual([sender.lookUps.length, sender.dropped()], [0, 0]);
   });
 
-  it('follows a new address, also with the datagram that found it', async function moved() {
+  it('switches to a new address, and also sends it the datagram that triggered the lookup', async function moved() {
     if (!hasIPv6) this.skip();
     const [sender, old] = [await createSender('::'), await createReceiver('127.0.0.1')];
     const fresh = await createReceiver('::1', old.port);
@@ -81,7 +81,7 @@ describe('UDP to a host name', () => {
     await fresh.expect([2, 3]);
   });
 
-  it('uses all addresses, except while one of them answers', async function several() {
+  it('sends to all addresses, except while one of them responds', async function several() {
     if (!hasIPv6) this.skip();
     const [sender, four] = [await createSender('::'), await createReceiver('127.0.0.1')];
     const six = await createReceiver('::1', four.port);
@@ -98,7 +98,7 @@ describe('UDP to a host name', () => {
     await six.expect([1, 3]);
   });
 
-  it('knows which senders a name stands for, as its address changes', async () => {
+  it('maps a name to its sender addresses, also when they change', async () => {
     const sender = await createSender();
     const find = (): readonly string[] =>
       ['127.0.0.1:1', '127.0.0.2:1', '127.0.0.1:2'].filter((from) => sender.socket.leadsTo?.('peer.test:1', from));
@@ -110,7 +110,7 @@ describe('UDP to a host name', () => {
     assert.deepEqual(find(), ['127.0.0.2:1']);
   });
 
-  it('listens on the address of a name, and says if it has none', async () => {
+  it('binds to the address of a name, and reports a name that does not resolve', async () => {
     const resolveHost = (host: string) =>
       host === 'own.test' ? Promise.resolve(['127.0.0.1']) : Promise.reject(notFound);
     const datagrams = new UdpDatagrams({ clock: new Simulator({ seed: 1 }), resolver: { resolveHost } });
@@ -125,7 +125,7 @@ describe('UDP to a host name', () => {
     });
   });
 
-  it('keeps the last address while look-ups fail, and sends nothing twice', async () => {
+  it('keeps the last address while lookups fail, and sends nothing twice', async () => {
     const [sender, peer] = [await createSender(), await createReceiver('127.0.0.1')];
     sender.send(peer.port, 1);
     await sender.answer(['127.0.0.1']);
@@ -152,7 +152,7 @@ describe('UDP to a host name', () => {
     await peer.expect([2]);
   });
 
-  it('does not repeat a look-up that hangs, drops what waited, and takes the late answer', async () => {
+  it('does not repeat a hanging lookup, drops the queued datagrams, and accepts the late result', async () => {
     const [sender, peer] = [await createSender(), await createReceiver('127.0.0.1')];
     for (let count = 0; count < 200; count += 1) {
       sender.send(peer.port, 1);
@@ -165,7 +165,7 @@ describe('UDP to a host name', () => {
     await peer.expect([2]);
   });
 
-  it('limits the look-ups at a time and the names, and leaves nothing behind at its close', async () => {
+  it('limits concurrent lookups and the number of names, and leaves nothing pending after close', async () => {
     const [sender, peer] = [await createSender(), await createReceiver('127.0.0.1')];
     for (let index = 0; index < 4100; index += 1) sender.send(peer.port, 1, `peer-${index}.test`);
     assert.deepEqual([sender.lookUps.length, sender.dropped()], [4, 4]);

@@ -68,7 +68,7 @@ describe('wrong secrets', () => {
   afterEach(() => node.stop());
 
   for (const [name, open] of Object.entries(ways)) {
-    it(`are limited and audited at the ${name}`, async () => {
+    it(`are rate-limited and audited at the ${name}`, async () => {
       const logIn = await open(node);
       for (let count = 0; count < 20; count += 1) assert.equal(await logIn(`guess ${count}`), false);
       assert.equal(await logIn('right'), false);
@@ -81,7 +81,7 @@ describe('wrong secrets', () => {
 
   for (const [name, open] of Object.entries(ways)) {
     if (name === 'console') continue;
-    it(`include one that is replaced during its check at the ${name}, unless the hook has done that`, async () => {
+    it(`include one that is replaced during its check at the ${name}, unless the hook itself replaced it`, async () => {
       // A command uses the directory itself.
       let putter: Pick<ClusterNode['devices'], 'put'> = await loadDevices(node);
       let count = 0;
@@ -99,7 +99,7 @@ describe('wrong secrets', () => {
     });
   }
 
-  it('count also in the form of a token, at a listener that takes tokens and passwords', async () => {
+  it('are counted even if shaped like a token, at a listener that accepts tokens and passwords', async () => {
     const logins = [{ kind: 'jwt', secret: 'a secret for tokens, with 32 bytes' }, { kind: 'accounts' }] as const;
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0', logins, slots: 4 });
     await broker.start();
@@ -110,7 +110,7 @@ describe('wrong secrets', () => {
 
   for (const [name, open] of Object.entries(ways)) {
     if (name === 'console') continue;
-    it(`are limited apart if they are expired tokens, which lock nobody out at the ${name}`, async () => {
+    it(`are rate-limited separately if they are expired tokens, which lock nobody out at the ${name}`, async () => {
       let checks = 0;
       const logIn = await open(node, (attempt) => ((checks += 1), authenticate(attempt)));
       const claims = Buffer.from('{"sub":"anna","exp":1000}').toString('base64url');
@@ -121,7 +121,7 @@ describe('wrong secrets', () => {
     });
   }
 
-  it('count for the client that a load balancer names', async () => {
+  it('are attributed to the client address from a load balancer', async () => {
     const { address } = await startListener(node, {
       listen: 'http://127.0.0.1:0',
       authenticate,
@@ -135,7 +135,7 @@ describe('wrong secrets', () => {
     assert.equal(auditOf(node).read('anna', 1)[0]?.from, '192.0.2.7');
   });
 
-  it('count for the client that a load balancer names to the MQTT gateway', async () => {
+  it('are attributed to the client address from a load balancer at the MQTT gateway', async () => {
     const options = { listen: '127.0.0.1:0', proxyProtocol: ['127.0.0.1'] };
     assert.throws(() => createMqttGateway(node, options), { code: 'insecure-address' });
     const gateway = createMqttGateway(node, { ...options, authenticate });
@@ -148,7 +148,7 @@ describe('wrong secrets', () => {
     assert.equal(auditOf(node).read('anna', 1)[0]?.from, '192.0.2.7');
   });
 
-  it('count for the device that a trusted proxy names, and for no other', async () => {
+  it('are attributed to a forwarded device address only if the proxy is trusted', async () => {
     const headers = { authorization: `Basic ${btoa('anna:guess')}`, 'x-forwarded-for': '192.0.2.9, 2001:db8::7' };
     for (const proxy of ['192.0.2.1', '127.0.0.1']) {
       const options = { listen: 'http://127.0.0.1:0', authenticate, trustedProxies: [proxy] };

@@ -70,15 +70,15 @@ function countParts(value: unknown): number {
   return parts.reduce<number>((sum, part) => sum + countParts(part), 1);
 }
 
-describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
+describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
   this.timeout(60_000 + runs.numRuns * 50);
 
-  it('are measured by a count that finds quadratic work', () => {
+  it('are measured by a step count that detects quadratic work', () => {
     const whole = new Uint8Array(100);
     assert.throws(() => assertLinear(100, () => void whole.map((_, at) => whole.slice(0, at).length)), /steps/);
   });
 
-  it('keep at most one MQTT packet, and make no more parts than it has bytes @slow', () => {
+  it('buffer at most one MQTT packet, and create no more parts than it has bytes @slow', () => {
     const packets = fc.oneof(
       fc
         .nat(3000)
@@ -117,7 +117,7 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
     fc.assert(property, runs);
   });
 
-  it('keep less than one frame of a device @slow', () => {
+  it('buffer less than one device frame @slow', () => {
     const framings = fc.constantFrom<Framing>(
       { delimiter: '\r\n' },
       { delimiter: 'aab' },
@@ -139,7 +139,7 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
     fc.assert(property, runs);
   });
 
-  it('join blocks of CoAP up to the limit, in any order', () => {
+  it('reassemble CoAP blocks up to the limit, in any order', () => {
     const clock = new Simulator({ seed: 1 });
     const context = {
       clock,
@@ -186,7 +186,7 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
     await fc.assert(property, runs);
   });
 
-  it('decode no more parts of MessagePack than the limit pays for', () => {
+  it('decode no more MessagePack elements than the memory limit allows', () => {
     const codec = createMsgpackCodec();
     const items = fc.constantFrom<unknown>({}, [], 1, 'a', new Map(), new Set([1]), new Uint8Array(0), { a: [{}] });
     const values = fc
@@ -204,7 +204,7 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
     fc.assert(property, runs);
   });
 
-  it('refuse JSON with too many objects before they parse it, but not ordinary readings or brackets in texts', () => {
+  it('refuse JSON with too many objects before parsing, but not ordinary readings or brackets in strings', () => {
     const repeat = (item: string, count: number): string => `[${`${item},`.repeat(count)}0]`;
     const dense = repeat('{}', 120_000);
     assert.throws(() => readJson({ body: textToBytes(dense) }), { code: 'too-large' });

@@ -31,8 +31,8 @@ function damaged(...samples: readonly Uint8Array[]): fc.Arbitrary<Uint8Array> {
   return fc.oneof(changed, changed, cut, fc.uint8Array());
 }
 
-describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
-  it('take a hello only with a valid name and nonce, and with few capabilities', () => {
+describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
+  it('accept a hello only with a valid name and nonce, and with few capabilities', () => {
     const who = { name: 'a', epoch: 1, role: 'peer', purpose: 'link', address: 'a:1', wireMin: 1, wireMax: 1 } as const;
     const rest = { nonce: new Uint8Array(nonceBytes), insists: true, wanted: 'b', lastEpoch: 1, dialerFirst: true };
     const samples = [1, 70].map((length) =>
@@ -48,7 +48,7 @@ describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
     fc.assert(property, runs);
   });
 
-  it('make no more headers of composite metadata than its limit', () => {
+  it('create no more headers from composite metadata than the limit', () => {
     const samples = [1, 30, 40].map((length) => {
       const headers = Object.fromEntries(Array.from({ length }, (_, at) => [at === 0 ? '__proto__' : `h${at}`, 'x']));
       return writeCompositeMetadata({ tag: 'shop/twice', dataType: 'application/json', headers });
@@ -85,7 +85,7 @@ describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
     fc.assert(property, runs);
   });
 
-  it('believe X-Forwarded-For only from a proxy, only its end, and no loopback address of another machine', () => {
+  it('trust X-Forwarded-For only from a proxy, only its last hops, and no loopback address from another machine', () => {
     const proxies = proxiesToRanges(['10.0.0.0/8']);
     const odd = fc.constantFrom(
       '10.0.0.2',
@@ -107,7 +107,7 @@ describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
     fc.assert(property, runs);
   });
 
-  it('cut a line of a device into a short topic and the rest', () => {
+  it('split a device line into a short topic and the payload', () => {
     const samples = ['p/d/report {}', 'p/d/event/x\r\n', 'x'.repeat(2000)].map(textToBytes);
     const property = fc.property(damaged(...samples), (line) => {
       const { topic, payload } = lineToMessage(line);
@@ -117,7 +117,7 @@ describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
     fc.assert(property, runs);
   });
 
-  it('give a block of CoAP an allowed size, whatever its option is', () => {
+  it('give a CoAP block a valid size, whatever its option contains', () => {
     const property = fc.property(fc.uint8Array({ maxLength: 9 }), (value) => {
       const packet = parseCoap(
         generateCoap({ messageId: 1, options: [{ name: 'Block1', value: Buffer.from(value) }] }),
@@ -128,7 +128,7 @@ describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
     fc.assert(property, runs);
   });
 
-  it('take a message of a browser only with a type and an id', () => {
+  it('accept a browser message only with a type and an id', () => {
     const sample = textToBytes('{"type":"publish","id":1,"topic":"/a","headers":{"a":"b"},"value":[{}]}');
     const property = fc.property(fc.oneof(damaged(sample).map(bytesToText), fc.json()), (text) => {
       let frame: SocketFrame;
@@ -143,7 +143,7 @@ describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
     fc.assert(property, runs);
   });
 
-  it('weigh JSON with at least the objects that it becomes', () => {
+  it('never underestimate the number of objects in JSON', () => {
     const count = (value: unknown): number =>
       typeof value === 'object' && value !== null
         ? Object.values(value).reduce<number>((sum, part) => sum + count(part), 1)
@@ -154,7 +154,7 @@ describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
     fc.assert(property, runs);
   });
 
-  it('make messages or a fault of each payload of the protocols json and jetlinks', async () => {
+  it('turn each payload of the json and jetlinks protocols into messages or an error', async () => {
     const speakers = [await speak('json'), await speak('jetlinks')];
     const ends = ['report', 'reply', 'event/e', 'properties/report', 'properties/read/reply', 'function/invoke/reply'];
     const more = [

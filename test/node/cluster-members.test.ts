@@ -16,7 +16,7 @@ describe('the membership of a node', () => {
     }
   });
 
-  it('shows the tags of every node, and says when they arrive', async () => {
+  it('shows the tags of every node, and notifies when they arrive', async () => {
     const cluster = new SimCluster(65, ['n1', 'n2']);
     const n1 = await cluster.settle(cluster.start('n1', { tags: { zone: 'a' } }), 10_000);
     const heard: string[] = [];
@@ -76,7 +76,7 @@ describe('the membership of a node', () => {
     assert.throws(() => cluster.node('n2').updateMetadata(new Uint8Array(65_537)), { code: 'too-large' });
   });
 
-  it('reports a partition: the current state first, then its begin and end @slow', async () => {
+  it('reports a partition: the current state first, then its start and end @slow', async () => {
     const cluster = await started(62);
     const told: string[] = [];
     const say = ({ partitioned, quorum }: PartitionState): void => {
@@ -97,7 +97,7 @@ describe('the membership of a node', () => {
     assert.deepEqual(told.slice(-2), ['whole, quorum', 'over']);
   });
 
-  it('changes its key while it runs: no node is lost, and the old key no longer works', async () => {
+  it('rotates its key at runtime: no node is lost, and the old key no longer works', async () => {
     const [oldKey, newKey] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
     const cluster = await started(63, oldKey);
     for (const name of names) cluster.node(name).rpc.register(echo, { echo: (text) => `${text} ${name}` });
@@ -128,7 +128,7 @@ describe('the membership of a node', () => {
     assert.deepEqual(cluster.node('n1').keyRing?.keys[0], newKey);
   });
 
-  it('accepts keys as texts or bytes, like the option', async () => {
+  it('accepts keys as strings or bytes, like the option', async () => {
     const [oldKey, newKey] = ['the text that was the key', 'exactly thirty-two letters long!'];
     assert.equal(newKey.length, 32);
     const cluster = await started(64, oldKey);
@@ -144,7 +144,7 @@ describe('the membership of a node', () => {
     assert.equal(late.members().length, names.length + 1);
   });
 
-  it('refuses wrong metadata and gossip, and says what to give', async () => {
+  it('refuses invalid metadata and gossip, and says what is expected', async () => {
     const cluster = await started(65);
     const node = cluster.node('n1');
     const [given, invalid] = [(value: unknown): never => value as never, { code: 'invalid-options' }];

@@ -262,7 +262,7 @@ describe('the context in RxJS pipelines', () => {
     await checkChains({ ...directSteps, ...holdingSteps }, 150, (user, own) => user === own || user === 'nobody');
   });
 
-  it('keeps the meta through operators that hold nothing, without a warning', async () => {
+  it('keeps the meta through operators that do not buffer, without a warning', async () => {
     await checkChains(directSteps, 40, (user, own) => user === own);
     assert.deepEqual(warnings, []);
   });
@@ -290,7 +290,7 @@ describe('the context in RxJS pipelines', () => {
     );
   });
 
-  it('gives the work for an event without meta none from an event that it waits for', async () => {
+  it('does not leak meta from an awaited event into the work for an event without meta', async () => {
     const events = two.bus.observe('/in');
     const waiting = events.pipe(
       rx.take(1),
@@ -321,7 +321,7 @@ describe('the context in RxJS pipelines', () => {
     );
   });
 
-  it('restores the meta and the stores of a middleware with keep, also for work that begins when it is read', async () => {
+  it('restores the meta and the stores of a middleware with keep, also for work that starts lazily', async () => {
     const stores: unknown[] = [];
     const work: Work = (item) => (stores.push(store.getStore()), callSlowly(item));
     const operators: readonly Operator[] = [
@@ -340,7 +340,7 @@ describe('the context in RxJS pipelines', () => {
     assert.deepEqual(warnings, []);
   });
 
-  it('lets no context of keep reach the operators behind it', async () => {
+  it('does not leak the context of keep to downstream operators', async () => {
     const kept = rx
       .merge(two.bus.observe('/in'), rx.NEVER)
       .pipe(rx.mergeMap(two.context.keep((event) => rx.of(event))));
@@ -348,7 +348,7 @@ describe('the context in RxJS pipelines', () => {
     assert.deepEqual(listUsers(), ['nobody', 'nobody', 'nobody']);
   });
 
-  it('refuses to keep the context of a value that only looks like an event', () => {
+  it('refuses to keep the context of a value that only resembles an event', () => {
     const value = { topic: '/in', headers: { 'scalebus-context': '{"user":"ada"}' } };
     assert.throws(() => two.context.keep(String)(value), { code: 'invalid-value' });
   });
@@ -366,7 +366,7 @@ describe('the context in RxJS pipelines', () => {
     );
   });
 
-  it('has no meta in a subscribed Subject, or for an earlier event that scan brings back', async () => {
+  it('has no meta in a subscribed Subject, or for an earlier event that scan re-emits', async () => {
     const subject = new rx.Subject<Item>();
     subject.pipe(rx.concatMap(callSlowly)).subscribe();
     await publish(two.bus.observe('/in').subscribe(subject));
@@ -380,7 +380,7 @@ describe('the context in RxJS pipelines', () => {
     assert.deepEqual(listUsers(), ['nobody', 'nobody', 'nobody']);
   });
 
-  it('reads the items of a call and the input of a channel as their caller', async () => {
+  it('reads the items of a call and the input of a channel in the context of their caller', async () => {
     for (const node of [one, two]) {
       const client = node.rpc.client(desk);
       const read = (): void => note('read', undefined, node);
@@ -394,7 +394,7 @@ describe('the context in RxJS pipelines', () => {
     }
   });
 
-  it('emits the changes of state in the context of the subscriber, whoever has caused them', async () => {
+  it('emits state changes in the context of the subscriber, whoever caused them', async () => {
     const map = one.shared.map('prices');
     const sources: Record<string, rx.Observable<unknown>> = {
       map: map.changes$,

@@ -81,7 +81,7 @@ describe('the context', () => {
     );
   });
 
-  it('keeps meta, but no deadline, for work that goes on after its handler', async () => {
+  it('keeps meta, but no deadline, for work that outlives its handler', async () => {
     await start();
     two.rpc.register(inner, { run: () => tenantOf(two) });
     let late: Promise<unknown> = Promise.resolve();
@@ -127,7 +127,7 @@ describe('the context', () => {
     assert.deepEqual(tenants, Array<string>(8).fill('acme'));
   });
 
-  it('takes no meta from headers that clients, edges or a careless gateway give', async () => {
+  it('ignores meta in headers from clients, edges or a careless gateway', async () => {
     await start();
     const headers = { tenant: 'other', [metaHeader]: '{"tenant":"other"}' };
     for (const sender of ['client', 'device', 'edge'] as const) {
@@ -142,7 +142,7 @@ describe('the context', () => {
     assert.deepEqual(tenants, ['nobody', 'nobody', 'nobody']);
   });
 
-  it('takes no meta from an edge that knows its `via`, behind a hub node that does not remove the header', async () => {
+  it('ignores meta from an edge that knows its `via`, behind a hub node that does not strip the header', async () => {
     await start();
     const tenants: string[] = [];
     one.bus.subscribe('/a', () => tenants.push(tenantOf(one)));
@@ -166,7 +166,7 @@ describe('the context', () => {
     assert.deepEqual(seen, ['nobody kept', 'nobody kept']);
   });
 
-  it('takes no meta from the headers that a gateway without the option forwards', async () => {
+  it('ignores meta in the headers that a gateway without the option forwards', async () => {
     await start({ context: true }, {});
     const options = { headers: { [metaHeader]: '{"tenant":"other"}' } };
     const tenants: string[] = [];
@@ -221,7 +221,7 @@ describe('the context', () => {
     assert.deepEqual(counts, { subscribed: 2000, observed: 2000 });
   });
 
-  it('reports the late error of such a middleware, and confirms no event whose handler has failed', async () => {
+  it('reports the late error of such a middleware, and confirms no event whose handler failed', async () => {
     await start({ middleware: [async (_context, next) => assert.fail(`after ${String(await next())}`)] });
     const faults: unknown[] = [];
     one.bus.onFault(({ kind, subscription, topic }) => faults.push([kind, subscription, topic]));
@@ -240,7 +240,7 @@ describe('the context', () => {
     ['another node', {}],
     ['the same node', { context: true }],
   ] as const) {
-    it(`lets no store of enterWith reach the next call or event from ${place}`, async () => {
+    it(`does not leak a store of enterWith to the next call or event from ${place}`, async () => {
       await start(options);
       const user = new AsyncLocalStorage<string>();
       const seen: unknown[] = [];
@@ -260,7 +260,7 @@ describe('the context', () => {
     });
   }
 
-  it('keeps the answers of a cache apart by meta', async () => {
+  it('separates cached responses by meta', async () => {
     await start({
       context: true,
       rpc: { clientInterceptors: [cacheCalls({ methods: ['outer/run'], ttlMs: 60_000 })] },
@@ -271,7 +271,7 @@ describe('the context', () => {
     }
   });
 
-  it('shares the answers of a cache within its keyScope, but not between logins or without a scope', async () => {
+  it('shares cached responses within a keyScope, but not between logins or without a scope', async () => {
     const cache = cacheCalls({ methods: ['outer/run'], ttlMs: 60_000, keyScope: ({ meta }) => meta['tenant'] });
     await start({ context: true, rpc: { clientInterceptors: [cache] } });
     let [runs, requests] = [0, 0];
@@ -284,7 +284,7 @@ describe('the context', () => {
     assert.deepEqual([await ask('acme', { 'scalebus-user': 'ada' }), await ask(), await ask()], [3, 4, 5]);
   });
 
-  it('lets a middleware refuse all of the program, while interceptors still see built-in services', async () => {
+  it("lets a middleware reject all of the program's calls, but not built-in ones, which interceptors still see", async () => {
     const services = new Set<string>();
     await start({
       middleware: [() => Promise.reject(new ClusterError('unauthorized', 'no'))],
@@ -326,7 +326,7 @@ describe('the context', () => {
     ]);
   });
 
-  it('keeps the meta of each reminder through its periods and a restart', async () => {
+  it('keeps the meta of each reminder across repetitions and a restart', async () => {
     await start();
     const seen: string[] = [];
     const cart = defineObject('cart', {
@@ -355,7 +355,7 @@ describe('the context', () => {
     assert.equal(await cluster.settle(two.context.run(acme, two.objects.get(type, 'k').run)), 'nobody');
   });
 
-  it('keeps meta through the tries of a job, and until a later publish', async () => {
+  it('keeps meta across the attempts of a job, and for a delayed publish', async () => {
     await start();
     const tenants: string[] = [];
     const fail = (): never => assert.fail(String(tenants.push(tenantOf(one))));
@@ -369,7 +369,7 @@ describe('the context', () => {
     assert.deepEqual(tenants, ['acme', 'acme', 'acme']);
   });
 
-  describe('with a trace SDK', () => {
+  describe('with a tracing SDK', () => {
     const traceKey = Symbol('trace');
     const storage = new AsyncLocalStorage<Context>();
     const manager: ContextManager = {
@@ -386,7 +386,7 @@ describe('the context', () => {
       Reflect.deleteProperty(globalThis, Symbol.for('opentelemetry.js.api.1'));
     });
 
-    it('carries the trace to events, consumers, objects and jobs', async () => {
+    it('propagates the trace to events, consumers, objects and jobs', async () => {
       context.setGlobalContextManager(manager);
       propagation.setGlobalPropagator({
         inject: (active, carrier, setter) => setter.set(carrier, 'trace', String(active.getValue(traceKey))),

@@ -8,9 +8,9 @@ import { registry } from '../../src/state/registry/feature.js';
 
 const namesMainEntry = { code: 'invalid-options', message: /import createNode from 'scalebus'$/ };
 
-describe('createNode of the small entry', () => {
+describe('createNode of the core entry point', () => {
   for (const name of Object.keys(nodeFields.shape).filter((one) => !(one in coreFields.shape))) {
-    it(`refuses the option ${name}, and names the main entry`, () => {
+    it(`refuses the option ${name}, and points to the main entry point`, () => {
       assert.throws(() => createNode({ [name]: true }), namesMainEntry);
     });
   }
@@ -24,13 +24,13 @@ describe('createNode of the small entry', () => {
     assert.equal(createNode(options).name, 'a');
   });
 
-  it('checks the other options like the main entry', () => {
+  it('validates the other options like the main entry point', () => {
     assert.throws(() => createNode({ host: '0.0.0.0' }), { code: 'insecure-address' });
     assert.throws(() => createNode({ port: -1 }), { code: 'invalid-options', message: /option port/ });
     assert.throws(() => createNode(7 as CoreNodeOptions), { code: 'invalid-options' });
   });
 
-  it('has the defaults of the main entry', () => {
+  it('has the defaults of the main entry point', () => {
     const [small = {}, full] = [createNode, createFullNode].map(
       (create) => hostOf(create({ name: 'a' })).options as object,
     );
@@ -38,7 +38,7 @@ describe('createNode of the small entry', () => {
     assert.ok('drainMs' in small);
   });
 
-  it('names the main entry to a function that needs a feature', () => {
+  it('points to the main entry point when a function needs a feature', () => {
     assert.throws(() => hostOf(createNode()).api(registry), namesMainEntry);
   });
 });

@@ -16,7 +16,7 @@ const echoService = defineService('test.echo', {
 });
 
 describe('nodes', () => {
-  describe('at the start', () => {
+  describe('at startup', () => {
     it('find each other, and are ready for the first call and event', async () => {
       const cluster = new SimCluster(1, ['n1', 'n2']);
       const n1 = await start(cluster, 'n1');
@@ -37,7 +37,7 @@ describe('nodes', () => {
       assert.deepEqual(names(n2), ['n1 alive', 'n2 alive']);
     });
 
-    it('wait 1.5 seconds for a member that does not answer', async () => {
+    it('wait 1.5 seconds for a member that does not respond', async () => {
       const cluster = new SimCluster(1, ['n1', 'n2', 'n3']);
       for (const name of ['n1', 'n2']) await start(cluster, name);
       cluster.kill('n2', 'silent');
@@ -61,7 +61,7 @@ describe('nodes', () => {
       assert.throws(() => createNode({ rpc: { servedMax: 0 } }), { code: 'invalid-options' });
     });
 
-    it('refuse a taken name, say where it is and what to do, and leave nothing open', async () => {
+    it('refuse a name in use, say where it is used and what to do, and leave nothing open', async () => {
       const cluster = new SimCluster(2, ['n1', 'n2']);
       await start(cluster, 'n1', { name: 'twin' });
       const second = cluster.start('n2', { name: 'twin' });
@@ -105,7 +105,7 @@ describe('nodes', () => {
       await cluster.settle(n1.stop(), 1000);
     });
 
-    it('start alone when no seed answers, and join when one starts', async () => {
+    it('start alone when no seed responds, and join when one starts', async () => {
       const cluster = new SimCluster(4, ['n1', 'n2']);
       const n1 = await start(cluster, 'n1', { seeds: ['n2:7700'] });
       assert.deepEqual(names(n1), ['n1 alive']);
@@ -113,7 +113,7 @@ describe('nodes', () => {
       assert.ok(await cluster.simulator.runUntil(() => names(n1).length === 2, 40_000));
     });
 
-    it('refuse a taken port, and leave nothing open', async () => {
+    it('refuse a port in use, and leave nothing open', async () => {
       const cluster = new SimCluster(5, ['n1']);
       const { datagrams } = cluster.network.machine('n1');
       const socket = await datagrams.bind({ host: 'n1', port: 7700 });
@@ -146,7 +146,7 @@ describe('nodes', () => {
     });
   });
 
-  describe('at the end', () => {
+  describe('at shutdown', () => {
     it('finish running work, inform the others, and leave nothing open', async () => {
       const cluster = new SimCluster(8, ['n1', 'n2']);
       const n1 = await start(cluster, 'n1');
@@ -262,7 +262,7 @@ describe('nodes', () => {
       await cluster.settle(cluster.node('n2').stop(), 500);
     });
 
-    it('stop at once while they still look for other nodes', async () => {
+    it('stop immediately while they are still discovering other nodes', async () => {
       const cluster = new SimCluster(20, ['n1', 'n2']);
       const starting = cluster.start('n1', { seeds: ['n2:7700'], joinTimeoutMs: 600_000 });
       await cluster.pass(5000);
@@ -344,7 +344,7 @@ describe('nodes', () => {
       assert.ok(await cluster.simulator.runUntil(isRemoved, 2500));
     });
 
-    it('stop by themselves when a node of the same name has started out of reach', async () => {
+    it('stop themselves when a node of the same name has started while they were unreachable', async () => {
       const cluster = new SimCluster(14, ['n1', 'n2', 'n3']);
       await start(cluster, 'n1');
       const errors: string[] = [];

@@ -70,7 +70,7 @@ describe('a rolling restart of three processes under load', function () {
   }
 
   for (const framework of ['Node.js', 'Fastify', 'NestJS']) {
-    it(`fails no call, loses and repeats no event, and never gives a lock to two, with ${framework}`, async () => {
+    it(`fails no call, loses and repeats no event, and never gives a lock two holders, with ${framework}`, async () => {
       const running = await Promise.all(names.map(async (name) => ({ name, old: await start(framework, name) })));
       await leader.start();
       await eventually('the sender knows the others', () => leader.rpc.instances('shop').length === 3);

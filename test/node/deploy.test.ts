@@ -85,7 +85,7 @@ class Deploy {
 
 describe('a rolling restart of three simulated nodes under load', () => {
   for (const seed of [1, 2, 3]) {
-    it(`fails no call, handles everything once, and never gives a lock to two (sim seed ${seed}) @slow`, async () => {
+    it(`fails no call, handles everything once, and never gives a lock two holders (sim seed ${seed}) @slow`, async () => {
       const deploy = new Deploy(seed);
       const { cluster, stored } = deploy;
       const { random } = cluster.simulator;

@@ -8,7 +8,7 @@ import { type ClusterNode, startRules } from '../../src/index.js';
 import type { Delivery } from '../../src/state/streams/api.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
-describe('the work outside of handlers on a node that stops', () => {
+describe('draining the work outside of handlers', () => {
   let cluster: SimCluster;
   let leader: ClusterNode;
   let worker: ClusterNode;
@@ -63,7 +63,7 @@ describe('the work outside of handlers on a node that stops', () => {
     });
   }
 
-  it('lets the leader of a stream wait for a handler on another node also when its own handlers have used up the drain', async () => {
+  it('lets the leader of a stream wait for a remote handler even if its own handlers used up the drain time', async () => {
     const orders = await cluster.settle(leader.streams.define('orders'));
     const attempts: unknown[] = [];
     (await cluster.settle(worker.streams.open('orders'))).consumer('billing').handle(async ({ attempt }) => {
@@ -80,7 +80,7 @@ describe('the work outside of handlers on a node that stops', () => {
     assert.deepEqual(attempts, [1]);
   });
 
-  it('lets an Observable of a consumer settle the events that it has got, and leaves later ones to others', async () => {
+  it("lets a consumer's Observable settle the events that it has received, and leaves later ones to others", async () => {
     const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(Promise.all([orders.append(1, { key: 'a' }), orders.append(2, { key: 'b' })]));
     const steps: unknown[] = [];
@@ -98,7 +98,7 @@ describe('the work outside of handlers on a node that stops', () => {
     assert.deepEqual(steps, [1, 2, [3, 1]]);
   });
 
-  it('does not wait for a loop that has acknowledged its events together', async () => {
+  it('does not wait for a loop that has acknowledged its events cumulatively', async () => {
     const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(Promise.all([orders.append(1, { key: 'a' }), orders.append(2, { key: 'b' })]));
     const loop = (async () => {
@@ -113,7 +113,7 @@ describe('the work outside of handlers on a node that stops', () => {
     await loop;
   });
 
-  it('does not wait for an event that a loop has skipped and the leader has taken back', async () => {
+  it('does not wait for an event that a loop has skipped and the leader has reclaimed', async () => {
     const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(orders.append(1));
     const options = { ackWaitMs: 2000 };
@@ -144,7 +144,7 @@ describe('the work outside of handlers on a node that stops', () => {
     await loop;
   });
 
-  it('keeps a lock for a short time, and tells its holder before another node gets it', async () => {
+  it('keeps a lock for a short time, and notifies its holder before another node gets it', async () => {
     const steps: string[] = [];
     const [short, long] = await cluster.settle(Promise.all([worker.registry.lock('a'), worker.registry.lock('b')]));
     long.lost.addEventListener('abort', () => steps.push('b lost'));
@@ -154,7 +154,7 @@ describe('the work outside of handlers on a node that stops', () => {
     assert.deepEqual(steps, ['a released', 'a taken', 'b lost', 'b taken']);
   });
 
-  it('lets a rule that the program has started get events until the handlers have ended', async () => {
+  it('delivers events to a rule that the program started until the handlers have finished', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-drain-'));
     const file = join(folder, 'rules.yaml');
     writeFileSync(file, 'name: echo\nfrom: /in\nto: /out\n');

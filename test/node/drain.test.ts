@@ -22,7 +22,7 @@ const prices = defineService('prices', {
   methods: { find: call<number, string>(), watch: stream<number, number>() },
 });
 
-describe('the handlers of a node that stops', () => {
+describe('draining the handlers of a stopping node', () => {
   let cluster: SimCluster;
   let leader: ClusterNode;
   let worker: ClusterNode;
@@ -93,7 +93,7 @@ describe('the handlers of a node that stops', () => {
   });
 
   for (const kind of Object.keys(kinds)) {
-    it(`lets a running ${kind} keep its lock, store, and call its own node`, async () => {
+    it(`lets a running ${kind} keep its lock, store data, and call its own node`, async () => {
       const steps: string[] = [];
       await cluster.settle(leader.streams.define('bills'));
       const bills = await cluster.settle(worker.streams.open('bills'));
@@ -161,7 +161,7 @@ describe('the handlers of a node that stops', () => {
     });
   }
 
-  it('acknowledges the event of a running consumer, and takes no other', async () => {
+  it('acknowledges the event of a running consumer, and accepts no more', async () => {
     let count = 0;
     await begin('consumer', () => pause(1000 * ++count));
     const orders = await cluster.settle(leader.streams.open('orders'));
@@ -172,7 +172,7 @@ describe('the handlers of a node that stops', () => {
     assert.deepEqual([count, seen], [1, [2]]);
   });
 
-  it('lets a handler whose caller has gone keep its lock and store', async () => {
+  it('lets a handler whose caller has gone keep its lock and store data', async () => {
     await cluster.settle(leader.streams.define('bills'));
     const bills = await cluster.settle(worker.streams.open('bills'));
     const steps: unknown[] = [];
@@ -189,7 +189,7 @@ describe('the handlers of a node that stops', () => {
   });
 
   for (const method of ['lock', 'elect']) {
-    it(`ends the wait of a handler in ${method} when the time is over, although other parts still stop`, async () => {
+    it(`aborts a handler's wait in ${method} at the drain timeout, while other parts are still stopping`, async () => {
       const take = ({ registry }: ClusterNode) =>
         method === 'lock' ? registry.lock('books') : registry.elect('books', '');
       const first = await cluster.settle(take(leader));
@@ -216,7 +216,7 @@ describe('the handlers of a node that stops', () => {
     [2000, ['granted', 'done', 'taken']],
     [60_000, ['granted', 'lost', 'taken']],
   ] as const) {
-    it(`gives a short grace to a lock that is granted just before the time is over (work of ${workMs} ms)`, async () => {
+    it(`gives a short grace period to a lock granted just before the drain timeout (work of ${workMs} ms)`, async () => {
       const steps: string[] = [];
       const first = await cluster.settle(leader.registry.lock('books'));
       await begin('event', async () => {
@@ -235,7 +235,7 @@ describe('the handlers of a node that stops', () => {
     });
   }
 
-  it('lets a module take a lock while it stops, also after the time is over', async () => {
+  it('lets a module take a lock while it stops, even after the drain timeout', async () => {
     await begin('event', () => new Promise(() => undefined));
     let isHeld = false;
     worker.parts.onStop('books', async () => {
@@ -257,7 +257,7 @@ describe('the handlers of a node that stops', () => {
     assert.equal(await cluster.settle(result), 'done');
   });
 
-  it('does not wait for the handler of a consumer that awaits the stop, but for those beside it', async () => {
+  it('does not wait for a consumer handler that awaits the stop, but waits for concurrent ones', async () => {
     const steps: string[] = [];
     const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(
@@ -277,7 +277,7 @@ describe('the handlers of a node that stops', () => {
     assert.deepEqual(repeated, ['stop', 'stop']);
   });
 
-  it('waits for the other handlers of a consumer after one has given up its wait for the stop', async () => {
+  it('waits for the other handlers of a consumer after one no longer awaits the stop', async () => {
     const steps: string[] = [];
     const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(Promise.all(['work', 'stop'].map((value) => orders.append(value, { key: value }))));
@@ -341,7 +341,7 @@ describe('the handlers of a node that stops', () => {
     assert.equal(await cluster.settle(result), 'done');
   });
 
-  it('hands an object over after a long method that has begun during the stop', async () => {
+  it('hands an object over after a long method that started during the stop', async () => {
     const cart = defineObject('cart', {
       state: { count: 0 },
       methodMax: '60s',
@@ -359,7 +359,7 @@ describe('the handlers of a node that stops', () => {
   });
 
   for (const kind of ['call', 'request']) {
-    it(`ends the idle answer to a ${kind} while another handler runs, and waits for its \`finally\``, async () => {
+    it(`ends the idle response stream of a ${kind} while another handler runs, and waits for its \`finally\``, async () => {
       await cluster.settle(leader.streams.define('bills'));
       const bills = await cluster.settle(worker.streams.open('bills'));
       const steps: string[] = [];
@@ -400,7 +400,7 @@ describe('the handlers of a node that stops', () => {
     assert.equal(await cluster.settle(result), 'done');
   });
 
-  it('waits for a handler that begins the stop and works on', async () => {
+  it('waits for a handler that initiates the stop and keeps working', async () => {
     let state = '';
     await begin('event', async () => {
       await pause(10);
@@ -413,7 +413,7 @@ describe('the handlers of a node that stops', () => {
   });
 
   for (const overflow of ['drop-oldest', 'block'] as const) {
-    it(`handles the queue of a member with ${overflow}, and leaves new events to the others`, async () => {
+    it(`handles the queue of a group member with ${overflow}, and leaves new events to the others`, async () => {
       const options = { group: { name: 'billing', strategy: 'random' }, concurrencyMax: 1, overflow } as const;
       const seen: unknown[] = [];
       worker.bus.subscribe('/order', ({ value }) => pause(50).then(() => seen.push(value)), options);
@@ -434,7 +434,7 @@ describe('the handlers of a node that stops', () => {
     });
   }
 
-  it('lets built-in members go on until the handlers have ended, and does not wait for them', async () => {
+  it('keeps built-in subscriptions running until the handlers have finished, and does not wait for them', async () => {
     const seen: string[] = [];
     const { bus } = hostOf(worker);
     bus.subscribe('/order', () => void seen.push('built-in'), { group: { name: 'rule', strategy: 'random' } });
@@ -501,7 +501,7 @@ describe('the handlers of a node that stops', () => {
     });
   }
 
-  it('tells the reader of a stream at once if its handler throws the reason of `stopping`', async () => {
+  it('notifies the reader of a stream immediately if its handler throws the reason of `stopping`', async () => {
     worker.rpc.register(prices, {
       find: () => 'called',
       async *watch() {
@@ -527,7 +527,7 @@ describe('the handlers of a node that stops', () => {
     assert.equal(leader.rpc.instances(shop).length, 1);
   });
 
-  it('is not held up by events that keep coming', async () => {
+  it('is not delayed by events that keep arriving', async () => {
     await begin('event', () => pause(300));
     const publishing = (async () => {
       for (; cluster.running.includes('worker'); await pause(50)) leader.bus.publish('/order', 1);
@@ -541,7 +541,7 @@ describe('the handlers of a node that stops', () => {
     [85, 8],
     [15, 1],
   ] as const) {
-    it(`waits ${seconds} s for a responder with ${count} answers`, async () => {
+    it(`waits ${seconds} s for a responder with ${count} replies`, async () => {
       let signal: AbortSignal | undefined;
       let sent = 0;
       const responder = worker.bus.respond('/prices', async function* answer(_event, context) {
@@ -559,7 +559,7 @@ describe('the handlers of a node that stops', () => {
     });
   }
 
-  it('ends an endless stream after `drain`, and tells both sides', async () => {
+  it('ends an endless stream after `drain`, and notifies both sides', async () => {
     let signal: AbortSignal | undefined;
     worker.rpc.register(prices, {
       find: () => 'called',

@@ -8,7 +8,7 @@ const service = defineService('test.breaking', { version: '1.0.0', methods: { re
 describe('the stack of an error that another node threw', () => {
   for (const exposeStacks of [true, false]) {
     const what = exposeStacks ? 'comes with it, by rpc and by bus, where that node exposes stacks' : 'stays there';
-    it(`${what}, and its name and message come either way`, async () => {
+    it(`${what}, and its name and message arrive either way`, async () => {
       const cluster = new SimCluster(5, ['a', 'b']);
       await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b', { exposeStacks })]), 20_000);
       const { rpc, bus } = cluster.node('b');

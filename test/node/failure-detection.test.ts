@@ -36,7 +36,7 @@ describe('a member that fails', () => {
     }
   });
 
-  it('is removed after several seconds of silence, and about three times as late with wan', async () => {
+  it('is removed after several seconds of silence, and after about three times as long with wan', async () => {
     const times: number[] = [];
     for (const profile of [local(), lan(), wan()]) times.push(await remove(await start(three, profile), 'c', 'silent'));
     const [localMs = 0, lanMs = 0, wanMs = 0] = times;
@@ -45,7 +45,7 @@ describe('a member that fails', () => {
   });
 
   for (const awayMs of [1000, 600_000]) {
-    it(`is found again after ${awayMs} ms if it is the seed of the others, and has no seeds itself`, async () => {
+    it(`is rediscovered after ${awayMs} ms if it is the seed of the others, and has no seeds itself`, async () => {
       const cluster = new SimCluster(1, three);
       await cluster.settle(cluster.start('a', { seeds: [] }));
       await cluster.startAll({ seeds: ['a:7700'] });
@@ -64,7 +64,7 @@ describe('a member that fails', () => {
     assert.deepEqual(new Set(late.members().map(({ name }) => name)), new Set(['b', 'c', 'd']));
   });
 
-  it('counts for a partition from a half down to a quarter', async () => {
+  it('counts toward a partition, which starts when half are lost and ends at a quarter', async () => {
     const cluster = await start([...three, 'd']);
     const { cluster: view } = cluster.node('a');
     await remove(cluster, 'd', 'reset');
@@ -76,7 +76,7 @@ describe('a member that fails', () => {
     assert.deepEqual(view.partition, { knownCount: 4, lostCount: 1, partitioned: false, quorum: true });
   });
 
-  it('takes the quorum from the other one of two nodes, for an hour @slow', async () => {
+  it('leaves the other of two nodes without a quorum for an hour @slow', async () => {
     const cluster = await start(['a', 'b']);
     const { cluster: view } = cluster.node('a');
     await remove(cluster, 'b', 'reset');

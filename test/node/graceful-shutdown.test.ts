@@ -121,7 +121,7 @@ async function measureStop(cluster: SimCluster, victim: string): Promise<Record<
 describe('the graceful shutdown of one of three nodes with replication', function () {
   this.timeout(180_000);
 
-  it('holds up no write on the others for more than a second, also if it leads the registry @slow', async () => {
+  it('delays no write on the others for more than a second, even if it leads the registry @slow', async () => {
     const cluster = await startPlant();
     const longestMs = await measureStop(cluster, await findLeader(cluster));
     const slow = Object.entries(longestMs).filter(([, ms]) => ms > 1000);

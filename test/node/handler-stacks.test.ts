@@ -102,7 +102,7 @@ describe('the stack of a handler that throws', () => {
     });
   }
 
-  it('is logged once for a consumer, and the log tells of the dead letter', async () => {
+  it('is logged once for a consumer, and the dead letter is logged too', async () => {
     await start();
     const orders = await cluster.settle(node.streams.define('orders'));
     await cluster.settle(orders.append(1));
@@ -113,7 +113,7 @@ describe('the stack of a handler that throws', () => {
     assert.match(terminal.notes.at(-1) ?? '', /went to the dead-letter stream.*consumer=billing.*attempts=2/);
   });
 
-  it('is logged once a minute in a storm, which hides no other bug', async () => {
+  it('is logged once a minute in an error storm, which hides no other bug', async () => {
     await start();
     serve((input) => (input === 0 ? otherBug() : parseOrder()));
     node.bus.subscribe('/e', ({ value }) => (value === 0 ? otherBug() : parseOrder()));
@@ -158,7 +158,7 @@ describe('the stack of a handler that throws', () => {
     assert.equal(count('query ('), 5);
   });
 
-  it('is limited in the field error of a JsonLogger too', async () => {
+  it('is also rate-limited in the error field of a JsonLogger', async () => {
     const lines: string[] = [];
     await start(new JsonLogger({ level: 'error', write: (line) => lines.push(line) }));
     node.bus.subscribe('/e', otherBug);
@@ -173,7 +173,7 @@ describe('the stack of a handler that throws', () => {
     );
   });
 
-  it('comes with the causes of the error in pino, also if they are a cycle', () => {
+  it('includes the causes of the error in pino, even if they form a cycle', () => {
     const lines: string[] = [];
     const write = (fields: unknown): void => void lines.push(JSON.stringify(fields));
     const pino = { error: write, info: write, debug: write, bindings: () => ({}), levels: {} };
@@ -187,7 +187,7 @@ describe('the stack of a handler that throws', () => {
     assert.match(lines[1] ?? '', /again.*again/);
   });
 
-  it('is logged once for an own step of a rule, also after an expression has failed, which gets none', async () => {
+  it('is logged once for a custom rule step, even after a failed expression, which is logged without one', async () => {
     await start();
     const own = defineRuleStep({ read: () => undefined, compile: () => otherBug });
     const text = 'name: r\nfrom: /in\nwhere: value.on\nown: true';
@@ -232,7 +232,7 @@ describe('the stack of a handler that throws', () => {
     assert.deepEqual([count('otherBug ('), count('wrong checksum')], [2, 0]);
   });
 
-  it('is logged for the error of a schema in an event handler, which has no caller to answer', async () => {
+  it('is logged for a schema error in an event handler, which has no caller to respond to', async () => {
     await start();
     node.bus.subscribe('/e', function checkOrder() {
       throw Object.assign(new Error('refused by a schema'), { issues: [] });
@@ -251,7 +251,7 @@ describe('the stack of a handler that throws', () => {
     assert.deepEqual([count('the secret'), count('error=refused')], [0, 1]);
   });
 
-  it('is limited in a bus without a node too', () => {
+  it('is also rate-limited in a bus without a node', () => {
     terminal = new KeptTerminal();
     const bus = createLocalBus({ logger: terminalLogger(terminal, false) });
     bus.subscribe('/e', otherBug);
@@ -260,7 +260,7 @@ describe('the stack of a handler that throws', () => {
     assert.equal(count('otherBug ('), 1);
   });
 
-  it('is not logged for an error that is the answer', async () => {
+  it('is not logged for an error that is the intended response', async () => {
     await start();
     const answers = [
       new ClusterError('conflict', 'sold out', { cause: new Error('none left') }),
@@ -272,7 +272,7 @@ describe('the stack of a handler that throws', () => {
     assert.equal(count('threw'), 0);
   });
 
-  it('reaches neither a caller nor a follower of the log, and the caller gets its own line', async () => {
+  it('reaches neither a caller nor a log subscriber, and the caller gets its own line', async () => {
     await start();
     serve(parseOrder);
     await cluster.startAll();

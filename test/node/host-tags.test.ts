@@ -5,7 +5,7 @@ import { call, createNode, defineService, packageVersion } from 'scalebus';
 const camera = defineService('camera', { version: '1.0.0', methods: { look: call<void, string>() } });
 
 describe('the tags that describe a machine', () => {
-  it('are on every node, and calls can choose by them', async () => {
+  it('are on every node, and calls can select nodes by them', async () => {
     const node = createNode({ port: 0, seeds: [] });
     await node.start();
     try {

@@ -55,10 +55,10 @@ function count(cluster: SimCluster): readonly number[] {
   return [pieces, datagrams, disks.reduce((sum, { writes, syncs }) => sum + writes + syncs, 0)];
 }
 
-describe('an idle node of three with copies, a broker, a rule and a stream', function () {
+describe('an idle node of three with replication, a broker, a rule and a stream', function () {
   this.timeout(120_000);
 
-  it('wakes and writes only a few times in a second, and leaves its disk alone @slow', async () => {
+  it('wakes and sends only a few times per second, and barely touches its disk @slow', async () => {
     const cluster = await startPlant();
     const fired = watchTimers(cluster);
     const before = count(cluster);

@@ -4,7 +4,7 @@ import { hostOf } from '../../src/host/host-of.js';
 import { Plant, recordingKind } from '../state/resources/plant.js';
 
 describe('a node with the option isolated', () => {
-  it('starts no applied listener, but other resources', async () => {
+  it('starts no listener resource, but starts other resources', async () => {
     const plant = await Plant.of({ a: { isolated: true }, b: {} });
     const calls = { a: [], b: [] };
     for (const [name, own] of Object.entries(calls)) {

@@ -44,7 +44,7 @@ const diskFaults: Readonly<Record<string, (disk: SimDisk) => () => void>> = {
 
 describe('nodes with replication', () => {
   for (const [kind, harm] of Object.entries(diskFaults)) {
-    it(`go on while a disk ${kind}, and can lose another node 15 s after its repair @slow`, async () => {
+    it(`keep working while a disk ${kind}, and can lose another node 15 s after its repair @slow`, async () => {
       const cluster = await begin(1);
       const outages = await writeAll(cluster, 'b');
       const repair = harm(cluster.disk('a'));
@@ -61,7 +61,7 @@ describe('nodes with replication', () => {
   }
 
   for (const [kind, cut] of Object.entries(cuts)) {
-    it(`go on within 10 s without a node that has gossip and no link (${kind}), each time @slow`, async () => {
+    it(`resume within 10 s without a node that gossips but has no link (${kind}), each time @slow`, async () => {
       const cluster = await begin(1);
       const outages = await writeAll(cluster, 'b');
       // After a minute, the node takes part in gossip again.
@@ -120,7 +120,7 @@ describe('nodes with replication', () => {
     }
   }
 
-  it('are not ready after a lost disk until they vote again, so the next one may go then @slow', async () => {
+  it('are not ready after a disk loss until they vote again, and can then lose another node @slow', async () => {
     const cluster = await begin(1);
     cluster.kill('a', 'reset');
     cluster.disk('a').erase();
@@ -134,7 +134,7 @@ describe('nodes with replication', () => {
     assert.equal(findOpening(startup), undefined);
   });
 
-  it('take a voter that starts with a full disk for no second registry @slow', async () => {
+  it('do not mistake a voter that starts with a full disk for a second registry @slow', async () => {
     const errors: string[] = [];
     const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
     const { cluster } = await startNodes(1, three, () => ({ logger }));
@@ -149,7 +149,7 @@ describe('nodes with replication', () => {
     );
   });
 
-  it('write the registry and the state again from memory if their files are deleted @slow', async () => {
+  it('rewrite the registry and the state from memory if their files are deleted @slow', async () => {
     const cluster = await begin(1);
     await cluster.settle(cluster.node('a').registry.put('/k', 'kept'));
     for (const name of three) cluster.disk(name).remove(/^(?!.*jobs|logs$)/);

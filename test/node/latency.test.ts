@@ -18,7 +18,7 @@ function read(metrics: ProcessMetrics, name: string): readonly [count: number, s
 
 const service = defineService('s', { version: '1.0.0', methods: { get: call<null, number>({}) } });
 
-describe('the histograms of latency', () => {
+describe('the latency histograms', () => {
   for (const way of ['blocks', 'waits', 'fails']) {
     for (const caller of ['a', 'b']) {
       it(`show 50 ms for a handler on a that ${way}, called from ${caller}`, async () => {
@@ -53,7 +53,7 @@ describe('the histograms of latency', () => {
     }
   }
 
-  it('show the handler of a consumer, also if it fails, and a slow disk', async () => {
+  it('measure the handler of a consumer, even if it fails, and a slow disk', async () => {
     const [cluster, metrics] = [new SimCluster(1, ['a']), new ProcessMetrics()];
     const node = await cluster.settle(cluster.start('a', { data: 'data', metrics }));
     const jobs = await cluster.settle(node.streams.define('jobs'));
@@ -75,7 +75,7 @@ describe('the histograms of latency', () => {
     assert.equal(count, metrics.find('scalebus_log_syncs_total'));
   });
 
-  it('show MQTT messages that are acknowledged at once, later, and behind a slow one', async () => {
+  it('measure MQTT messages that are acknowledged immediately, later, and behind a slow one', async () => {
     const metrics = new ProcessMetrics();
     const brokers = new SimBrokers(1, ['a'], {}, { metrics });
     brokers.openDevices = async ({ parts }) => ({

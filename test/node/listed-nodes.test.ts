@@ -8,7 +8,7 @@ const nodes = names.map((name) => ({ name, address: `${name}:7700` }));
 const echo = defineService('echo', { version: '1.0.0', methods: { echo: call<string, string>() } });
 const key = 'a key of the whole cluster';
 
-describe('a cluster by a list of nodes', () => {
+describe('a cluster with a fixed list of nodes', () => {
   it('publishes and calls across nodes without UDP', async () => {
     const cluster = await started(70);
     const got: unknown[] = [];
@@ -23,7 +23,7 @@ describe('a cluster by a list of nodes', () => {
     assert.throws(() => cluster.node('n1').gossip.spread('hint', new Uint8Array(1)), { code: 'invalid-options' });
   });
 
-  it('knows by its links which node is gone, and accepts its restart', async () => {
+  it('detects a failed node through its links, and accepts its restart', async () => {
     const cluster = await started(71);
     const told: string[] = [];
     cluster.node('n1').members$.subscribe((event) => {
@@ -42,7 +42,7 @@ describe('a cluster by a list of nodes', () => {
     assert.deepEqual(told, ['suspect', 'failed', 'joined', 'joined']);
   });
 
-  it('refuses impossible lists', () => {
+  it('refuses invalid lists', () => {
     const invalid = { code: 'invalid-options' };
     const [first = { name: 'n1', address: 'n1:7700' }] = nodes;
     assert.throws(() => createNode({ nodes, seeds: ['127.0.0.1:1'] }), invalid);

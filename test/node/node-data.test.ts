@@ -5,8 +5,8 @@ import { createNode } from '../../src/node/create-node.js';
 import type { NodeStorage } from '../../src/io/storage/api.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
-describe('a node with a data folder', () => {
-  it('keeps state and logs over a restart, a kill and a power failure', async () => {
+describe('a node with a data directory', () => {
+  it('keeps state and logs across a restart, a kill and a power failure', async () => {
     const cluster = new SimCluster(1, ['a']);
     const start = async (): Promise<NodeStorage> =>
       storageOf(await cluster.settle(cluster.start('a', { data: 'd' }), 60_000));
@@ -52,7 +52,7 @@ describe('a node with a data folder', () => {
     assert.equal(node.parts.storage, undefined);
   });
 
-  it('does not start when another node has the folder, and nothing of it stays', async () => {
+  it('does not start when another node has locked the directory, and leaves nothing behind', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.settle(cluster.start('a', { data: 'd' }), 60_000);
     const second = new SimCluster(2, ['a']);
@@ -61,7 +61,7 @@ describe('a node with a data folder', () => {
     unlock();
   });
 
-  it('takes a folder or a storage, not both', () => {
+  it('accepts a directory or a storage, not both', () => {
     const storage = { logs: {}, state: {} } as unknown as NodeStorage;
     assert.throws(() => createNode({ data: 'd', storage }), { code: 'invalid-options', message: /data and storage/ });
     assert.throws(() => createNode({ data: '' }), { code: 'invalid-options', message: /data/ });

@@ -15,7 +15,7 @@ describe('ports of a node', () => {
     assert.deepEqual(await takenPorts(nets, [7700, 7701]), ['tcp 7700', 'udp 7700']);
   });
 
-  it('tries the next port when UDP or TCP is taken, and leaves nothing open', async () => {
+  it('skip a port whose UDP or TCP is in use, and leave nothing open', async () => {
     const { nets, open } = makeWorld();
     await nets.connections.listen({ host, port: 7700 }, ignore);
     await nets.datagrams.bind({ host, port: 7701 });
@@ -24,7 +24,7 @@ describe('ports of a node', () => {
     assert.deepEqual(await takenPorts(nets, [7700, 7701, 7702]), ['tcp 7700', 'udp 7701', 'tcp 7702', 'udp 7702']);
   });
 
-  it('fail with the number of a taken port', async () => {
+  it('fail with the number of a port in use', async () => {
     for (const take of ['tcp', 'udp'] as const) {
       const { nets, open } = makeWorld();
       if (take === 'tcp') await nets.connections.listen({ host, port: 9000 }, ignore);
@@ -44,7 +44,7 @@ describe('ports of a node', () => {
     await assert.rejects(open([1, 2]), /\[address-in-use\] ports 1 to 2 on 127\.0\.0\.1 are all taken/);
   });
 
-  it('are any free number for 0, also when UDP of the first one is taken', async () => {
+  it('are any free number for port 0, even if the first one is in use for UDP', async () => {
     const { nets, open } = makeWorld();
     const probe = await nets.connections.listen({ host, port: 0 }, ignore);
     await probe.close();
@@ -55,7 +55,7 @@ describe('ports of a node', () => {
     assert.ok(ports.local.port > probe.local.port + 1);
   });
 
-  it('pass on other errors, with nothing open', async () => {
+  it('propagate other errors, and leave nothing open', async () => {
     const { nets } = makeWorld();
     const opening = openNodePorts(nets, { host: '10.9.9.9', ports: [7700, 7701] }, ignore);
     await assert.rejects(opening, { code: 'unavailable' });

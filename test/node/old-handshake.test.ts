@@ -49,7 +49,7 @@ describe('the option refuseOldHandshake', () => {
     assert.notEqual(splitProof(await cluster.settle(greetInOldWay(cluster))), undefined);
   });
 
-  it('gives a stranger no proof, while nodes with and without it form one cluster', async () => {
+  it('gives an unauthenticated client no proof, while nodes with and without it form one cluster', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(cluster.start('a', { key, refuseOldHandshake: true }));
     const [a, b] = await cluster.startAll({ key });

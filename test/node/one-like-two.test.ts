@@ -231,7 +231,7 @@ async function withoutAnswer(handle: Handler, open: (take: Handler) => Send | Pr
 const answeringKinds = ['call', 'streaming call', 'channel', 'request', 'object'];
 const dataKinds = [...answeringKinds, 'one-way call', 'event', 'consumer', 'stored stream'];
 
-describe('one node and two', () => {
+describe('local and remote operations', () => {
   let places: readonly [Place, Place];
   const echo: Handler = (input) => input;
 
@@ -251,7 +251,7 @@ describe('one node and two', () => {
     outcomes.forEach((outcome) => assert.equal(readField(outcome, 'code'), 'invalid-value'));
 
   for (const kind of dataKinds) {
-    it(`keep the types of data in a ${kind}`, async () => {
+    it(`preserve data types in a ${kind}`, async () => {
       assert.deepEqual(await inBoth((place) => place.run(kind, echo, data)), data);
     });
   }
@@ -268,7 +268,7 @@ describe('one node and two', () => {
   }
 
   for (const kind of [...answeringKinds, 'job']) {
-    it(`convert rows and restore registered classes in the answer of a ${kind}`, async () => {
+    it(`convert rows and restore registered classes in the result of a ${kind}`, async () => {
       const [answer] = await inBoth((place) => place.run(kind, () => [new Order(), new Invoice()], [1]));
       assert.deepEqual(answer, [kind === 'job' ? JSON.parse(JSON.stringify(plainOrder)) : plainOrder, new Invoice()]);
     });
@@ -309,7 +309,7 @@ describe('one node and two', () => {
   }
 
   for (const kind of [...dataKinds, 'job', 'shared map']) {
-    it(`refuse an input that cannot travel in a ${kind}, with checkValues`, async () => {
+    it(`refuse an input that cannot be serialized in a ${kind}, with checkValues`, async () => {
       const inputs = [new WeakMap(), { run: unused }];
       // Without the option, `publish` reports such a value only to `onFault`.
       if (kind === 'event') assertRefused(await places[0].run(kind, echo, inputs));
@@ -318,12 +318,12 @@ describe('one node and two', () => {
   }
 
   for (const kind of answeringKinds) {
-    it(`refuse an answer that cannot travel in a ${kind}, with checkValues`, async () => {
+    it(`refuse a result that cannot be serialized in a ${kind}, with checkValues`, async () => {
       assertRefused(await inBoth((place) => place.run(kind, () => new WeakMap(), [1])));
     });
   }
 
-  it('differ without checkValues: one node passes references', async () => {
+  it('differ without checkValues: local ones pass references', async () => {
     const [place, money] = [await new Place('server').start(), new Money()];
     for (const kind of ['call', 'streaming call', 'channel', 'request', 'event']) {
       assert.equal((await place.run(kind, echo, [money]))[0], money);
@@ -388,7 +388,7 @@ describe('one node and two', () => {
       assert.equal(count, 200);
     });
 
-    it(`give a subscriber all that the method "${method}" emits at once`, async () => {
+    it(`give a subscriber all that the method "${method}" emits synchronously`, async () => {
       const items = await inBoth(async (place) => {
         const client = await place.serve({ [method]: () => range(0, 500) });
         return place.cluster.settle(firstValueFrom(from(client[method]([])).pipe(toArray())));
@@ -424,7 +424,7 @@ describe('one node and two', () => {
     }
   });
 
-  describe('cancel a quiet source when the subscriber of from() leaves', () => {
+  describe('cancel an idle source when the subscriber of from() unsubscribes', () => {
     type Open = (place: Place, name: string, onEnd: () => void) => Promise<AsyncIterable<unknown>>;
     const sources: Record<string, Open> = {
       'a streaming call': async (place, _name, onEnd) =>
@@ -507,7 +507,7 @@ describe('the context on one node and on two', () => {
   after(() => [user, wrapped].forEach((storage) => storage.disable()));
 
   for (const [kind, [seenAs, isAwaited]] of Object.entries(rows)) {
-    it(`passes meta to a ${kind}, through one middleware that sees nothing built-in`, async () => {
+    it(`passes meta to a ${kind}, through one middleware that sees no built-in traffic`, async () => {
       for (const place of places) {
         seen = [];
         const send = await place.open(kind, () => [place.server.context.current()?.meta, wrapped.getStore()]);
@@ -558,7 +558,7 @@ describe('the context on one node and on two', () => {
 });
 
 describe('the error of a handler on the node of its caller', () => {
-  it('has what was thrown as its cause', async () => {
+  it('has the thrown value as its cause', async () => {
     const { cluster, server } = await new Place('server').start();
     const thrown = new RangeError('too few');
     const fail = (): never => {

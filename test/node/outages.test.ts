@@ -41,9 +41,9 @@ for (const [kind, profile] of Object.entries(profiles)) {
   const seed = kind.length;
   const slow = kind === 'lan' ? '' : ' @slow';
 
-  describe(`the time without a success, with ${kind}()`, () => {
+  describe(`the outage, with ${kind}()`, () => {
     for (const directions of [1, 2]) {
-      it(`is under 5 s when one link is cut in ${directions} directions, and none on the way back${directions === 1 ? slow : ' @slow'}`, async () => {
+      it(`is under 5 s when one link is cut in ${directions} directions, and zero when it heals${directions === 1 ? slow : ' @slow'}`, async () => {
         const { cluster, byRole } = await startNodes(seed, three, () => ({ profile }));
         const [leader = '', other = ''] = byRole();
         const checks = [await sendNumbers(cluster, leader, other), await sendNumbers(cluster, other, leader)];
@@ -66,7 +66,7 @@ for (const [kind, profile] of Object.entries(profiles)) {
     }
 
     for (const [absence, begin] of Object.entries(absences)) {
-      it(`ends within 9 s for a node that is away (${absence}), each time, and 5 s after the heal @slow`, async () => {
+      it(`ends within 9 s for an unreachable node (${absence}), each time, and within 5 s after it heals @slow`, async () => {
         const { cluster, byRole } = await startNodes(seed, three, () => ({ profile }));
         const [away = '', other = ''] = byRole();
         const writes = new Outage(cluster, () => cluster.node(other).registry.put('/k', 'value'));
@@ -93,7 +93,7 @@ for (const [kind, profile] of Object.entries(profiles)) {
       assert.ok(isRemoved(cluster, leader));
     });
 
-    it('ends within 9 s for two of five nodes that are away together, each time @slow', async () => {
+    it('ends within 9 s when two of five nodes are unreachable together, each time @slow', async () => {
       const { cluster } = await startNodes(seed - 2, five, () => ({ profile }));
       for (let round = 0; round < 3; round += 1) {
         for (const name of ['a', 'b']) absences.pause(cluster, name, 30_000);
@@ -104,7 +104,7 @@ for (const [kind, profile] of Object.entries(profiles)) {
       }
     });
 
-    it('ends within 10 s after a partition of a quarter of an hour @slow', async () => {
+    it('ends within 10 s after a partition of 15 minutes @slow', async () => {
       const { cluster } = await startNodes(seed, five, () => ({ profile }));
       cluster.network.faults.partition(three, ['d', 'e']);
       await cluster.pass(900_000);
@@ -115,8 +115,8 @@ for (const [kind, profile] of Object.entries(profiles)) {
   });
 }
 
-describe('the time without a success', () => {
-  it('has no long suspicion when two of five nodes are killed, and a refusal reaches only some members @slow', async () => {
+describe('the outage', () => {
+  it('includes no long suspicion when two of five nodes are killed, and only some members see a refusal @slow', async () => {
     const cluster = new SimCluster(4, five);
     await cluster.settle(Promise.all(five.map((name) => cluster.start(name))));
     await cluster.pass(3508);
@@ -125,7 +125,7 @@ describe('the time without a success', () => {
     assert.ok(removedMs < 1500, `removed after ${removedMs} ms`);
   });
 
-  it('is the block itself for a blocked node, which keeps its links @slow', async () => {
+  it('lasts only as long as the block for a blocked node, which keeps its links @slow', async () => {
     const metrics = new CountedMetrics();
     const { cluster } = await startNodes(1, three, () => ({ metrics }));
     const { calls, events } = useAll(cluster, 'a', 'b');
@@ -139,7 +139,7 @@ describe('the time without a success', () => {
     assert.deepEqual([...calls.failures, ...events.failures], []);
   });
 
-  it('drops no gossip of members that were all blocked @slow', async () => {
+  it('causes no dropped gossip when all members were blocked @slow', async () => {
     const metrics = new CountedMetrics();
     const { cluster } = await startNodes(1, three, () => ({ metrics }));
     cluster.network.machine('b').loop.pause(3200);
@@ -149,7 +149,7 @@ describe('the time without a success', () => {
     assert.equal(metrics.values.get('scalebus_swim_total{"kind":"ignored-linkless"}'), undefined);
   });
 
-  it('relays no link and blames no disk while all nodes are blocked again and again @slow', async () => {
+  it('causes no relayed link and no disk warning while all nodes are blocked repeatedly @slow', async () => {
     const metrics = new CountedMetrics();
     const warnings: string[] = [];
     const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
@@ -191,7 +191,7 @@ describe('the time without a success', () => {
     await cluster.until(() => relayedLinks(cluster).length === 0, 15_000);
   });
 
-  it('ends within 25 s for a silent node of a fixed list, which counts again after the heal @slow', async () => {
+  it('ends within 25 s for a silent node of a fixed list, which rejoins after the network heals @slow', async () => {
     const cluster = await startListed();
     const epochOf = (): number | undefined =>
       cluster
@@ -223,7 +223,7 @@ describe('the time without a success', () => {
     for (const { longestMs } of outages) assert.ok(longestMs < 4000, `${longestMs} ms`);
   });
 
-  it('ends by itself for a voter that has started without a free byte', async () => {
+  it('ends by itself for a voter that started with a full disk', async () => {
     const { cluster } = await startNodes(1, ['a']);
     await cluster.settle(cluster.node('a').registry.put('/k', 'kept'));
     cluster.kill('a', 'reset');

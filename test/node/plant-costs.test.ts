@@ -80,10 +80,10 @@ function count(cluster: SimCluster): readonly [writes: number, syncs: number] {
   return [cluster.network.faults.counts.pieces, names.reduce((sum, name) => sum + cluster.disk(name).counts.syncs, 0)];
 }
 
-describe('three nodes with copies, brokers, devices, an alarm rule and a stream', function () {
+describe('three nodes with replication, brokers, devices, an alarm rule and a stream', function () {
   this.timeout(180_000);
 
-  it('need few writes and syncs for a report at 500 a second without linger, of which 2 % have an active alarm @slow', async () => {
+  it('need few writes and syncs per report at 500 a second without linger, when 2 % have an active alarm @slow', async () => {
     const cluster = await startPlant({ lingerMaxMs: 0 });
     const report = await connectBoilers(cluster);
     await report(2);
@@ -143,7 +143,7 @@ describe('the same nodes with a fleet of slow devices, at 167 reports a second @
     await cluster.pass(6000);
   });
 
-  it('need few writes and syncs for a report', async () => {
+  it('need few writes and syncs per report', async () => {
     const before = count(cluster);
     await cluster.pass(6000);
     const [all = NaN, syncs = NaN] = count(cluster).map((now, at) => (now - (before[at] ?? 0)) / 1000);
@@ -229,7 +229,7 @@ describe('the same nodes with a fleet of slow devices, at 167 reports a second @
     );
   });
 
-  it('go on collecting reports on the other nodes beside a fast sender', async () => {
+  it('keep batching reports on the other nodes beside a fast sender', async () => {
     const [fast, slow] = [await connect('paced'), await connect('slow')];
     slow.connect('b');
     const stop = every(cluster.network.machine('clients').clock, beatMs, () =>
@@ -247,7 +247,7 @@ describe('the same nodes with a fleet of slow devices, at 167 reports a second @
     assert.ok(waitMs > 150 && syncs < 280, `${waitMs} ms, ${syncs} syncs a second`);
   });
 
-  it('acknowledge at once when the device gets a command, because it may block until then', async () => {
+  it('acknowledge immediately when the device gets a command, because it may block until then', async () => {
     const client = await connect('valve');
     client.subscribe(['boiler/valve/command/#'], 1);
     await report(client);

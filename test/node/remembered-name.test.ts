@@ -7,7 +7,7 @@ import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 
-describe('the name in a data folder', () => {
+describe('the node name in a data directory', () => {
   let root: string;
   let nodes: ClusterNode[];
   let warnings: string[];
@@ -36,25 +36,25 @@ describe('the name in a data folder', () => {
     return node.name;
   }
 
-  it('is taken by a node without a given one', async () => {
+  it('is reused by a node without a configured name', async () => {
     assert.equal(await run(), await run());
     assert.deepEqual(warnings, []);
   });
 
-  it('is replaced by a given one, with a warning', async () => {
+  it('is replaced by a configured name, with a warning', async () => {
     assert.deepEqual([await run({ name: 'a' }), await run({ name: 'b' }), await run()], ['a', 'b', 'b']);
     assert.equal(warnings.length, 1);
     assert.match(warnings[0] ?? '', /another name: .*scalebus status/);
   });
 
-  it('is added to a folder of an older release', async () => {
+  it('is added to a directory from an older release', async () => {
     await run({ name: 'a' });
     writeFileSync(join(root, 'data', 'scalebus.json'), '{"format":1,"writtenBy":"0.1.0"}\n');
     assert.equal(await run(), await run());
     assert.deepEqual(warnings, []);
   });
 
-  it('lets no copy of the folder join its original, until it has a name of its own', async () => {
+  it('prevents a copy of the directory from joining the original, until it has its own name', async () => {
     await run();
     const data = join(root, 'copy');
     cpSync(join(root, 'data'), data, { recursive: true });

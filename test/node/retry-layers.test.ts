@@ -121,7 +121,7 @@ describe('a request that is refused three times', () => {
     assert.ok(count(attempts) <= 2, `${count(attempts)} attempts`);
   });
 
-  it('is left to a command that retries, and otherwise retried by its node @slow', async () => {
+  it('is retried by a command that has its own retries, and otherwise by its node @slow', async () => {
     const guest = await cluster.settle(attachGuest(cluster, undefined, { addresses: ['a:7700'] }));
     const ask = (retries = {}) => guest.invoke('scalebus.node', 'host', undefined, { node: 'b', ...retries });
     for (const method of ['node.host', 'node.invoke']) {

@@ -13,7 +13,7 @@ const worker = defineService('test.worker', {
 const servers = ['n1', 'n2', 'n3'];
 const workMsMax = 200;
 
-describe('a rolling restart of three whole nodes under load', () => {
+describe('a rolling restart of three full nodes under load', () => {
   for (let seed = 1; seed <= 8; seed += 1) {
     it(`fails no call when they drain, idempotent or not (sim seed ${seed})${seed === 1 ? '' : ' @slow'}`, async () => {
       const run = new Run(seed);

@@ -56,7 +56,7 @@ describe('the order of modules and handlers in a shutdown', () => {
     });
   }
 
-  it('gives no hint for a quick module, or for a slow built-in one', async () => {
+  it('logs no stopOrder hint for a quick module, or for a slow built-in one', async () => {
     await start({});
     hostOf(worker).parts.onStop('built-in', () => pause(3000));
     worker.parts.onStop('quick', () => pause(500));
@@ -64,7 +64,7 @@ describe('the order of modules and handlers in a shutdown', () => {
     assert.deepEqual(hints, []);
   });
 
-  it('ends jobs, modules and then handlers with `modules-first`, which can still store', async () => {
+  it('stops jobs, modules and then handlers with `modules-first`, and handlers can still store data', async () => {
     await start({ stopOrder: 'modules-first' });
     const steps: string[] = [];
     await cluster.settle(store.streams.define('bills'));

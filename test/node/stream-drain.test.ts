@@ -13,7 +13,7 @@ const reports = defineService('reports', {
   methods: { rows: stream<Plan, number>(), upload: channel<number, number>() },
 });
 
-describe('the streaming calls of a node that stops', () => {
+describe('draining the streaming calls of a stopping node', () => {
   let cluster: SimCluster;
   let caller: ClusterNode;
   let server: ClusterNode;
@@ -74,13 +74,13 @@ describe('the streaming calls of a node that stops', () => {
     });
   }
 
-  it('lets an upload finish that is answered only at its end', async () => {
+  it('lets an upload finish that gets its response only at the end', async () => {
     await start({ drain: '30s' });
     const answers = caller.rpc.client(reports).upload(rows({ count: 40, pauseMs: 200 }));
     assert.deepEqual(await stopDuring(readLast(answers)), [40, 8]);
   });
 
-  it('does not take backpressure for an idle stream', async () => {
+  it('does not mistake backpressure for an idle stream', async () => {
     await start({ drain: '30s' });
     const items = caller.rpc.client(reports).rows({ count: 3000, pauseMs: 0 });
     assert.deepEqual(await stopDuring(readLast(items, 8000)), [3000, 8]);

@@ -139,7 +139,7 @@ describe('the context of a streaming call', () => {
     }
   });
 
-  it('gives a later read only the rest of its deadline', async () => {
+  it('gives a later read only the time remaining until its deadline', async () => {
     await start();
     const read = list({ timeoutMs: 5000 });
     await cluster.pass(3000);

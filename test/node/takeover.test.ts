@@ -11,7 +11,7 @@ describe('a stream with replication', function takeover() {
     [3, 'silent', 10_000],
     [2, 'reset', 60_000],
   ] as const) {
-    it(`with ${copies} loses nothing with any node (${how}), and takes writes within ${pauseMsMax} ms @slow`, async () => {
+    it(`with ${copies} survives the loss of any node (${how}) intact, and accepts writes within ${pauseMsMax} ms @slow`, async () => {
       for (const [at, victim] of names.entries()) {
         const cluster = new SimCluster(1, names);
         await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { ...withCopies(names), copies }))));

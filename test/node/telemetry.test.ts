@@ -13,7 +13,7 @@ let cluster: SimCluster;
 describe('traces and logs', () => {
   afterEach(() => cluster.settle(Promise.all(cluster.running.map((name) => cluster.stop(name)))));
 
-  it('are off until somebody follows them, also for a subscriber of everything, and off again when the follower dies', async () => {
+  it('are off until someone follows them, even with a catch-all subscriber, and off again when the follower dies', async () => {
     const { a } = await start();
     const all = await follow('/**');
     a.bus.publish(report, 1);
@@ -43,7 +43,7 @@ describe('traces and logs', () => {
     for (const topics of [local, all.map(({ topic }) => topic)]) assert.deepEqual(topics, [report, '/logging/own']);
   });
 
-  it('have the lines of the level debug of one node, although its logger drops them', async () => {
+  it('include the debug lines of one node, even though its logger drops them', async () => {
     const { a, b } = await start({ logger: false });
     const lines = await follow('/logging/debug/a');
     for (const node of [a, b]) node.parts.logger.debug('a close look', { of: node.name });
@@ -93,7 +93,7 @@ describe('traces and logs', () => {
     assert.equal(new Set(fieldOf(spans, 'traceId')).size, 1);
   });
 
-  it('give the line about a failed handler its node, trace and device', async () => {
+  it('add the node, trace and device to the log line of a failed handler', async () => {
     const own: (LogFields | undefined)[] = [];
     const { a, b } = await start({ logger: { ...silentLogger, error: (_, fields) => void own.push(fields) } });
     b.bus.subscribe(report, () => Promise.reject(new RangeError('<b>"\n')));
@@ -109,7 +109,7 @@ describe('traces and logs', () => {
     assert.deepEqual(fieldOf(spans, 'error').filter(Boolean), ['<b>"\n']);
   });
 
-  it('are limited, and say how many lines were omitted', async () => {
+  it('are rate-limited, and report how many lines were omitted', async () => {
     const { a } = await start();
     const [spans, lines] = [await follow('/trace/**'), await follow('/logging/warn/a')];
     for (let count = 0; count < 1000; count += 1) {
@@ -131,7 +131,7 @@ describe('traces and logs', () => {
     assert.equal(follower.stats.received, 1);
   });
 
-  it('change nothing for events with full or senseless headers, or for wrong options', async () => {
+  it('do not affect events with full or malformed headers, or the error for invalid options', async () => {
     const { a } = await start();
     await follow('/trace/**');
     const seen = await follow(report);

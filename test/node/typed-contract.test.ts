@@ -125,7 +125,7 @@ for (const [place, callerName] of [
       return orders;
     }
 
-    it('gives a handler what its schema returns, and a caller too, for each kind of method', async () => {
+    it('gives both handler and caller the output of the schema, for each kind of method', async () => {
       const notes: number[] = [];
       server.rpc.register(shop, {
         one: ({ id, limit }) => ({ total: id * limit }),
@@ -152,7 +152,7 @@ for (const [place, callerName] of [
       await sim.until(() => notes[0] === 70);
     });
 
-    it('brings a declared error with its data, without a retry, an open breaker or a log line', async () => {
+    it('delivers a declared error with its data, without a retry, an open breaker or a log line', async () => {
       let runs = 0;
       server.rpc.register(sale, {
         buy: (item) => {
@@ -182,7 +182,7 @@ for (const [place, callerName] of [
       assert.deepEqual(lines, []);
     });
 
-    it('checks the calls of an object, and brings its declared errors', async () => {
+    it('validates the calls of an object, and delivers its declared errors', async () => {
       await sim.settle(server.objects.define(cart));
       const mine = caller.objects.get(cart, 'x');
       const added: { total: string; isPaid: boolean } = await sim.settle(mine.add({ id: '7' }));
@@ -194,7 +194,7 @@ for (const [place, callerName] of [
       assert.deepEqual(await sim.settle(mine.all()), [7]);
     });
 
-    it('plans a method by its function, and does not convert its input again', async () => {
+    it('schedules a method by its function, and does not convert its input again', async () => {
       await sim.settle(server.objects.define(cart));
       const mine = caller.objects.get(cart, 'x');
       await sim.settle(mine.plan());
@@ -205,7 +205,7 @@ for (const [place, callerName] of [
       await assert.rejects(sim.settle(mine.mistakes()), { code: 'invalid-options' });
     });
 
-    it('observes confirmed events, and goes on after a refused value', async () => {
+    it('observes confirmed events, and continues after an invalid value', async () => {
       const faults: string[] = [];
       server.bus.onFault(({ kind, error }) => faults.push(`${kind} ${error.code}`));
       const events = paid.observe(server.bus, { where: { site: 'north' } });
@@ -222,7 +222,7 @@ for (const [place, callerName] of [
       await assert.rejects(paid.publishConfirmed(caller.bus, names, { cents: 7 }), { code: 'invalid-value' });
     });
 
-    it('reads its events from a stream, with a gap for a refused value', async () => {
+    it('reads its events from a stream, with a gap for an invalid value', async () => {
       const orders = await fillStream();
       // @ts-expect-error -- as for a publisher
       await assert.rejects(paid.append(orders, { site: 's', id: 'a' }, { cents: 7 }), { code: 'invalid-value' });
@@ -247,7 +247,7 @@ for (const [place, callerName] of [
     });
 
     for (const way of ['handle', 'for await']) {
-      it(`consumes its events by ${way}, and gives a refused value up after its attempts`, async () => {
+      it(`consumes its events by ${way}, and dead-letters an invalid value after its attempts`, async () => {
         const consumer = paid.consumer(await fillStream(), 'billing', { retry: { attempts: 2 } });
         const got: [string, number][] = [];
         const loop = async (): Promise<void> => {
@@ -275,7 +275,7 @@ for (const [place, callerName] of [
       });
     }
 
-    it('has events without a schema', async () => {
+    it('supports events without a schema', async () => {
       const seen = defineEvent<{ at: number }>('/seen/{id}', { description: 'somebody was seen' });
       const got: unknown[] = [];
       const subscription = seen.subscribe(server.bus, ({ captures, value }) => got.push(captures['id'], value.at));
@@ -287,7 +287,7 @@ for (const [place, callerName] of [
 }
 
 describe('the definitions of a contract', () => {
-  it('refuse data of an error that would not arrive as it is', () => {
+  it('refuse error data that would not arrive unchanged', () => {
     const any = defineError<unknown>('any');
     const cycle: unknown[] = [];
     cycle.push(cycle);

@@ -44,8 +44,8 @@ async function countLost(): Promise<readonly number[]> {
   return sim.running.toSorted().map((name) => sim.node(name).cluster.partition.lostCount);
 }
 
-describe('a member whose process has ended', () => {
-  it('is not lost for any node, if one has seen a FIN and then a refusal', async () => {
+describe('a member whose process has exited', () => {
+  it('does not count as lost on any node, if one has seen a FIN and then a refused connection', async () => {
     await start();
     endByFin('a', 'c');
     sim.kill('c', 'reset');
@@ -65,7 +65,7 @@ describe('a member whose process has ended', () => {
     });
   }
 
-  it('leaves no proof if it has advertised another host or port than its own', () => {
+  it('cannot be proven dead if it advertised a host or port other than its own', () => {
     const isOwn = (address: string): boolean =>
       advertisesOwnSocket(address, { host: '0.0.0.0', port: 7700 }, { addresses: ['192.0.2.1'] });
     assert.deepEqual(['192.0.2.1:7700', '192.0.2.1:7701', '192.0.2.2:7700'].map(isOwn), [true, false, false]);

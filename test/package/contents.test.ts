@@ -22,7 +22,7 @@ describe('the tarball', function tarball() {
 
   const read = (path: string): string => readFileSync(join(installed, path), 'utf8');
 
-  it('is made of a source that compiles with no other global types than those of Node.js', async () => {
+  it('is built from source that compiles with only the global types of Node.js', async () => {
     const compiler = join(rootFolder, 'node_modules/typescript-native/bin/tsc');
     const project = join(rootFolder, 'tsconfig.build.json');
     await folder.type(`GOGC=400 node '${compiler}' -p '${project}' --noEmit --singleThreaded`);
@@ -52,11 +52,11 @@ describe('the tarball', function tarball() {
     );
   });
 
-  it('knows its commit', async () => {
+  it('records its commit', async () => {
     assert.equal(await folder.readCommit('.'), String(findCommit(rootFolder, process.env)));
   });
 
-  it('refuses a chunk of another build, which a process meets if the package is replaced while it runs', async () => {
+  it('refuses a chunk of another build, as happens if the package is replaced while a process runs', async () => {
     const chunk = files.find((path) => /^dist\/chunks\/rules\..*\.cjs$/.test(path)) ?? assert.fail('no chunk of rules');
     const other = join(installed, 'dist/chunks/other.cjs');
     folder.write('node_modules/scalebus/dist/chunks/other.cjs', read(chunk).replace(/forBuild\("\w+/, '$&0'));
@@ -106,14 +106,14 @@ await node.stop();`,
     );
   });
 
-  it('leaves out the decisions, which only maintainers read', () => {
+  it('omits the decision records, which only maintainers read', () => {
     assert.deepEqual(
       files.filter((path) => path.startsWith('docs/decisions')),
       [],
     );
   });
 
-  it('has the code of a node once', () => {
+  it('contains the code of a node only once', () => {
     const dist = join(installed, 'dist');
     const holders = readdirSync(dist, { recursive: true, encoding: 'utf8' })
       .filter((name) => /\.c?js$/.test(name))
@@ -121,7 +121,7 @@ await node.stop();`,
     assert.equal(holders.length, 1, holders.join());
   });
 
-  it('has the licence of each package that is a part of its code', () => {
+  it('has the licence of each bundled package', () => {
     const code = files.filter((path) => /^dist\/.*\.c?js$/.test(path)).map(read);
     const parts = new Set(code.join('').match(/(?<=^ *\/\/ \S*node_modules\/)(?:@[\w-]+\/)?[\w.-]+/gm));
     const licensed = read('dist/chunks/LICENSES.txt').match(/(?<=contains parts of )[^,]+(?=.*\n\n\S)/g) ?? [];
@@ -135,7 +135,7 @@ await node.stop();`,
     assert.deepEqual(findBrokenLinks(installed, documents), []);
   });
 
-  it('finds each name that its chunks require, also in the packages that the user has got', async () => {
+  it('resolves each name that its chunks require, also in the packages that the user has installed', async () => {
     folder.write(
       'node_modules/scalebus/dist/chunks/names.mjs',
       `import assert from 'node:assert/strict';

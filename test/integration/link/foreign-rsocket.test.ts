@@ -47,7 +47,7 @@ const thermostat = defineService('thermostat', {
 
 const waiter = realWaiter(10_000);
 
-describe('RSocket clients and a whole node', () => {
+describe('third-party RSocket clients of a full node', () => {
   let node: ClusterNode;
   let port = 0;
   const notes: string[] = [];
@@ -119,7 +119,7 @@ describe('RSocket clients and a whole node', () => {
     socket.close();
   });
 
-  it('rsocket-js 1.0.0-alpha.3 calls in JSON, with its trace, and sees RSocket say whether a call ran', async () => {
+  it('rsocket-js 1.0.0-alpha.3 calls in JSON with a trace, and learns from the error code whether a call ran', async () => {
     const socket = await connectNew(port);
     const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
     const route = (method: string): string => metadata(method, [['traceparent', traceparent]]).toString('latin1');
@@ -144,7 +144,7 @@ describe('RSocket clients and a whole node', () => {
     socket.close();
   });
 
-  it('read and write MessagePack where they say so, for all requests or for one', async () => {
+  it('use MessagePack if they specify it, for all requests or for one', async () => {
     // {"id":"kitchen"}, as any other encoder writes it.
     const packed = Buffer.from([0x81, 0xa2, ...Buffer.from('id'), 0xa7, ...Buffer.from('kitchen')]);
     const forAll = await connectOld(port, 'application/msgpack');
@@ -160,7 +160,7 @@ describe('RSocket clients and a whole node', () => {
     forOne.close();
   });
 
-  it('are refused when the hook says no', async () => {
+  it('are refused when the authenticate hook rejects them', async () => {
     await assert.rejects(
       connectOld(port, 'text/plain').then((socket) =>
         single(socket.requestResponse(payload('nothing', Buffer.alloc(0)))),
@@ -196,7 +196,7 @@ describe('our client and other RSocket servers', () => {
     foreign.close();
   });
 
-  it('calls one of our own nodes in the same way', async () => {
+  it('calls a scalebus node in the same way', async () => {
     const node = createNode({
       name: 'house',
       label: drawLabel(),
@@ -215,7 +215,7 @@ describe('our client and other RSocket servers', () => {
     await node.stop();
   });
 
-  it('may call the services of the system with only a name, and not with an account', async () => {
+  it('may call system services when authenticated by name only, but not with an account', async () => {
     const accounts = { all: { key: 'a key that is long enough', call: ['*'] } };
     const system = defineService('scalebus.node', { version: '1.0.0', methods: { host: call() } });
     const outcomes: unknown[] = [];
@@ -230,7 +230,7 @@ describe('our client and other RSocket servers', () => {
     assert.deepEqual(outcomes, ['answered', 'unauthorized']);
   });
 
-  it('says in open and later calls why the server has refused the connection', async () => {
+  it('reports in pending and later calls why the server refused the connection', async () => {
     const accounts = { few: { key: 'a key that is long enough', call: ['*'], quotas: { connectionsMax: 1 } } };
     const authenticate = async () => ({ account: 'few' });
     const node = createNode({ label: drawLabel(), port: 0, seeds: [], accounts, authenticate });

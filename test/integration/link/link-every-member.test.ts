@@ -5,7 +5,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 const names = ['n0', 'n1', 'n2', 'n3', 'n4', 'n5'];
 
 describe('more members than linksMax', () => {
-  it('all get each event, and can call each other', async () => {
+  it('all receive each event, and can call each other', async () => {
     const cluster = new SimCluster(1, names);
     const reached: string[] = [];
     const where = defineService('where', { version: '1.0.0', methods: { name: call<string, string>() } });

@@ -15,7 +15,7 @@ describe('a guest that dials a port of another program', () => {
     server.close();
   }
 
-  it('learns that it is an MQTT port', async () => {
+  it('reports that an MQTT port is not a node', async () => {
     const node = createNode({ port: 0, seeds: [] });
     await node.start();
     const gateway = createMqttGateway(node, { listen: '127.0.0.1:0' });
@@ -25,7 +25,7 @@ describe('a guest that dials a port of another program', () => {
     await node.stop();
   });
 
-  it('learns that it is an HTTP port, or one that closes at once', async () => {
+  it('reports the same for an HTTP port, and for one that closes immediately', async () => {
     const closing = createServer((socket) => socket.end());
     for (const server of [createHttpServer(), closing]) {
       await withServer(server, (address) => assert.rejects(connectGuest({ addresses: [address] }), noNode));

@@ -29,7 +29,7 @@ describe('links over TCP', () => {
 
   checkLinks({ describe, it }, 'our engine over TLS with certificates on both sides', () => pair(withTls));
 
-  it('refuses a node whose certificate names another', async () => {
+  it('refuses a node whose certificate names another node', async () => {
     const waiter = realWaiter();
     const left = await startNode('node-a', { ...withTls('left'), options: strict });
     const right = await startNode('node-b', { ...withTls('right'), options: strict });
@@ -99,7 +99,7 @@ describe('links over TCP', () => {
     await door.stop();
   });
 
-  it('answers 8,192 calls in flight', async () => {
+  it('responds to 8,192 calls in flight', async () => {
     const waiter = realWaiter();
     const left = await startNode('a');
     const right = await startNode('b');
@@ -124,7 +124,7 @@ describe('links over TCP', () => {
     await right.stop();
   });
 
-  it('keeps a healthy link over a real block of the event loop that is longer than the lifetime', async () => {
+  it('keeps a healthy link when the event loop is blocked for longer than lifetimeMs', async () => {
     const waiter = realWaiter();
     const left = await startNode('a', { options: { keepAliveMs: 50, lifetimeMs: 200 } });
     const right = await startNode('b', { options: { keepAliveMs: 50, lifetimeMs: 200 } });

@@ -17,7 +17,7 @@ async function scalebus(words: readonly string[], env: Readonly<Record<string, s
 describe('the commands for operators', () => {
   const real = new RealBrokers();
 
-  it('backup writes folders that a node can start with, and their checksums', async () => {
+  it('backup writes directories that a node can start from, and their checksums', async () => {
     const { node, url } = await real.start({}, { name: 'a', data: real.file('old'), registry: true });
     await node.registry.put('/color', 'red');
     const stream = await node.streams.define('s');
@@ -112,7 +112,7 @@ describe('the commands for operators', () => {
     assert.match(await scalebus(['doctor', '--advertise', 'localhost:7700']), /advertised name localhost: .*exit 0$/s);
   });
 
-  it('doctor names what one failure can lose in the cluster of its seed', async () => {
+  it('doctor names the single points of failure in the cluster of its seed', async () => {
     const { node } = await real.start({}, { data: real.file('weak') });
     await node.streams.define('orders');
     assert.match(

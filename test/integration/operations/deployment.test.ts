@@ -7,10 +7,10 @@ import { parseAllDocuments } from 'yaml';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 
-describe('the files for a deployment', () => {
+describe('the deployment manifests', () => {
   const manifests = parseAllDocuments(read('deploy/kubernetes.yaml')).map((one) => one.toJS() as never);
 
-  it('follow the schemas of Kubernetes', () => {
+  it('conform to the Kubernetes schemas', () => {
     assert.equal(manifests.length, 4);
     for (const [at, Model] of [Service, Service, PodDisruptionBudget, StatefulSet].entries()) {
       const model = new Model(manifests[at]);

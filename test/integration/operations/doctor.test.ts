@@ -60,7 +60,7 @@ describe('the doctor', () => {
     ['10.0.0.1', ['10.0.0.2'], /^warning .*does not listen/],
     ['0.0.0.0', ['127.0.1.1'], /^warning .*only this machine/],
   ] as const) {
-    it(`judges the own name with the addresses ${String(addresses)}, for a node on ${host}`, async () => {
+    it(`checks the node's advertised name with the addresses ${String(addresses)}, for a node on ${host}`, async () => {
       const resolveHost = () => (addresses ? Promise.resolve(addresses) : Promise.reject(new Error('not found')));
       const own = { advertise: 'own.test:7700', host, machineHosts: ['10.0.0.1', '10.0.0.2', 'fd00::1'] };
       const [finding] = await checkAdvertised({ resolveHost }, own);
@@ -69,7 +69,7 @@ describe('the doctor', () => {
     });
   }
 
-  it('blames no firewall for an error that a node has answered with, and makes the other checks', async () => {
+  it('does not blame a firewall for an error response from a node, and runs the other checks', async () => {
     const node = createNode({ port: 0, seeds: [] });
     await node.start();
     const environment = createNodeEnvironment({ logger: false }, resolveNodeOptions({}, createOptionSources()));
@@ -96,7 +96,7 @@ describe('the doctor', () => {
     ['unauthorized', /SCALEBUS_KEY/],
     ['incompatible', /log of that node/],
   ] as const) {
-    it(`has its own advice for a connection that ends with ${code}`, async () => {
+    it(`gives specific advice for a connection that fails with ${code}`, async () => {
       const environment = createNodeEnvironment({ logger: false }, resolveNodeOptions({}, createOptionSources()));
       const connect = () => Promise.reject(new ClusterError(code, 'no link'));
       const [finding] = await checkSeeds({ ...environment, connect }, ['127.0.0.1:7700']);

@@ -10,7 +10,7 @@ import { RealBrokers } from '../real-brokers.js';
 const login = Uint8Array.of(16, 12, 0, 4, 77, 81, 84, 84, 4, 2, 0, 0, 0, 0);
 const request = 'GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n';
 
-describe('a node with more clients than open files', () => {
+describe('a node with more clients than its open file limit', () => {
   const real = new RealBrokers();
 
   function isAnswered(port: number, greeting: Uint8Array | string): Promise<boolean> {
@@ -27,7 +27,7 @@ describe('a node with more clients than open files', () => {
     return (await Promise.all(Array.from({ length: count }, () => isAnswered(port, greeting)))).filter(Boolean).length;
   }
 
-  it('refuses some, keeps its console and its disk, and follows a raised limit', async function full() {
+  it('refuses some, keeps its console and disk working, and picks up a raised limit', async function full() {
     // Only Linux tells a process its limit, and has this command.
     skipWithout(this, ['prlimit', '--version']);
     this.timeout(180_000);

@@ -81,7 +81,7 @@ describe('several processes', function processes() {
     assert.equal(await node.exit(100_000), 0, node.errors);
   });
 
-  it('are restored from a backup, each into the folder with its number', async () => {
+  it('are restored from a backup, each into the directory with its number', async () => {
     const [data, backup] = [real.file('data'), real.file('backup')];
     let address = '';
     const start = async (): Promise<ReturnType<typeof command>> => {
@@ -119,7 +119,7 @@ describe('several processes', function processes() {
     await eventually('the record of the backup', async () => /^(?!.*after).*before/s.test(await read()), 120_000);
   });
 
-  it('end with the reason if a port is taken', async () => {
+  it('exit with the reason if a port is in use', async () => {
     const node = command('--mqtt', (await real.start()).broker.address);
     assert.equal(await node.exit(120_000), 5);
     assert.match(node.errors, /\[address-in-use\] process [12]: /);

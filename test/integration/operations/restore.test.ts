@@ -13,7 +13,7 @@ async function scalebus(...words: readonly string[]): Promise<string> {
   return [...terminal.lines, ...terminal.notes, `exit ${code}`].join('\n');
 }
 
-describe('the command restore', () => {
+describe('the restore command', () => {
   const real = new RealBrokers();
   let original: ClusterNode;
   const start = async (folder: string, options: NodeOptions): Promise<ClusterNode> =>
@@ -27,7 +27,7 @@ describe('the command restore', () => {
     await original.registry.put('/color', 'red');
   });
 
-  it('makes a copy that needs its own label, and has no link with its original', async () => {
+  it('creates a clone that needs its own label, and does not link to the original', async () => {
     await backUp();
     const label = /^label: (.*)/m.exec(await restore())?.[1] ?? assert.fail();
     await assert.rejects(start('new/a', { registry: true }), new RegExp(`option label: ${label}`));
@@ -37,7 +37,7 @@ describe('the command restore', () => {
     await assert.rejects(hostOf(original).clusterParts.links.direct.dial(copy.address), /other-cluster/);
   });
 
-  it('gives a single copy the exported key, and a broker that needs a login', async () => {
+  it('gives a --single clone the key from SCALEBUS_KEY, and a broker that requires a login', async () => {
     await backUp();
     assert.match(await restore('--single'), /with your SCALEBUS_KEY.*\n.*the same SCALEBUS_KEY/);
     const key = 'the key of the original';
@@ -46,13 +46,13 @@ describe('the command restore', () => {
     await assert.rejects(real.connect((await real.start(mqtt ?? assert.fail())).url), /Connection refused/);
   });
 
-  it('refuses voters that could elect no leader', async () => {
+  it('refuses voters that could not elect a leader', async () => {
     await backUp();
     assert.match(await restore('--voter', 'x=127.0.0.1:1'), /must be nodes of the backup: a\nexit 2$/);
     assert.match(await restore('--voter', 'a=127.0.0.1:1', '--voter', 'b=127.0.0.1:2'), /1, 3 or 5.*\nexit 2$/);
   });
 
-  it('finds a changed, an unlisted and a missing file, and then writes nothing', async () => {
+  it('detects a changed, an unlisted and a missing file, and then writes nothing', async () => {
     await backUp();
     const sums = readFileSync(real.file('backup/SHA256SUMS'), 'utf8');
     appendFileSync(real.file('backup/a/scalebus.json'), ' ');
@@ -64,7 +64,7 @@ describe('the command restore', () => {
     assert.equal(existsSync(real.file('new')), false);
   });
 
-  it('takes a backup without backup.json, as 0.2.0 writes it', async () => {
+  it('accepts a backup without backup.json, as 0.2.0 writes it', async () => {
     await backUp();
     rmSync(real.file('backup/backup.json'));
     real.file('backup/SHA256SUMS', readFileSync(real.file('backup/SHA256SUMS'), 'utf8').replace(/.*backup.json\n/, ''));

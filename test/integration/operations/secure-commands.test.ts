@@ -14,7 +14,7 @@ function certificate(name: string): Record<string, string> {
   };
 }
 
-describe('a node with TLS, in the middle of a change of the key', () => {
+describe('a node with TLS, during a key rotation', () => {
   const real = new RealBrokers();
 
   it('serves commands with a certificate of its authority and both keys, reloads on SIGHUP, and shuts down gracefully', async function secure() {

@@ -14,14 +14,14 @@ describe('a process that scalebus dev has started', () => {
   };
   afterEach(() => void child.kill('SIGKILL'));
 
-  it('shuts down gracefully at Ctrl-C, also if dev has closed the channel before the signal is handled', async () => {
+  it('shuts down gracefully on Ctrl-C, even if dev closes the channel before the signal is handled', async () => {
     start('signalled', process.pid);
     await once(child, 'message');
     child.disconnect();
     assert.deepEqual(await once(child, 'exit'), [0, null]);
   });
 
-  it('ends without dev, also if its event loop is blocked', async () => {
+  it('exits when dev is gone, even if its event loop is blocked', async () => {
     // Its parent is another process than the variable says, as after the end of dev.
     start('blocked', process.ppid);
     assert.deepEqual(await once(child, 'exit'), [null, 'SIGKILL']);

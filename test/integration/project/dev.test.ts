@@ -51,14 +51,14 @@ describe('scalebus dev', function dev() {
     rmSync(folder, { recursive: true });
   });
 
-  it('names init in a folder without a project', async () => {
+  it('suggests init in a directory without a project', async () => {
     assert.equal(await start().exit(), 2);
     assert.match(program.errors, /run scalebus init first/);
     initProject(folder, 1);
     ports.inFile(join(folder, 'node.yaml'));
   });
 
-  it('names a port that is taken with its file, and starts nothing', async () => {
+  it('reports a port in use and the file that sets it, and starts nothing', async () => {
     const port = Number(ports.inText(':1883').slice(1));
     const other = createServer().listen(port, '127.0.0.1');
     await once(other, 'listening');
@@ -77,7 +77,7 @@ describe('scalebus dev', function dev() {
     assert.doesNotMatch(program.out, /[\da-f]{24}/);
   });
 
-  it('shows a mistake in a resource, lets the old one run, and applies the correction', async () => {
+  it('shows an error in a resource, keeps the old one running, and applies the fix', async () => {
     const rule = read('resources/too-hot.yaml');
     await save('resources/too-hot.yaml', rule.replace('severity', 'severty'), /too-hot\.yaml:12:3: [^]*run on/);
     assert.match(await ask('resources?filter=rule'), /severity: major/);
@@ -90,13 +90,13 @@ describe('scalebus dev', function dev() {
     assert.match(await ask('resources?filter=rule'), /too-hot/);
   });
 
-  it('follows the file of the simulation', async () => {
+  it('reloads the simulation when its file changes', async () => {
     const simulation = read('simulation.mjs');
     await save('simulation.mjs', simulation.replace("'boiler'", "'pump'"), /has no product pump/);
     await save('simulation.mjs', simulation.replace('count: 5', 'count: 6'), /6 simulated devices of boiler/);
   });
 
-  it('keeps the node after a mistake in its file or its service, and restarts it after the correction', async () => {
+  it('keeps the node running after an error in its config or service, and restarts it after the fix', async () => {
     const [config, service] = [read('node.yaml'), read('services/boilers.mjs')];
     await save('services/boilers.mjs', `${service}oops(`, /boilers\.mjs cannot be loaded[^]*run on/);
     await save('node.yaml', `${config}nmae: x\n`, /node\.yaml:\d+:1: [^]*run on/);
@@ -109,7 +109,7 @@ describe('scalebus dev', function dev() {
     assert.match(await ask('members'), /north/);
   });
 
-  it('says that no node runs if a service passes the check and fails at the start', async () => {
+  it('reports that no node runs if a service passes the check but fails at startup', async () => {
     const service = read('services/boilers.mjs');
     const broken = `${service}if (process.argv[2] === 'node') throw new Error('oops');\n`;
     await save('services/boilers.mjs', broken, /has not started.*\nNo node runs\. Save/);
@@ -137,7 +137,7 @@ describe('scalebus dev', function dev() {
     assert.equal(await program.exit(60_000), 0, program.errors);
   });
 
-  it('shuts down gracefully when the process that has started it ends, as npx does at SIGTERM', async () => {
+  it('shuts down gracefully when its parent process exits, as npx does on SIGTERM', async () => {
     const parent = `require('node:child_process').spawn(process.execPath, process.argv.slice(1), { stdio: 'inherit' })`;
     program = new Program('parent', ['-e', parent, builtCommand(), 'dev'], { cwd: folder });
     await program.until(/Ctrl-C stops/, 0, 120_000);

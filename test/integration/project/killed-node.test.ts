@@ -46,7 +46,7 @@ describe('the node of scalebus init', function killedNode() {
     rmSync(folder, { recursive: true });
   });
 
-  it('has the latest value, the reading and the alarm of a report that it has acknowledged right before kill -9', async () => {
+  it('retains the latest value, reading and alarm of a report acknowledged right before kill -9', async () => {
     const pid = await start();
     const [device, password] = ['boiler/b1', 'the password of b1'];
     await ask('devices/put', { device, entry: { secrets: { password } } });

@@ -21,7 +21,7 @@ checkCodec(runner, 'plain msgpack', () => createPlainMsgpackCodec(), 'json');
 checkCodec(runner, 'json', () => jsonCodec, 'json');
 
 describe('codec', () => {
-  it('carries random data, on lanes and outside of them @slow', () => {
+  it('round-trips random data, on lanes and outside of them @slow', () => {
     const codec = createMsgpackCodec();
     const encoder = codec.createEncoder(new Set(codec.capabilities));
     const decoder = codec.createDecoder();
@@ -39,7 +39,7 @@ describe('codec', () => {
     );
   });
 
-  it('writes and reads MessagePack that any other program writes and reads', () => {
+  it('writes and reads standard MessagePack', () => {
     const codec = createPlainMsgpackCodec();
     const bytes = Uint8Array.from([0x82, 0xa1, 0x61, 0x01, 0xa1, 0x62, 0x92, 0xc3, 0xa2, 0x68, 0x69]);
     const value = { a: 1, b: [true, 'hi'] };
@@ -52,7 +52,7 @@ describe('codec', () => {
     assert.throws(() => codec.decode(new Uint8Array(100_000).fill(0x91)), /nested deeper/);
   });
 
-  it('keeps integers beyond 32 bits whole, with other programs', () => {
+  it('preserves integers beyond 32 bits when exchanged with other programs', () => {
     const codec = createPlainMsgpackCodec();
     const timeMs = 1_734_550_000_000;
     // 0xcf is uint64, 0xd3 int64, 0xcb float64.
@@ -76,7 +76,7 @@ describe('codec', () => {
     assert.deepEqual(value.list, [timeMs, 1]);
   });
 
-  it('carries values of another realm', () => {
+  it('round-trips values from another realm', () => {
     const source = '({ map: new Map([["a", 1]]), set: new Set([2]), at: new Date(5), bytes: new Uint8Array([1, 2]) })';
     const value: unknown = runInNewContext(source);
     const same = { map: new Map([['a', 1]]), set: new Set([2]), at: new Date(5), bytes: Uint8Array.of(1, 2) };
@@ -96,7 +96,7 @@ describe('codec', () => {
     assert.deepEqual(jsonCodec.decode(jsonCodec.encode(plain)), { on: [true, { at: null }] });
   });
 
-  it('says invalid-value when a getter of the value throws', () => {
+  it('throws invalid-value when a getter of the value throws', () => {
     const value = {
       get power(): never {
         throw new Error('no power');
@@ -114,7 +114,7 @@ describe('codec', () => {
     }
   });
 
-  it('refuses nesting beyond its bound before it decodes', () => {
+  it('refuses nesting beyond its limit before it decodes', () => {
     const codec = createMsgpackCodec();
     const deep = new Uint8Array(100_000).fill(0x91);
     deep[0] = 0;
@@ -135,7 +135,7 @@ describe('codec', () => {
     assert.throws(() => codec.encode(own), isInvalidValue);
   });
 
-  it('refuses types that are no data: errors, expressions, references', () => {
+  it('refuses types that are not data: errors, regular expressions, references', () => {
     const codec = createMsgpackCodec();
     for (const type of [0x65, 0x78, 0x69, 0x70, 0x62, 0x01]) {
       assert.throws(
@@ -146,7 +146,7 @@ describe('codec', () => {
     }
   });
 
-  it('refuses lengths beyond the bytes before it allocates', () => {
+  it('refuses lengths that exceed the input before it allocates', () => {
     const codec = createMsgpackCodec();
     for (const token of [0xc6, 0xdb, 0xdd, 0xdf, 0xc9]) {
       assert.throws(() => codec.decode(Uint8Array.from([0, token, 0x7f, 0xff, 0xff, 0xff])), isInvalidValue);

@@ -25,7 +25,7 @@ function carry(value: unknown, compiledShapes: boolean): Set<string> {
   return outcomes;
 }
 
-describe('a decoder with a limit for memory', () => {
+describe('a decoder with a memory limit', () => {
   const half = many(100, () => ({}));
   const refused = {
     'empty objects': { list: many(200, () => ({})) },
@@ -40,7 +40,7 @@ describe('a decoder with a limit for memory', () => {
     });
   }
 
-  it('takes long texts and bytes, which cost no more than their length', () => {
+  it('accepts long strings and bytes, which cost no more than their length', () => {
     const value = { text: 'x'.repeat(20_000), bytes: new Uint8Array(20_000), half };
     for (const hasShapes of [true, false]) assert.deepEqual([...carry(value, hasShapes)], ['taken']);
   });

@@ -8,13 +8,13 @@ describe('a fast path', () => {
     return worth;
   };
 
-  it('is always worth trying until it has failed too often, and then once in sixteen', () => {
+  it('is always tried until it has failed too often, and then one time in sixteen', () => {
     const tries = new FastPathGate(64);
     assert.equal(worthAmong(tries, 64), 64);
     assert.equal(worthAmong(tries, 160), 10);
   });
 
-  it('is always worth trying again after a success', () => {
+  it('is always tried again after a success', () => {
     const tries = new FastPathGate(64);
     worthAmong(tries, 1000);
     tries.succeed();

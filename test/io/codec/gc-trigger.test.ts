@@ -7,7 +7,7 @@ import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 const length = 16_384;
 const count = 2000;
 
-describe('trigger of garbage collections', () => {
+describe('the garbage collection trigger', () => {
   const values = {
     bytes: new Uint8Array(length),
     'bytes in an object': { data: new Uint8Array(length) },
@@ -15,7 +15,7 @@ describe('trigger of garbage collections', () => {
     'a typed array': new Float64Array(length / 8),
   };
   for (const [kind, value] of Object.entries(values)) {
-    it(`fills the young space for ${kind} of a lane`, () => {
+    it(`fills the young generation when a lane decodes ${kind}`, () => {
       const codec = createMsgpackCodec();
       for (const bytes of [codec.encode(value), codec.createEncoder(new Set()).encode(value)]) {
         const decoder = codec.createDecoder();
@@ -24,13 +24,13 @@ describe('trigger of garbage collections', () => {
     });
   }
 
-  it('fills the young space for the bytes of a raw call', () => {
+  it('fills the young generation for the bytes of a raw call', () => {
     const codec = createRawCodec();
     const payload = new PayloadView().set(new Uint8Array(length), 0, 0, length);
     assertCollected(() => decodeData(codec, payload));
   });
 
-  it('adds nothing for a text, which is in the heap itself', () => {
+  it('allocates nothing extra for a string, which is already on the heap', () => {
     const codec = createMsgpackCodec();
     const bytes = codec.encode('a'.repeat(length));
     assert.ok(countHeapBytes(() => codec.decode(bytes)) < 1.4 * length);

@@ -32,7 +32,7 @@ function attempt(write: () => string): unknown {
 }
 
 describe('stringifyInSlices', () => {
-  it('gives the text or the error of JSON.stringify, wherever it cuts', () => {
+  it('returns the same string or error as JSON.stringify, for any slice size', () => {
     let seed = 1;
     const draw = (below: number): number => (seed = (seed * 48_271) % 2_147_483_647) % below;
     for (let run = 0; run < 400; run += 1) {
@@ -47,7 +47,7 @@ describe('stringifyInSlices', () => {
     }
   });
 
-  it('pauses within many bytes', () => {
+  it('yields within a long byte array', () => {
     for (const bytes of [new Uint8Array(6000), Buffer.alloc(6000)]) {
       assert.ok([...stringifyInSlices({ bytes }, 100)].length > 50);
     }
@@ -55,7 +55,7 @@ describe('stringifyInSlices', () => {
 });
 
 describe('toJsonInSlices', () => {
-  it('gives the text of toJson, wherever it cuts @slow', () => {
+  it('returns the same string as toJson, for any slice size @slow', () => {
     let seed = 1;
     const draw = (below: number): number => (seed = (seed * 48_271) % 2_147_483_647) % below;
     for (let run = 0; run < 400; run += 1) {
@@ -73,12 +73,12 @@ describe('toJsonInSlices', () => {
     bytes: () => Buffer.alloc(30_000),
     'typed numbers': () => new Float64Array(3000),
   })) {
-    it(`pauses within many ${name}`, () => {
+    it(`yields within many ${name}`, () => {
       assert.ok([...toJsonInSlices({ event: { value: make() } }, 100)].length > 50);
     });
   }
 
-  it('leaves a long value to the slices, and writes nothing as null', () => {
+  it('skips the fast path for a long value, and writes undefined as null', () => {
     assert.equal(findShortJson(many(20_000, () => 1)), undefined);
     assert.equal(findShortJson(undefined), 'null');
   });

@@ -7,7 +7,7 @@ const codec = createMsgpackCodec();
 const text = 'x'.repeat(keptBytesMax + 1);
 
 describe('the memory of a long value', () => {
-  it('is not kept by the encoder or the decoder of a lane', async () => {
+  it('is not retained by the encoder or the decoder of a lane', async () => {
     const kept: WeakRef<object>[] = [];
     const send = (capabilities: readonly string[], toValue: (text: string) => unknown): object => {
       const [encoder, decoder] = [codec.createEncoder(new Set(capabilities)), codec.createDecoder()];

@@ -19,8 +19,8 @@ function remember(form: 'plain' | 'records' = 'records') {
   return { value, bytes };
 }
 
-describe('the known bytes of a heavy value', () => {
-  it('are what every encoder of nodes gives', () => {
+describe('the cached bytes of a large value', () => {
+  it('match the output of every node-to-node encoder', () => {
     const { value, bytes } = remember();
     const plain = createMsgpackCodec({ codeGeneration: false });
     const lane = codec.createEncoder(new Set(codec.capabilities));
@@ -31,7 +31,7 @@ describe('the known bytes of a heavy value', () => {
   });
 
   for (const form of ['plain', 'records'] as const) {
-    it(`are put into a small message in the form ${form}`, () => {
+    it(`are embedded in a small message in the form ${form}`, () => {
       const { value } = remember(form);
       const message = { id: 70, before: { at: 1 }, event: { value, at: new Date(5) }, after: [{ at: 2 }, undefined] };
       assert.deepEqual(codec.decode(must(packKnown(message), 'bytes')), message);
@@ -44,7 +44,7 @@ describe('the known bytes of a heavy value', () => {
     assert.deepEqual(codec.decode(codec.encode(value)), value);
   });
 
-  it('are looked for without a call of a getter, which may give something else the next time', () => {
+  it('are looked up without calling a getter, which may return something else next time', () => {
     const { value } = remember();
     let reads = 0;
     const message = Object.defineProperty({ value }, 'count', { get: () => (reads += 1), enumerable: true });
@@ -69,7 +69,7 @@ describe('the known bytes of a heavy value', () => {
     assert.deepEqual(codec.decode(must(packKnown(nest(61)), 'bytes')), nest(61));
   });
 
-  it('are a copy if they are lent, and are not kept for a light value', () => {
+  it('are copied if the buffer is borrowed, and are not stored for a small value', () => {
     const [light, heavy] = [{ a: 1 }, ['x'.repeat(1_100_000)]];
     for (const value of [light, heavy]) {
       const bytes = codec.encode(value);
@@ -80,7 +80,7 @@ describe('the known bytes of a heavy value', () => {
     assert.deepEqual(codec.decode(must(packKnown(heavy), 'bytes')), heavy);
   });
 
-  it('are not searched for ever while a program keeps the value, but as long as they are used @slow', () => {
+  it('expire when unused even if a program retains the value, but not while they are used @slow', () => {
     const { value, bytes } = remember();
     const packOthers = (count: number): void => {
       for (let left = count; left > 0; left -= 1) packKnown([]);
@@ -93,7 +93,7 @@ describe('the known bytes of a heavy value', () => {
     assert.ok(packKnown(value) === undefined);
   });
 
-  it('are forgotten when many newer ones have come', () => {
+  it('are evicted by many newer ones', () => {
     const { value } = remember();
     const bytes = new Uint8Array(34_000_000);
     const newer = Array.from({ length: 3 }, () => [value.text]);
@@ -102,11 +102,11 @@ describe('the known bytes of a heavy value', () => {
   });
 });
 
-describe('a heavy text', () => {
+describe('a large string', () => {
   const text = 'ä'.repeat(1_100_000);
   const createLane = () => codec.createEncoder(new Set(codec.capabilities));
 
-  it('keeps its bytes, also in a small message, until the next one comes', () => {
+  it('has its bytes cached, also for a small message, until the next one replaces it', () => {
     const bytes = must(finishNow(packInSlices(text)), 'bytes').bytes;
     finishNow(rememberBytes(text, bytes, false));
     assert.ok(codec.encode(text) === bytes && createLane().encode(text) === bytes);
@@ -118,7 +118,7 @@ describe('a heavy text', () => {
     assert.ok(packKnown(text) === undefined && codec.decode(must(packKnown(other), 'bytes')) === other);
   });
 
-  it('needs no definitions of a lane, so that its receiver can decode it in slices', () => {
+  it('needs no lane definitions, so that its receiver can decode it in slices', () => {
     const [lane, writer, unknown] = [createLane(), new ByteWriter(16), `${text}!`];
     for (let count = 0; count < 3; count += 1) lane.encode({ at: [{ count }] });
     lane.encodeInto?.(unknown, writer);
@@ -173,7 +173,7 @@ describe('a snapshot of a value', function () {
     fc.assert(property, fuzzRuns(200));
   });
 
-  it('sees parts that have changed places, a renamed field, and the sign of zero', () => {
+  it('detects swapped parts, a renamed field, and the sign of zero', () => {
     const make = () => ({ mixed: [1, 'a'], counts: [1, 2, 2], zero: 0, fields: { a: 1 } });
     const changes: ((value: ReturnType<typeof make>) => unknown)[] = [
       ({ mixed }) => mixed.push(...mixed.splice(0, 1)),
@@ -189,7 +189,7 @@ describe('a snapshot of a value', function () {
     }
   });
 
-  it('is taken with pauses', () => {
+  it('yields while it is taken', () => {
     assert.ok([...ValueSnapshot.take(Array.from({ length: 70_000 }, () => 1))].length >= 2);
   });
 });

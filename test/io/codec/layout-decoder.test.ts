@@ -72,7 +72,7 @@ describe('the decoder of stored values', () => {
     });
   }
 
-  it('copies bytes without the codec, and leaves those with a wrong length to it', () => {
+  it('copies byte arrays without the codec, and falls back to it for a wrong length', () => {
     const decoder = new LayoutDecoder(counting, false);
     for (const length of [0, 1, 100, 256, 3000, 70_000]) {
       const value = Uint8Array.from({ length }, (_, at) => at);

@@ -25,7 +25,7 @@ function open() {
 }
 
 describe('the values of a stream from another node', () => {
-  it('wait behind a long one, and so does the end', async () => {
+  it('queue behind a long one, and so does the end of the stream', async () => {
     const { clock, got, line: queue, add } = open();
     for (const value of [1, long, 2]) add(toPayload(value));
     queue.after(() => got.push('end'));
@@ -34,7 +34,7 @@ describe('the values of a stream from another node', () => {
     assert.deepEqual(got, [1, long, 2, 'end']);
   });
 
-  it('do not wait for long bytes', () => {
+  it('are not delayed by a long byte array', () => {
     const { got, add } = open();
     const value = { chunk: new Uint8Array(300_000) };
     add(toPayload(value));
@@ -51,7 +51,7 @@ describe('the values of a stream from another node', () => {
     assert.deepEqual([broken.got, closed.got], [['invalid-value'], []]);
   });
 
-  it('can be overtaken only if they seem to come from a login', () => {
+  it('can be overtaken only if they appear to come from an authenticated client', () => {
     const [plain, raw] = [toPayload(long), toPayload(Buffer.alloc(300_000))];
     const via = { via: 'hall' };
     assert.deepEqual([isLongInput(plain, {}), isLongInput(plain, via), isLongInput(raw, via)], [false, true, false]);

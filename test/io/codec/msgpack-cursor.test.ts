@@ -33,8 +33,8 @@ function cutItems(bytes: Uint8Array): { readonly parts: Uint8Array[]; readonly e
   return { parts, end: cursor.offset };
 }
 
-describe('a cursor in MessagePack', () => {
-  it('finds the bytes of each item, and refuses bytes that end early', () => {
+describe('a MessagePack cursor', () => {
+  it('finds the bytes of each item, and refuses truncated input', () => {
     const property = fc.property(records, fc.nat(), ({ items, bytes }, cut) => {
       const { parts, end } = cutItems(bytes);
       const found = parts.map((part) => codec.decode(Buffer.from([plainByte, ...part])));
@@ -45,7 +45,7 @@ describe('a cursor in MessagePack', () => {
     fc.assert(property, fuzzRuns(60));
   });
 
-  it('stays inside wrong bytes, or refuses them', () => {
+  it('stays within the bounds of malformed input, or refuses it', () => {
     const property = fc.property(mutated(records.map(({ bytes }) => bytes)), (bytes) => {
       try {
         return cutItems(bytes).end <= bytes.length;
@@ -74,12 +74,12 @@ describe('a cursor in MessagePack', () => {
     assert.deepEqual([...unchecked], [0xc1]);
   });
 
-  it('reads counts of four bytes', () => {
+  it('reads 32-bit counts', () => {
     const bytes = Uint8Array.of(plainByte, 0xdf, 0, 0, 0, 1, 0xa1, 0x61, 0xdd, 0, 0, 0, 1, 7);
     assert.deepEqual(cutItems(bytes).parts, [Uint8Array.of(7)]);
   });
 
-  it('passes a value that is no list or no object', () => {
+  it('skips a value that is not the expected array or object', () => {
     for (const bytes of [codec.encode({ a: undefined }), codec.encode(['a', [1]])]) {
       assert.deepEqual(cutItems(bytes), { parts: [], end: bytes.length });
     }

@@ -19,7 +19,7 @@ const fractions = Array.from({ length: 100 }, (_, at) => at + 0.5);
 describe('a long list of numbers that is read in slices', () => {
   after(() => setFlagsFromString('--no-allow-natives-syntax'));
 
-  it('has the same items as after one step, whatever stands in it', () => {
+  it('has the same items as when decoded in one step, whatever it contains', () => {
     const number = fc.oneof(fc.double(), fc.integer(), fc.integer({ min: -200, max: 300 }), fc.maxSafeInteger());
     const other = fc.constantFrom<unknown>('a', null, 1n, { id: 1 }, [1.5]);
     const lists = fc.tuple(fc.array(number, { minLength: 64, maxLength: 70 }), fc.array(other, { maxLength: 2 }));
@@ -33,7 +33,7 @@ describe('a long list of numbers that is read in slices', () => {
     fc.assert(property, { seed: 1, numRuns: 40 });
   });
 
-  it('is weighed and checked like any other list, also after a program has changed it', () => {
+  it('is sized and validated like any other list, even after a program has changed it', () => {
     const judge = (list: unknown): unknown[] => [
       toObjectBytes(list),
       toLiveBytes(list, Infinity, true),
@@ -59,12 +59,12 @@ describe('a long list of numbers that is read in slices', () => {
     }
   });
 
-  it('is refused if it ends too early', () => {
+  it('is refused if it is truncated', () => {
     const bytes = codec.encode(fractions);
     for (const cut of [1, 9, 10]) assert.throws(() => read(bytes.subarray(0, -cut)), /ends too early/);
   });
 
-  it('has no object for each number, also after optimized code has read it together with other lists', () => {
+  it('does not box its numbers, even after optimized code has read it together with other lists', () => {
     setFlagsFromString('--allow-natives-syntax');
     const isCompactAfterReading: unknown = runInThisContext(`(list, other) => {
       const first = (items) => items[0];

@@ -27,7 +27,7 @@ describe('raw values', () => {
     }
   });
 
-  it('are copies, which later content of the same memory does not change', () => {
+  it('are copied, so reusing the input buffer does not change them', () => {
     const decoder = codec.createDecoder();
     const received = Uint8Array.from([0, 0xc4, 2, 1, 2, 0, 0xc4, 2, 3, 4]);
     const first = decoder.decode(received, 0, 5);
@@ -41,7 +41,7 @@ describe('raw values', () => {
     assert.ok(long.every((byte) => byte === 5));
   });
 
-  it('of other classes are left to the general path', () => {
+  it('of other classes fall back to the general path', () => {
     class Frame extends Uint8Array {}
     const encoder = codec.createEncoder(new Set(codec.capabilities));
     const record = new ByteWriter(16);

@@ -26,7 +26,7 @@ describe('record reader', () => {
     }
   });
 
-  it('reads a value that lies inside other bytes, and makes texts of its own bytes only', () => {
+  it('reads a value inside a larger buffer, and only within its exact bounds', () => {
     const reader = openReader(true);
     const packed = pack(event(3));
     const bytes = new Uint8Array(packed.length + 20).fill(0xa3);
@@ -36,7 +36,7 @@ describe('record reader', () => {
     assert.equal(reader.read(bytes, 11, 10 + packed.length), notRead);
   });
 
-  it('reads damaged bytes like the general path, or leaves them to it @slow', () => {
+  it('reads corrupt bytes like the general path, or falls back to it @slow', () => {
     const readers = [openReader(true), openReader(false)];
     const damage = fc.array(fc.tuple(fc.nat(150), fc.integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 3 });
     fc.assert(
@@ -59,7 +59,7 @@ describe('record reader', () => {
     );
   });
 
-  it('leaves everything rare or malformed to the general path', () => {
+  it('falls back to the general path for rare or malformed input', () => {
     const reader = openReader(true);
     const longest = [0xdc, 0xff, 0xff, 1];
     const foreign = [

@@ -26,7 +26,7 @@ describe('record writer', () => {
     );
   });
 
-  it('writes a long text whole with any space, and grows the writer only if the text needs it', () => {
+  it('writes a long string completely at any capacity, and grows the writer only if needed', () => {
     const records = new RecordWriter();
     records.learn(['a']);
     for (const text of ['a', 'é', '€', '😀'].flatMap((one) => [one.repeat(100), `${'a'.repeat(100)}${one}`])) {
@@ -55,7 +55,7 @@ describe('record writer', () => {
     }
   });
 
-  it('writes numbers as short as msgpackr does', () => {
+  it('writes numbers as compactly as msgpackr does', () => {
     const packr = new Packr({ ...common, structures: [['a']], mapsAsObjects: false });
     const edges = [0, 31, 32, 63, 64, 127, 128, 255, 256, 65_535, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 1.5, 2 ** 53];
     for (const number of [...edges, ...edges.map((edge) => -edge), -33, -129, -32_769, Number.NaN, Infinity]) {
@@ -63,7 +63,7 @@ describe('record writer', () => {
     }
   });
 
-  it('leaves other values to the general path, and writes nothing of them', () => {
+  it('leaves other values to the general path without partial output', () => {
     class Device {
       a = 1;
     }
@@ -84,7 +84,7 @@ describe('record writer', () => {
     assert.notEqual(write([['a']], nested(dataDepthMax)), undefined);
   });
 
-  it('writes at the end, and removes what it wrote of a value that it gives up', () => {
+  it('appends, and rolls back the partial output of a value that it cannot write', () => {
     const records = new RecordWriter();
     records.learn(['a']);
     const writer = new ByteWriter(4);
@@ -97,7 +97,7 @@ describe('record writer', () => {
     assert.deepEqual([...writer.take()], [9, ...record('one'), ...record('two')]);
   });
 
-  it('takes time in step with the length of the value, however its objects vary', () => {
+  it('takes time linear in the length of the value, however its objects vary', () => {
     const records = new RecordWriter();
     records.learn(['inner', 'a']);
     records.learn(['inner', 'b']);

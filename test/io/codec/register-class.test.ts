@@ -83,7 +83,7 @@ describe('instances of classes that are not registered', () => {
 });
 
 describe('registerClass', () => {
-  it('restores instances at any place, by every writer and reader', () => {
+  it('restores instances at any position, with every writer and reader', () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 4 },
@@ -122,7 +122,7 @@ describe('registerClass', () => {
     }
   });
 
-  it('encodes no depth that a receiver refuses', () => {
+  it('refuses to encode a depth that a receiver would refuse', () => {
     const nest = (levels: number): unknown => (levels === 0 ? 1 : new Box(nest(levels - 1)));
     assert.deepEqual(carry(nest(16)), nest(16));
     assert.throws(() => codec.encode([nest(16)]), /nested too deeply/);
@@ -145,7 +145,7 @@ describe('registerClass', () => {
     }
   });
 
-  it('counts neither for subclasses nor for other codecs', () => {
+  it('applies neither to subclasses nor to other codecs', () => {
     class Crate extends Box {}
     assert.deepEqual(carry(new Crate(1)), { content: 1 });
     assert.deepEqual(jsonCodec.decode(jsonCodec.encode(new Box(new Order().id))), { content: plainOrder.id });
@@ -153,7 +153,7 @@ describe('registerClass', () => {
     assert.deepEqual(foreign.decode(foreign.encode(new Box(new Order()))), { content: plainOrder });
   });
 
-  it('sends no receiver a field that encode leaves out', () => {
+  it('sends no receiver a field that encode omits', () => {
     class User extends Row {
       readonly passwordHash = 'secret';
     }
@@ -167,12 +167,12 @@ describe('registerClass', () => {
     assert.deepEqual(plainData()['~standard'].validate(value), { value: sent });
   });
 
-  it('lets a heavy value with instances be encoded again, because they may have changed', () => {
+  it('forces a large value with instances to be re-encoded, because they may have changed', () => {
     const value = [new Price('1')];
     assert.equal(finishNow(ValueSnapshot.take(value)).matches(value), false);
   });
 
-  it('takes a reloaded class, and refuses what cannot work', () => {
+  it('accepts a reloaded class, and refuses invalid registrations', () => {
     const load = (): typeof Row => class Reloaded extends Row {};
     const [Old, New] = [load(), load()];
     for (const type of [Old, New]) registerClass('Reloaded', type);

@@ -20,7 +20,7 @@ const runner = { describe, it };
 checkLaneCodec(runner, 'msgpack without compiled shapes', () => createMsgpackCodec({ compiledShapes: false }));
 
 describe('compiled shapes', () => {
-  it('write an event in fewer bytes than its keys have, when it has come a few times', () => {
+  it('encode a repeated event in fewer bytes than its keys alone would take', () => {
     const lane = new Lane();
     for (let round = 0; round < 20; round += 1) lane.carry(iot(round));
     const bytes = lane.encoder.encode(iot(21));
@@ -28,7 +28,7 @@ describe('compiled shapes', () => {
     assert.ok(bytes.length < 100, String(bytes.length));
   });
 
-  it('carry random objects to receivers with and without generated code @slow', () => {
+  it('round-trip random objects to receivers with and without generated code @slow', () => {
     fc.assert(
       fc.property(fc.array(anyObject, { minLength: 1, maxLength: 3 }), (objects) => {
         const lane = new Lane();
@@ -38,7 +38,7 @@ describe('compiled shapes', () => {
     );
   });
 
-  it('carry fields whose type changes from one value to the next', () => {
+  it('round-trip fields whose type changes from one value to the next', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(leaf, leaf), { minLength: 12, maxLength: 30 }), (pairs) => {
         const lane = new Lane();
@@ -48,7 +48,7 @@ describe('compiled shapes', () => {
     );
   });
 
-  it('keep integers beyond 32 bits, NaN, long texts, Latin-1 and other texts apart', () => {
+  it('preserve integers beyond 32 bits, NaN, and long, Latin-1 and other strings', () => {
     const lane = new Lane();
     for (const number of [1, 0, 2 ** 31, -(2 ** 31), Number.NaN, Number.NEGATIVE_INFINITY, 0.1, 7]) {
       for (let round = 0; round < 5; round += 1) lane.carry({ number });
@@ -141,7 +141,7 @@ describe('compiled shapes', () => {
     });
   }
 
-  it('are not used for what only looks like a plain object: its own __proto__, or a prototype that has one', () => {
+  it('are not used for an object that only seems plain, with an own or inherited __proto__ key', () => {
     const lane = new Lane();
     for (let round = 0; round < 8; round += 1) lane.carry({ text: 'a', inner: { number: round } });
     const own = Object.defineProperty({ number: 1 }, '__proto__', { value: Object.prototype, enumerable: true });
@@ -158,7 +158,7 @@ describe('compiled shapes', () => {
     assert.ok(lane.encoder.definitionCount <= shapesMax + 32, String(lane.encoder.definitionCount));
   });
 
-  it('are not learnt from objects used as maps, and looking for them becomes rare', () => {
+  it('are not learned from objects used as maps, and shape detection backs off', () => {
     const lane = new Lane();
     for (let round = 0; round < 3000; round += 1) lane.carry({ [`device ${round}`]: round });
     assert.ok(lane.encoder.definitionCount <= 32);
@@ -166,7 +166,7 @@ describe('compiled shapes', () => {
     assert.equal(lane.encoder.encode(iot(1))[0], 3);
   });
 
-  it('write into the middle of what a caller writes', () => {
+  it("encode into the middle of a caller's buffer", () => {
     const lane = new Lane();
     for (let round = 0; round < 8; round += 1) lane.carry(iot(round));
     const writer = new ByteWriter(8);
@@ -185,7 +185,7 @@ describe('compiled shapes', () => {
     });
   });
 
-  it('write into the middle of what a caller writes without them too, while records are learnt and after a refusal', () => {
+  it("can be disabled, and encoding into a caller's buffer still works while records are learned and after an error", () => {
     const encoder = createMsgpackCodec({ compiledShapes: false }).createEncoder(new Set());
     const decoder = createMsgpackCodec().createDecoder();
     const writer = new ByteWriter(8);
@@ -211,7 +211,7 @@ describe('compiled shapes', () => {
   });
 
   for (const compiled of [true, false]) {
-    it(`keep apart what a getter encodes while its value is read (${compiled ? 'with' : 'without'} them)`, () => {
+    it(`isolate an encode call that a getter makes while its value is encoded (${compiled ? 'with' : 'without'} them)`, () => {
       const encoder = createMsgpackCodec({ compiledShapes: compiled }).createEncoder(new Set([shapesCapability]));
       const decoder = createMsgpackCodec().createDecoder();
       const encoded: Encoded[] = [];
@@ -244,14 +244,14 @@ describe('compiled shapes', () => {
     });
   }
 
-  it('never change bytes that were handed out', () => {
+  it('never change bytes that were already returned', () => {
     const lane = new Lane();
     const kept = Array.from({ length: 500 }, (_, round) => lane.encoder.encode(iot(round)));
     lane.define();
     kept.forEach((bytes, round) => assert.deepEqual(lane.decoder.decode(bytes, 0, bytes.length), iot(round)));
   });
 
-  it('say how many definitions the value before needs', () => {
+  it('report how many definitions the last encoded value needs', () => {
     const lane = new Lane();
     for (let round = 0; round < 8; round += 1) lane.carry({ first: round });
     for (let round = 0; round < 8; round += 1) lane.carry({ second: { deep: round } });
@@ -265,7 +265,7 @@ describe('compiled shapes', () => {
     assert.deepEqual(early.decode(bytes, 0, bytes.length), { first: 3 });
   });
 
-  it('are kept from peers that do not read them', () => {
+  it('are not sent to peers that do not support them', () => {
     for (const encoder of [
       createMsgpackCodec().createEncoder(new Set()),
       createMsgpackCodec({ compiledShapes: false }).createEncoder(new Set([shapesCapability])),
@@ -281,7 +281,7 @@ describe('compiled shapes', () => {
 });
 
 describe('shape definitions', () => {
-  it('come back as they were', () => {
+  it('survive a round trip', () => {
     fc.assert(
       fc.property(anyObject, (object) => {
         const shape = describeShape(object);
@@ -294,7 +294,7 @@ describe('shape definitions', () => {
     );
   });
 
-  it('are refused with __proto__, twice the same key, too many keys, too long keys, or too deep', () => {
+  it('are refused with __proto__, duplicate keys, too many keys, overlong keys, or too much nesting', () => {
     const leafNode = [4];
     const define = (...bytes: number[]): boolean => newDecoder().define(Uint8Array.from([0xff, 0x01, ...bytes]));
     const key = (text: string): number[] => [text.length, ...new TextEncoder().encode(text)];
@@ -339,7 +339,7 @@ describe('shape definitions', () => {
     }
   });
 
-  it('are refused past their number', () => {
+  it('are refused beyond the maximum count', () => {
     const decoder = newDecoder();
     let taken = 0;
     for (let index = 0; index < 1000; index += 1) {
@@ -349,7 +349,7 @@ describe('shape definitions', () => {
     assert.equal(taken, shapesMax);
   });
 
-  it('cannot reach the prototype of what is decoded', () => {
+  it('cannot pollute the prototype of decoded values', () => {
     const lane = new Lane();
     for (let round = 0; round < 20; round += 1) lane.carry({ constructor: 'c', prototype: { polluted: 'yes' } });
     assert.equal(Reflect.get({}, 'polluted'), undefined);

@@ -45,7 +45,7 @@ describe('decoding in slices', function () {
     .tuple(anything, fc.date({ noInvalidDate: true }))
     .map(([value, at]) => ({ kind: 'event', value, at }));
 
-  it('gives what one step gives, and refuses at the same limit of memory @slow', () => {
+  it('matches decoding in one step, and refuses at the same memory limit @slow', () => {
     const forms = new Set<unknown>();
     const property = fc.property(values, fc.integer({ min: 300, max: 3000 }), (value, heapBytesMax) => {
       for (const { bytes, inSlices, atOnce } of send(value)) {
@@ -63,7 +63,7 @@ describe('decoding in slices', function () {
     assert.deepEqual(forms, new Set([0, 1, 2, 3]));
   });
 
-  it('takes no damaged bytes that one step refuses @slow', () => {
+  it('accepts no corrupt bytes that decoding in one step refuses @slow', () => {
     const property = fc.property(values, fc.nat(), fc.nat(255), (value, place, byte) => {
       for (const { bytes, inSlices, atOnce } of send(value)) {
         for (const damaged of [bytes.with(place % bytes.length, byte), bytes.subarray(0, place % bytes.length)]) {
@@ -76,7 +76,7 @@ describe('decoding in slices', function () {
     fc.assert(property, runs);
   });
 
-  it('knows the size of a large value without records, whatever its form', () => {
+  it('reports the size that a large value has without records, in any encoding', () => {
     const value = many(5000, (at) => ({ at, id: 'b1', value: 1.5 }));
     for (const { bytes, inSlices } of send({ kind: 'event', value })) {
       const size = findDecodedSize(readField(finishNow(inSlices(bytes)), 'value'));
@@ -92,7 +92,7 @@ describe('decoding in slices', function () {
     characters: () => 'aä€😀'.repeat(60_000),
   };
   for (const [name, make] of Object.entries(large)) {
-    it(`pauses within many ${name}`, () => {
+    it(`yields within many ${name}`, () => {
       const value = { kind: 'event', value: make() };
       for (const { bytes, inSlices } of send(value)) {
         assert.ok([...inSlices(bytes)].length >= 2);

@@ -36,7 +36,7 @@ function assertSameBy(by: Codec, value: unknown): number {
 describe('encoding in slices', function () {
   this.timeout(600_000);
 
-  it('gives bytes that are decoded to the same value', () => {
+  it('produces bytes that decode to the same value', () => {
     const anything = fc.anything({
       key: fc.string().filter((key) => key !== '__proto__'),
       stringUnit: 'grapheme',
@@ -51,7 +51,7 @@ describe('encoding in slices', function () {
     );
   });
 
-  it('uses the numbers of records again, also inside a record that is still open', () => {
+  it('reuses record ids, even inside a record that is still open', () => {
     const kinds = many(100, (at) => ({ [`k${at % 70}`]: at, inner: {} }));
     assertSame([{ kinds, last: 1 }, { kinds, last: 2 }, ...kinds]);
   });
@@ -65,14 +65,14 @@ describe('encoding in slices', function () {
     'characters, also if a piece ends inside one': () => `ä${'😀'.repeat(270_000)}`,
   };
   for (const [name, make] of Object.entries(values)) {
-    it(`pauses between many ${name} @slow`, () => {
+    it(`yields between many ${name} @slow`, () => {
       const value = make();
       assert.ok([...packInSlices(value)].length >= 2);
       assertSame(value);
     });
   }
 
-  it('gives RSocket clients what their codecs give in one step, and the same errors @slow', () => {
+  it('matches the output and errors of the one-step codecs for RSocket clients @slow', () => {
     const [plain, items] = [createPlainMsgpackCodec(), many(9000, (at) => ({ at: 2 ** 40 + at, id: 'b1' }))];
     for (const by of [plain, foreignJsonCodec]) {
       assert.ok(assertSameBy(by, { items, no: undefined }) >= 3);
@@ -88,7 +88,7 @@ describe('encoding in slices', function () {
     assert.equal(Buffer.compare(finishNow(must(plain.encodeInSlices?.(rare), 'slices')), plain.encode(rare)), 0);
   });
 
-  it('gives whole MessagePack if a program adds or removes parts meanwhile @slow', () => {
+  it('produces valid MessagePack if a program adds or removes parts meanwhile @slow', () => {
     const make = () => ({ list: many(17_000, (at) => at), map: new Map(many(9000, (at) => [`k${at}`, at])) });
     for (const by of [codec, createPlainMsgpackCodec()]) {
       const [grown, shrunk, wider] = [make().list, make().list, make().map];
@@ -106,18 +106,18 @@ describe('encoding in slices', function () {
     }
   });
 
-  it('gives nothing for a name of a field that no node can read', () => {
+  it('returns undefined for a field name that no node can read', () => {
     const value = [{ ['ä'.repeat(40_000)]: 1 }];
     assert.deepEqual([finishNow(packInSlices(value)), finishNow(packPlainInSlices(value))], [undefined, undefined]);
   });
 
-  it('says how long the value is without records', () => {
+  it('reports the size that the value has without records', () => {
     const value = { readings: many(1000, (at) => ({ at: 200 + at, sensor: 'b1' })) };
     const { bytes, plainBytes } = pack(value);
     assert.ok(Math.abs(plainBytes - codec.encode(value).length) < 20 && bytes.length < plainBytes / 2);
   });
 
-  it('gives nothing for an object with more fields than a record can have', () => {
+  it('returns undefined for an object with more fields than a record can have', () => {
     assert.equal(finishNow(packInSlices([Object.fromEntries(many(65_536, (at) => [at, 1]))])), undefined);
   });
 });

@@ -12,7 +12,7 @@ function write(value: unknown): number[] | undefined {
 }
 
 describe('the writer of small values', () => {
-  it('writes numbers and texts at each border of their forms as the codec does', () => {
+  it('writes numbers and strings at each format boundary as the codec does', () => {
     const borders = [0, 5, 7, 8, 15, 16, 31, 32, 53].flatMap((bits) => [2 ** bits - 1, 2 ** bits, 2 ** bits + 1]);
     const numbers = [...borders, ...borders.map((number) => -number), 0.1, Number.NaN, Infinity];
     const texts = [0, 31, 32, 255].map((length) => 'x'.repeat(length));
@@ -32,7 +32,7 @@ describe('the writer of small values', () => {
     fc.assert(property, fuzzRuns(300));
   });
 
-  it('leaves to the codec what is large, is no data, or cannot be read', () => {
+  it('falls back to the codec for values that are large, not data, or unreadable', () => {
     const circle: Record<string, unknown> = {};
     circle['self'] = circle;
     const large = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => [`k${at}`, at]));
@@ -41,7 +41,7 @@ describe('the writer of small values', () => {
     for (const value of [circle, large, throwing, ...others]) assert.equal(write(value), undefined);
   });
 
-  it('is not disturbed by a getter that uses it', () => {
+  it('is safe against reentrant use from a getter', () => {
     const writer = new SmallValueWriter();
     const value = Object.defineProperty({ a: 1 }, 'b', { enumerable: true, get: () => writer.write('other') ?? 2 });
     assert.deepEqual([...(writer.write(value) ?? [])], [...codec.encode({ a: 1, b: 2 })]);

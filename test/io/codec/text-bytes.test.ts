@@ -5,7 +5,7 @@ import { finishNow, type Sliced } from '../../../src/base/time/slices.js';
 import { toJsonBytesInSlices } from '../../../src/io/codec/json-writer.js';
 import { joinInSlices, textToBytesInSlices } from '../../../src/io/codec/text-bytes.js';
 
-describe('the UTF-8 of a long text', () => {
+describe('the UTF-8 of a long string', () => {
   afterEach(() => mock.restoreAll());
   const text = `a${'😀'.repeat(600_000)}`;
   const ways: Record<string, () => Sliced<Uint8Array>> = {
@@ -14,7 +14,7 @@ describe('the UTF-8 of a long text', () => {
   };
 
   for (const [name, begin] of Object.entries(ways)) {
-    it(`is made in short pieces that cut no character, for a ${name}`, () => {
+    it(`is encoded in short chunks that split no character, for a ${name}`, () => {
       const expected = textToBytes(`<"${text}">`);
       const encode = mock.method(TextEncoder.prototype, 'encode');
       assert.equal(Buffer.compare(finishNow(begin()), expected), 0);
@@ -24,7 +24,7 @@ describe('the UTF-8 of a long text', () => {
     });
   }
 
-  it('is joined with a pause after each MiB, and a short one needs no pause', () => {
+  it('is joined with a yield after each MiB, and a short one needs none', () => {
     const parts = [3, 0, 1_048_573, 2_500_000, 1].map((length, at) => Buffer.alloc(length, at + 1));
     assert.equal(Buffer.compare(finishNow(joinInSlices(parts)), Buffer.concat(parts)), 0);
     assert.deepEqual([[...joinInSlices(parts)].length, [...textToBytesInSlices('short')].length], [3, 0]);

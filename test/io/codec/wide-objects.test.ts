@@ -27,7 +27,7 @@ function listEncoders(): ((value: unknown) => unknown)[] {
 describe('an object that no node could decode', () => {
   const wide = toWide(65_536);
 
-  it('is refused at its sender if it has too many fields, or too long a name', () => {
+  it('is refused by the sender if it has too many fields, or an overlong field name', () => {
     for (const encode of listEncoders()) {
       assert.throws(() => encode(wide), { code: 'invalid-value', message: /at most 65535 fields; use a Map/ });
       assert.throws(() => encode({ ['ä'.repeat(32_768)]: 1 }), {
@@ -37,7 +37,7 @@ describe('an object that no node could decode', () => {
     }
   });
 
-  it('is larger than the largest one that arrives @slow', () => {
+  it('is just over the limit, and an object at the limit arrives @slow', () => {
     const lane = codec.createEncoder(new Set(codec.capabilities));
     for (const value of [toWide(65_535), { ['a'.repeat(65_535)]: 1 }]) {
       for (const bytes of [codec.encode(value), lane.encode(value)]) {
@@ -46,7 +46,7 @@ describe('an object that no node could decode', () => {
     }
   });
 
-  it('is far wider than one that a lane writes without a record', () => {
+  it('is far wider than 1024 fields, above which a lane writes no record definition', () => {
     const lane = codec.createEncoder(new Set(codec.capabilities));
     const writer = new ByteWriter(16);
     lane.encodeInto?.([toWide(1025)], writer);
@@ -54,7 +54,7 @@ describe('an object that no node could decode', () => {
     assert.deepEqual([codec.decode(writer.view()), lane.needed], [[toWide(1025)], 0]);
   });
 
-  it('is refused if an account has written it itself, but not from a disk', () => {
+  it('is refused if it comes pre-encoded from an account, but not from disk', () => {
     const bytes = Buffer.concat([Uint8Array.of(plainByte), createPlainMsgpackCodec().encode(wide)]);
     const decode = (heapBytesMax?: number) =>
       finishNow(must(codec.createDecoder(heapBytesMax).decodeInSlices?.(bytes), 'slices'));
@@ -63,7 +63,7 @@ describe('an object that no node could decode', () => {
   });
 });
 
-describe('a wide object of a client', () => {
+describe('a wide object from a client', () => {
   /** Its names have been listed once, by the node that has taken it. */
   function take() {
     const [fields, listings] = [toWide(5000), { count: 0 }];
@@ -77,14 +77,14 @@ describe('a wide object of a client', () => {
     return { fields, value, listings };
   }
 
-  it('has its names listed only once for its JSON', () => {
+  it('has its keys enumerated only once for JSON serialization', () => {
     const { fields, value, listings } = take();
     assert.equal(findShortJson({ value }), undefined);
     assert.equal(finishNow(toJsonInSlices({ value })), JSON.stringify({ value: fields }));
     assert.equal(listings.count, 1);
   });
 
-  it('has them listed only once for a refusal', () => {
+  it('has its keys enumerated only once when it is refused', () => {
     const { fields, value, listings } = take();
     const lane = codec.createEncoder(new Set(codec.capabilities));
     for (let id = 0; id < 50; id += 1) lane.encode({ id });
@@ -93,7 +93,7 @@ describe('a wide object of a client', () => {
     assert.equal(listings.count, 1);
   });
 
-  it('is written as it is after a program has changed it', () => {
+  it('is written with its current fields after a program has changed it', () => {
     const { fields, value } = take();
     for (const name of Object.keys(fields).slice(1)) Reflect.deleteProperty(fields, name);
     assert.equal(finishNow(toJsonInSlices([value, 2])), '[{"0":1},2]');

@@ -35,7 +35,7 @@ describe('the HTTP client', () => {
   });
 
   for (const connection of ['keep-alive', 'close']) {
-    it(`reads a few of many long answers in each turn, with the header ${connection}`, async () => {
+    it(`reads only a few of many long responses per turn, with the header ${connection}`, async () => {
       const [count, long, clock] = [40, 'x'.repeat(200_000), new NodeClock()];
       const held: ServerResponse[] = [];
       const request = await serve((_, response) => {
@@ -84,13 +84,13 @@ describe('the HTTP client', () => {
     });
   }
 
-  it('ends an answer that stops in the middle, with the reason of its signal', async () => {
+  it('aborts a stalled response with the reason of its signal', async () => {
     const late = new AbortController();
     const request = await serve((_, response) => response.write('half', () => late.abort(new Error('late'))));
     await assert.rejects(client.request({ ...request, signal: late.signal }), { message: 'late' });
   });
 
-  it('does not take half an answer without a length for a whole one', async () => {
+  it('does not mistake a partial response without a length for a complete one', async () => {
     const late = new AbortController();
     const request = await serve(({ socket }) => void socket.write('HTTP/1.0 200 OK\r\n\r\nhalf'));
     const onAnswer = (): void => void setImmediate(() => late.abort(new Error('late')));
@@ -102,7 +102,7 @@ describe('the HTTP client', () => {
     }
   });
 
-  it('rejects an answer whose connection ends in the middle', async () => {
+  it('rejects a response whose connection closes midway', async () => {
     const request = await serve((got, response) => response.write('half', () => got.socket.destroy()));
     await assert.rejects(client.request(request), { code: 'ECONNRESET' });
   });
@@ -120,7 +120,7 @@ describe('the HTTP client', () => {
   });
 
   for (const resends of [true, false]) {
-    it(`sends a request ${resends ? 'again' : 'only once'} if a used connection breaks`, async () => {
+    it(`sends a request ${resends ? 'again' : 'only once'} if a reused connection breaks`, async () => {
       const own = new HttpClient({ answerBytesMax: 1000, socketsMax: 1, resends });
       let count = 0;
       const request = await serve((got, response) => ((count += 1) === 2 ? got.socket.destroy() : response.end()));
@@ -131,7 +131,7 @@ describe('the HTTP client', () => {
     });
   }
 
-  it('refuses a wrong URL or header, and does not show it', () => {
+  it('refuses an invalid URL or header without revealing it', () => {
     const hides = { code: 'invalid-value', message: /^(?!.*secret)/ };
     for (const url of ['ftp://secret', 'http://a:secret@host/', 'http://secret:x/']) {
       assert.throws(() => urlToRequest(url, {}), hides);

@@ -20,19 +20,19 @@ describe('the choice of a proxy', () => {
   const find = (host: string, more = {}, isSecure = false): string | undefined =>
     findProxy({ host, port: 8080 }, isSecure, { ...variables, ...more })?.host;
 
-  it('follows the variables only on request, and not for this machine', () => {
+  it('follows the environment variables only if enabled, and not for localhost', () => {
     assert.deepEqual(
       [find('a.test'), find('a.test', {}, true), find('localhost'), find('a.test', { NODE_USE_ENV_PROXY: undefined })],
       ['plain', 'secure', undefined, undefined],
     );
   });
 
-  it('follows them also with the flag of Node.js', () => {
+  it('also follows them with the --use-env-proxy flag of Node.js', () => {
     const flagged = { NODE_USE_ENV_PROXY: undefined, NODE_OPTIONS: '--no-warnings --use-env-proxy' };
     assert.equal(find('a.test', flagged), 'plain');
   });
 
-  it('leaves out what NO_PROXY names', () => {
+  it('skips the hosts in NO_PROXY', () => {
     const NO_PROXY = 'plant.test, .lan,*.shop.test,db:8080,web:81,10.0.0.0/8,fd00::1';
     const direct = ['plant.test', 'a.PLANT.test', 'x.lan', 'a.shop.test', 'db', '10.1.2.3', 'fd00::1'];
     const others = ['myplant.test', 'web', '11.0.0.1'];
@@ -43,7 +43,7 @@ describe('the choice of a proxy', () => {
     assert.equal(find('a.test', { no_proxy: '*' }), undefined);
   });
 
-  it('is a secret of a bridge', () => {
+  it('is treated as a secret in a bridge', () => {
     assert.equal(secrecyAt(bridgeResource, ['proxy']), 'secret');
   });
 
@@ -87,7 +87,7 @@ describe('a request through a proxy', () => {
     return { server, secure, seen, inside, port, url, get };
   }
 
-  it('names only the server of its URL, and lets no header speak to the proxy', async () => {
+  it('targets only the host of its URL, and drops caller headers that would affect the proxy', async () => {
     const { seen, get } = await start();
     const headers = {
       host: 'b.test',
@@ -110,7 +110,7 @@ describe('a request through a proxy', () => {
     );
   });
 
-  it('keeps one tunnel for HTTPS, checks the certificate, and gives the server no login of the proxy', async () => {
+  it('reuses one tunnel for HTTPS, checks the certificate, and does not send the proxy login to the server', async () => {
     const { seen, inside, port, get } = await start();
     for (const text of ['1', '2']) assert.equal((await get(`https://127.0.0.1:${port}/x`)).text, text);
     assert.deepEqual(
@@ -122,7 +122,7 @@ describe('a request through a proxy', () => {
     }
   });
 
-  it('gives answers that have waited for their turn, with HTTPS, in a tunnel and from the proxy', async () => {
+  it('delivers throttled responses over HTTPS, through a tunnel and from the proxy', async () => {
     const { port, get } = await start();
     const answers = new TurnBudget(new NodeClock(), 1);
     const take = mock.method(answers, 'take', () => false);
@@ -139,7 +139,7 @@ describe('a request through a proxy', () => {
     assert.deepEqual([texts.join(''), take.mock.callCount()], ['123423', 6]);
   });
 
-  it('says that the proxy has refused, and ends with its signal while the proxy is silent', async () => {
+  it('reports a refusal by the proxy, and is aborted by its signal while the proxy is silent', async () => {
     const { server, url, get } = await start();
     const proxy = urlToProxy(url.replace('me:', 'you:'), '');
     await assert.rejects(get('https://a.test/', { proxy }), /refuses a.test:443 with the status 407/);
@@ -159,7 +159,7 @@ describe('a request through a proxy', () => {
     assert.equal((await second).text, '1');
   });
 
-  it('takes none for this machine, although the shared agent of Node.js has one', async () => {
+  it('bypasses the proxy for localhost, even if the global agent of Node.js has one', async () => {
     const { seen, url } = await start();
     const port = await listen(http.createServer((_, response) => response.end('direct')));
     // Node.js 22.21 and 24.5 give that agent the proxy of the variables, also for the addresses that take none here.
@@ -174,7 +174,7 @@ describe('a request through a proxy', () => {
     assert.deepEqual([text, seen.length], ['direct', 0]);
   });
 
-  it('carries a bridge by its field, or by the variables', async () => {
+  it('is used by a bridge with the proxy field, or with the environment variables', async () => {
     const { seen, url } = await start();
     const fields = { server: 'http://hooks.test/in', forwards: ['/out/**'] };
     await rig.start({ ...fields, proxy: url });

@@ -4,7 +4,7 @@ import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('counters of a module in the metrics', () => {
-  it('follow within half a second, and are complete after the end', () => {
+  it('are updated within half a second, and a final time on stop', () => {
     const metrics = new ProcessMetrics();
     const clock = new Simulator({ seed: 1 });
     const counters = { sent: 2, failed: 0 };

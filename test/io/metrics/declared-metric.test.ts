@@ -23,7 +23,7 @@ describe('a declared metric', () => {
     assert.deepEqual(reading, { name: events.name, help: 'Events', labels: { job: 'a' }, events: { done: 2 } });
   });
 
-  it('does not compile with other labels than its own', () => {
+  it('does not compile with undeclared or missing labels', () => {
     const more = { job: 'a', event: 'done', node: 'n' };
     // @ts-expect-error: a label is missing
     events.in(noMetrics, { job: 'a' });

@@ -14,8 +14,8 @@ function readBuckets(metrics: ProcessMetrics): readonly number[] {
   return Array.from(metrics.toPrometheusText().matchAll(/le=".*"\} (\d+)/g), ([, count]) => Number(count));
 }
 
-describe('a histogram of latency', () => {
-  it('appears with its first measurement, in seconds, which counts once', () => {
+describe('a latency histogram', () => {
+  it('appears with its first measurement, in seconds, and counts a timing that is ended twice once', () => {
     const [clock, metrics] = [new Simulator({ seed: 1 }), new ProcessMetrics()];
     const timing = declared.in(metrics, { kind: 'a' })?.begin(clock);
     clock.run(50);
@@ -26,7 +26,7 @@ describe('a histogram of latency', () => {
     assert.match(metrics.toPrometheusText(), /_sum\{kind="a"\} 0\.05\n/);
   });
 
-  it('times a sample of a burst, gives it its whole weight, and times each operation after it', () => {
+  it('samples a burst with weights that cover all of it, and times each operation afterwards', () => {
     const [clock, metrics] = [new Simulator({ seed: 1 }), new ProcessMetrics()];
     const latency = declared.in(metrics, { kind: 'a' });
     const timed = Array.from({ length: 6230 }, () => latency?.begin(clock)).filter((one) => one !== undefined);
@@ -41,7 +41,7 @@ describe('a histogram of latency', () => {
     assert.deepEqual(readBuckets(metrics), [6200, 6205, 6205]);
   });
 
-  it('gives the weight of a sample to the histogram of a program as single values', () => {
+  it("passes a weighted sample to a program's histogram as single values", () => {
     const calls: unknown[] = [];
     new Latency(() => ({ observe: (...values) => calls.push(values) })).record(50, 2);
     assert.deepEqual(calls, [[0.05], [0.05]]);
@@ -50,7 +50,7 @@ describe('a histogram of latency', () => {
     assert.match(metrics.toPrometheusText(), /_sum\{kind="a"\} 0\.1\n/);
   });
 
-  it('has 50 series of its own, and one for all others', () => {
+  it('has at most 50 separate series, and one for all others', () => {
     const metrics = new ProcessMetrics();
     for (let at = 0; at < 4000; at += 1) declared.in(metrics, { kind: `k${at % 2000}` })?.record(1);
     assert.deepEqual(
@@ -59,7 +59,7 @@ describe('a histogram of latency', () => {
     );
   });
 
-  it('has a series for each process, below one description', async () => {
+  it('has a series for each process, under one description', async () => {
     const [clock, metrics] = [new NodeClock(), new ProcessMetrics()];
     declared.in(metrics, { kind: 'a' })?.record(50);
     const lines = await Promise.all(

@@ -7,7 +7,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('numbers that are copied to the metrics', () => {
-  it("reach the node's own metrics when these are read, at most once in their period", () => {
+  it('update the built-in metrics when these are read, at most once per period', () => {
     const [metrics, clock] = [new ProcessMetrics(), new Simulator({ seed: 1 })];
     let updates = 0;
     const end = keepUpdated({ metrics, clock }, 500, () => metrics.gauge('m', 'updates').set((updates += 1)));
@@ -28,7 +28,7 @@ describe('numbers that are copied to the metrics', () => {
     assert.equal(metrics.find('m'), reads.length);
   });
 
-  it('reach the metrics of a program without a reader', () => {
+  it("update a program's metrics periodically, without a read", () => {
     class Forwarding extends ProcessMetrics {}
     const given: readonly Metrics[] = [protectMetrics(new ProcessMetrics(), silentLogger), new Forwarding()];
     for (const metrics of given) {

@@ -6,7 +6,7 @@ import { mergeMetricLines, readMetricLines } from '../../../src/io/metrics/metri
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 
-describe('the answer to /metrics', function page() {
+describe('the /metrics response', function page() {
   this.timeout(60_000);
   const clock = new NodeClock();
 
@@ -45,7 +45,7 @@ describe('the answer to /metrics', function page() {
   });
 
   for (const processes of [4, 32]) {
-    it(`stays below 1 MB with ${processes} processes, keeps small metrics, and counts what it leaves out`, async () => {
+    it(`stays below 1 MB with ${processes} processes, keeps small metrics, and counts what it omits`, async () => {
       const metrics = createMetrics();
       const all = await Promise.all(
         Array.from({ length: processes }, (_, process) => readMetricLines({ clock, metrics }, { process, processes })),

@@ -14,7 +14,7 @@ describe('process metrics', () => {
     assert.equal(metrics.find('other_total'), undefined);
   });
 
-  it('forget a series, and begin a new one when asked again', () => {
+  it('forget a series, and start a new one when it is requested again', () => {
     const metrics = new ProcessMetrics({ seriesMax: 2 });
     for (const node of ['a', 'b']) metrics.gauge('held_bytes', 'Held.', { node }).set(7);
     metrics.forget('held_bytes', { node: 'a' });
@@ -98,7 +98,7 @@ members 3
     assert.equal(metrics.find('x_total', { id: '1' }), 2);
   });
 
-  it('keep the event of a counter beyond the limit, for a limited number of events', () => {
+  it('keep the event label of a counter beyond the limit, for a limited number of events', () => {
     const metrics = new ProcessMetrics({ seriesMax: 1 });
     const events = ['in', 'failed', ...Array.from({ length: 200 }, (_, n) => `e${n}`), 'failed'];
     for (const [n, event] of events.entries()) metrics.counter('x_total', 'X.', { id: `${n}`, event }).add();
@@ -125,8 +125,8 @@ members 3
   });
 });
 
-describe('no metrics', () => {
-  it('accept every call and keep nothing', () => {
+describe('no-op metrics', () => {
+  it('accept every call and store nothing', () => {
     noMetrics.counter('a', 'A.').add(1);
     noMetrics.gauge('b', 'B.').set(1);
     noMetrics.histogram('c', 'C.').observe(1);

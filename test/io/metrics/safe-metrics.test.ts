@@ -3,8 +3,8 @@ import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { protectMetrics } from '../../../src/io/metrics/safe-metrics.js';
 import type { Metrics } from '../../../src/io/metrics/api.js';
 
-describe('the metrics of a program', () => {
-  it('get every count', () => {
+describe('the metrics that a program supplies', () => {
+  it('receive every count', () => {
     const own = new ProcessMetrics();
     const metrics = protectMetrics(own, { error: () => assert.fail() });
     metrics.counter('calls_total', 'Calls.', { a: 'b' }).add(2);
@@ -15,7 +15,7 @@ describe('the metrics of a program', () => {
     assert.equal(own.find('members'), undefined);
   });
 
-  it('get one line in the log for a histogram that always throws', () => {
+  it('cause one log line for a histogram that always throws', () => {
     const fail = (): never => assert.fail('not supported');
     for (const histogram of [fail, () => ({ observe: fail })]) {
       let lines = 0;
@@ -25,7 +25,7 @@ describe('the metrics of a program', () => {
     }
   });
 
-  it('disturb nothing when they throw, and the log says so', () => {
+  it('break nothing when they throw, and the error is logged', () => {
     const fail = (): never => {
       throw new Error('a metric with the name calls_total has already been registered');
     };

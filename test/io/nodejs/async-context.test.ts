@@ -7,7 +7,7 @@ describe('work that belongs to no request', () => {
 
   afterEach(() => user.disable());
 
-  it('keeps the store of enterWith to itself, also after a wait', async () => {
+  it('does not leak the store of enterWith, even after an await', async () => {
     const enter = async (name: string): Promise<unknown> => {
       const before = user.getStore();
       user.enterWith(name);

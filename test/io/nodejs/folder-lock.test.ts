@@ -6,8 +6,8 @@ import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
 import { makeFolder } from '../storage/real-folder.js';
 import { asOnSystem } from './other-system.js';
 
-describe('the lock of a data folder', () => {
-  it('names the process that has the folder, and leaves nothing behind', async () => {
+describe('the lock of a data directory', () => {
+  it('names the process that holds it, and leaves no files behind', async () => {
     const { path, remove } = makeFolder();
     try {
       const unlock = await new NodeFiles(path).lock();
@@ -22,7 +22,7 @@ describe('the lock of a data folder', () => {
     }
   });
 
-  it('is given to one at most of several that come at once @slow', async () => {
+  it('is granted to at most one of several concurrent callers @slow', async () => {
     const { path, remove } = makeFolder();
     try {
       const results = await Promise.allSettled([1, 2, 3].map(() => new NodeFiles(path).lock()));
@@ -36,7 +36,7 @@ describe('the lock of a data folder', () => {
     }
   });
 
-  it('does not count when its process was killed @slow', async () => {
+  it('is ignored when its process was killed @slow', async () => {
     const { path, remove } = makeFolder();
     try {
       const script = `
@@ -52,7 +52,7 @@ describe('the lock of a data folder', () => {
   });
 
   for (const system of ['linux', 'darwin'] as const) {
-    it(`works in a folder whose path is too long for a socket, as on ${system} @slow`, async function long() {
+    it(`works in a directory whose path is too long for a socket, as on ${system} @slow`, async function long() {
       if (process.platform !== 'linux' && process.platform !== system) this.skip();
       const { path, remove } = makeFolder();
       const deep = join(path, 'd'.repeat(120));
@@ -71,7 +71,7 @@ describe('the lock of a data folder', () => {
     });
   }
 
-  it('says why a folder cannot be used', async () => {
+  it('reports why a directory cannot be used', async () => {
     const { path, remove } = makeFolder();
     try {
       writeFileSync(join(path, 'file'), '');

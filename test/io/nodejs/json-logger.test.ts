@@ -6,7 +6,7 @@ import type { LogLevel } from '../../../src/base/logger.js';
 import { JsonLogger } from '../../../src/io/nodejs/json-logger.js';
 
 describe('JSON logger', () => {
-  it('writes one object a line, with time, level, text and fields', () => {
+  it('writes one object per line, with time, level, text and fields', () => {
     const { logger, lines } = make('debug', { node: 'a' });
     logger.info('link up', { peer: 'b', ms: 3 });
     logger.error('broken');
@@ -39,7 +39,7 @@ describe('JSON logger', () => {
     assert.throws(() => new JsonLogger(JSON.parse('null')), /the options of JsonLogger: give an object of clock/);
   });
 
-  it('leaves out lower levels', () => {
+  it('omits lower levels', () => {
     const { logger, lines } = make();
     logger.debug('no');
     logger.info('yes');
@@ -50,7 +50,7 @@ describe('JSON logger', () => {
     assert.equal(quiet.lines.length, 1);
   });
 
-  it('writes errors with code and cause, and values that JSON does not have', () => {
+  it('writes errors with code and cause, and values that JSON cannot represent', () => {
     const { logger, lines } = make();
     const cause = new Error('socket');
     logger.error('failed', {
@@ -70,7 +70,7 @@ describe('JSON logger', () => {
     assert.deepEqual([line.big, line.bytes, line.map, line.set], ['12', '5 bytes', { a: 1 }, [1]]);
   });
 
-  it('writes the line also when a field cannot be written', () => {
+  it('writes the line even if a field cannot be serialized', () => {
     const { logger, lines } = make();
     const cycle: Record<string, unknown> = {};
     cycle['self'] = cycle;

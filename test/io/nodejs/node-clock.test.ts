@@ -41,7 +41,7 @@ class FakeTimers {
 }
 
 describe("Node's clock", () => {
-  it('fires at the time asked for or later, never early', async () => {
+  it('fires at the requested time or later, never early', async () => {
     const clock = new NodeClock();
     for (const delayMs of [0, 0.4, 1, 1.5, 7.3, 12]) {
       const due = after(clock.now(), delayMs);
@@ -52,7 +52,7 @@ describe("Node's clock", () => {
     }
   });
 
-  it('gives a shared timer nothing of the context in which it was set', async () => {
+  it('runs a shared timer outside the async context in which it was set', async () => {
     const [clock, storage] = [new NodeClock(), new AsyncLocalStorage<string>()];
     const seen = await storage.run('a call', () =>
       Promise.all([
@@ -65,7 +65,7 @@ describe("Node's clock", () => {
   });
 
   for (const method of ['afterTurn', 'afterTurnOrSooner'] as const) {
-    it(`gives a run of ${method} nothing of the context in which it was planned`, async () => {
+    it(`runs a callback of ${method} outside the async context in which it was scheduled`, async () => {
       const [clock, storage] = [new NodeClock(), new AsyncLocalStorage<string>()];
       const plan = (resolve: (store: unknown) => void): void => clock[method](() => resolve(storage.getStore()));
       const seen = await storage.run('a call', () => new Promise(plan));
@@ -93,7 +93,7 @@ describe("Node's clock", () => {
     let fake: FakeTimers | undefined;
     afterEach(() => fake?.restore());
 
-    it('ends a deadline when they are advanced, and not after a cancel', () => {
+    it('fires a deadline when they are advanced, but not after a cancel', () => {
       fake = new FakeTimers();
       const [clock, seen] = [new NodeClock(), [] as string[]];
       clock.setTimer(after(clock.now(), 5000), () => seen.push('deadline'));
@@ -105,14 +105,14 @@ describe("Node's clock", () => {
       assert.deepEqual([seen, fake.waiting.size], [['turn', 'deadline'], 0]);
     });
 
-    it('lets no unneeded timer stay, nor does a clock that holds the process', () => {
+    it('allows no unneeded timer to stay pending, like a clock that keeps the process alive', () => {
       const clock = new NodeClock();
       assert.deepEqual([clock.mayLeaveTimer(), 'mayLeaveTimer' in holdProcess(clock)], [true, false]);
       fake = new FakeTimers();
       assert.equal(clock.mayLeaveTimer(), false);
     });
 
-    it('goes on in real time when nobody advances them, and can still be advanced', async () => {
+    it('continues in real time when nobody advances them, and can still be advanced', async () => {
       const clock = holdProcess(new NodeClock());
       const beforeMs = clock.now();
       const earlier = sleep(clock, 2);
@@ -127,7 +127,7 @@ describe("Node's clock", () => {
       assert.deepEqual([fired, fake.waiting.size], [1, 0]);
     });
 
-    it('forgets those that were installed during its import', async () => {
+    it('ignores fake timers that were installed only during its import', async () => {
       const url = `${import.meta.resolve('../../../src/io/nodejs/node-clock.js')}?fake`;
       fake = new FakeTimers();
       const loaded = (await import(url)) as { readonly NodeClock: typeof NodeClock };
@@ -140,7 +140,7 @@ describe("Node's clock", () => {
     });
   });
 
-  it('fires a past time soon, and not inside the call', async () => {
+  it('fires soon for a time in the past, but not synchronously', async () => {
     const clock = new NodeClock();
     let fired = false;
     await new Promise<void>((resolve) => {
@@ -166,7 +166,7 @@ describe("Node's clock", () => {
     assert.equal(fired, 0);
   });
 
-  it('accepts a delay longer than a timer of Node', async () => {
+  it('accepts a delay longer than the maximum of setTimeout', async () => {
     const clock = new NodeClock();
     let fired = false;
     const cancel = clock.setTimer(after(clock.now(), 60 * 86_400_000), () => {
@@ -192,7 +192,7 @@ describe("Node's clock", () => {
     assert.deepEqual(ran, ['promise', 'first', 'second']);
   });
 
-  it('runs in the same turn what a run asks for, and the rest in the next', async () => {
+  it('runs a nested afterTurn callback in the same turn, and deeper ones in the next', async () => {
     const clock = new NodeClock();
     const ran: string[] = [];
     clock.afterTurn(() => {
@@ -212,7 +212,7 @@ describe("Node's clock", () => {
     assert.deepEqual(ran, ['lane', 'link', 'later']);
   });
 
-  it('shows the wall time', () => {
+  it('returns the wall-clock time', () => {
     const before = Date.now();
     const shown = new NodeClock().wallMs();
     assert.ok(shown >= before && shown <= Date.now());

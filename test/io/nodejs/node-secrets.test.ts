@@ -54,7 +54,7 @@ describe("Node's cipher", () => {
     );
   });
 
-  it('refuses changed or cut messages without an exception', () => {
+  it('refuses modified or truncated messages without throwing', () => {
     fc.assert(
       fc.property(bytes, fc.nat(), fc.integer({ min: 1, max: 255 }), (plain, place, flip) => {
         const sealed = cipher.seal(key, plain, Uint8Array.of(1));
@@ -89,7 +89,7 @@ describe("Node's cipher", () => {
 });
 
 describe("Node's random", () => {
-  it('has another seed each time', () => {
+  it('has a different seed each time', () => {
     const drawn = new Set(Array.from({ length: 20 }, () => createNodeRandom().below(2 ** 32)));
     assert.ok(drawn.size >= 19);
   });

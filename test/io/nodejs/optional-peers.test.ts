@@ -42,7 +42,7 @@ describe('an optional package', () => {
     assert.equal(await findFault('nodemailer', 'mail'), undefined);
   });
 
-  it('that is too old is refused, and its successor is found without a restart', async () => {
+  it('that is too old is refused, and an upgrade is picked up without a restart', async () => {
     install('pg', '8.9.0');
     const message = /this registry does not work with pg 8.9.0: npm install pg@8$/;
     await assert.rejects(load('pg', 'this registry'), { code: 'invalid-options', message });
@@ -68,19 +68,19 @@ describe('an optional package', () => {
     }
   });
 
-  it('goes on working when another version replaces it on the disk', async () => {
+  it('keeps working when another version replaces it on disk', async () => {
     install('pg', '10.0.0');
     const first = await load('pg', 'this bridge');
     install('pg', '7.0.0');
     assert.equal(await load('pg', 'this bridge'), first);
   });
 
-  it('of a later generation that does not work is refused, also as a prerelease', async () => {
+  it('of an incompatible later major version is refused, also as a prerelease', async () => {
     install('rsocket-core', '1.0.0-alpha.3');
     await assert.rejects(load('rsocket', 'it'), /rsocket-core 1.0.0-alpha.3: npm install rsocket-core@0.0.27$/);
   });
 
-  it('that fails while it is loaded gives its reason, and the version to install', async () => {
+  it('that fails to load reports the reason, and the version to install', async () => {
     install('@platformatic/kafka', '1.99.0', "throw new Error('needs a newer Node.js');");
     await assert.rejects(load('kafka', 'it'), /needs a newer Node.js.*npm install @platformatic\/kafka@1/);
   });

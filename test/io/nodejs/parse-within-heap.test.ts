@@ -4,7 +4,7 @@ import { parseWithinHeap } from '../../../src/io/nodejs/parse-within-heap.js';
 const smallHeapBytes = 256 * 1024 * 1024;
 
 describe('JSON in a payload that a rule or a bridge reads', () => {
-  it('is refused if its parts would take an eighth of the heap', () => {
+  it('is refused if the parsed value would take an eighth of the heap', () => {
     for (const text of [
       `[${'{},'.repeat(450_000)}0]`,
       `[${'0,'.repeat(2_200_000)}0]`,
@@ -14,7 +14,7 @@ describe('JSON in a payload that a rule or a bridge reads', () => {
     }
   });
 
-  it('may have any signs in its texts, and more parts with a larger heap', () => {
+  it('may have any characters in its strings, and more elements with a larger heap', () => {
     const text = `"${'{},'.repeat(450_000)}`;
     assert.equal(parseWithinHeap(JSON.stringify(text), smallHeapBytes), text);
     assert.deepEqual(parseWithinHeap(`{${'"":0,'.repeat(550_000)}"":1}`, 2 * smallHeapBytes), { '': 1 });

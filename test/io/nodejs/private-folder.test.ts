@@ -7,7 +7,7 @@ import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { openFolderAt } from '../../../src/io/nodejs/node-storage.js';
 
-describe('the rights of a data folder', () => {
+describe('the permissions of a data directory', () => {
   let root = '';
   const modeOf = (name: string): number => statSync(join(root, name)).mode & 0o777;
   const openAndClose = async (): Promise<void> => {
@@ -29,16 +29,16 @@ describe('the rights of a data folder', () => {
   });
   afterEach(() => rmSync(root, { recursive: true }));
 
-  it('are only for the owner, in all that a node creates', () => {
+  it('are owner-only for everything that a node creates', () => {
     const names = readdirSync(root, { recursive: true, encoding: 'utf8' });
     assert.deepEqual(new Set(names.map((name) => modeOf(name))), new Set([0o700, 0o600]));
   });
 
-  it('are taken from others in a folder of an earlier release', async () => {
+  it('are restricted to the owner in a directory from an earlier release', async () => {
     assert.deepEqual(await reopenWith(0o755), [0o700, 0o700]);
   });
 
-  it('stay for a group that shares the folder, and for a folder with other files', async () => {
+  it('are preserved for a group that shares the directory, and for a directory with other files', async () => {
     assert.deepEqual(await reopenWith(0o2775), [0o770, 0o770]);
     writeFileSync(join(root, 'data', 'notes.txt'), '');
     assert.deepEqual(await reopenWith(0o755), [0o755, 0o700]);

@@ -4,7 +4,7 @@ import { thrownToFields } from '../../../src/base/handler-bugs.js';
 import { type Notice, RepeatLimitLogger, noticeToLine } from '../../../src/io/nodejs/repeat-limit-logger.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-describe('the logger of a node without a logger of its program', () => {
+describe('the default logger of a node', () => {
   function make(): { simulator: Simulator; logger: RepeatLimitLogger; lines: string[] } {
     const [simulator, lines] = [new Simulator({ seed: 1 }), new Array<string>()];
     const print = (notice: Notice): void =>
@@ -12,7 +12,7 @@ describe('the logger of a node without a logger of its program', () => {
     return { simulator, logger: new RepeatLimitLogger(simulator, print), lines };
   }
 
-  it('prints each line of a level that is set, until its time is over', async () => {
+  it('prints every line of a temporarily set level, until that expires', async () => {
     const { simulator, logger, lines } = make();
     logger.setLevel('error', 1000, logger);
     logger.warn('hidden');
@@ -41,7 +41,7 @@ describe('the logger of a node without a logger of its program', () => {
     assert.deepEqual(lines, ['warning  another key  address=10.0.0.1:7700  count=2', 'error  alone']);
   });
 
-  it('prints each line that an option has asked for', () => {
+  it('prints every line that an option has requested', () => {
     const { logger, lines } = make();
     for (let count = 0; count < 9; count += 1) logger.info('connected', { id: 'a', requested: true });
     assert.deepEqual(
@@ -50,7 +50,7 @@ describe('the logger of a node without a logger of its program', () => {
     );
   });
 
-  it('prints five of one kind at once, then one line a minute with the count', async () => {
+  it('prints five of one kind immediately, then one line per minute with the count', async () => {
     const { simulator, logger, lines } = make();
     for (let index = 0; index < 20; index += 1) logger.warn('full', { index });
     logger.warn('other');
@@ -75,13 +75,13 @@ describe('the logger of a node without a logger of its program', () => {
     ]);
   });
 
-  it('keeps a limited number of counts, whatever the texts are', () => {
+  it('keeps a limited number of counters, whatever the messages are', () => {
     const { logger, lines } = make();
     for (let index = 0; index < 10_000; index += 1) logger.error(`text ${index}`);
     assert.equal(lines.length, 256 + 5);
   });
 
-  it('says where the code of the program threw', () => {
+  it("shows where the program's code threw", () => {
     const { logger, lines } = make();
     const thrown = new TypeError('no such field');
     thrown.stack = 'TypeError: no such field\n    at handler (/app/server.ts:4:12)\n    at more';

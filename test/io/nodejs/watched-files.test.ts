@@ -14,7 +14,7 @@ describe('a watched file', () => {
   before(() => (folder = mkdtempSync(join(tmpdir(), 'watched-'))));
   after(() => rmSync(folder, { recursive: true }));
 
-  it('is read while it is rewritten slowly, but settles only with the text that stays', async () => {
+  it('is read while it is rewritten slowly, but settles only with the final content', async () => {
     const simulator = new Simulator({ seed: 1 });
     const planned: number[] = [];
     const clock: Clock = {
@@ -54,7 +54,7 @@ describe('a watched file', () => {
     assert.deepEqual(seen, ['settled', 'ann', 'settled']);
   });
 
-  it('counts within a second after its change', async () => {
+  it('takes effect within a second of a change', async () => {
     const simulator = new Simulator({ seed: 1 });
     const setTimer = mock.method(simulator, 'setTimer');
     const path = join(folder, 'revoked');
@@ -71,7 +71,7 @@ describe('a watched file', () => {
     assert.ok(simulator.now() - startMs < 1000, `${simulator.now() - startMs} ms`);
   });
 
-  it('is read at once on request, without settling, and keeps its value if the new text is wrong', async () => {
+  it('is reloaded immediately on request, without settling, and keeps its value if the new content is invalid', async () => {
     const path = join(folder, 'number');
     const files = new WatchedFiles({ clock: new Simulator({ seed: 1 }), logger: silentLogger });
     let settledCount = 0;

@@ -33,7 +33,7 @@ function createPool(connectionsMax: number) {
 }
 
 describe('a pool of database connections', () => {
-  it('shares its connections, and ends those that are idle', async () => {
+  it('shares its connections, and closes idle ones', async () => {
     const { pool, pass, areOpen } = createPool(2);
     assert.deepEqual(await Promise.all(['a', 'b', 'c'].map((sql) => pool.run(sql, []))), [['a'], ['b'], ['c']]);
     assert.deepEqual(areOpen(), [true, true]);
@@ -49,7 +49,7 @@ describe('a pool of database connections', () => {
     assert.deepEqual(areOpen(), [false, true]);
   });
 
-  it('closes the connection of a call that is too late, and serves the next call', async () => {
+  it('closes the connection of a call that times out, and serves the next call', async () => {
     const { pool, pass, areOpen } = createPool(1);
     const late = assert.rejects(pool.run('hang', []), { code: 'deadline-exceeded' });
     await pass(500);
@@ -59,7 +59,7 @@ describe('a pool of database connections', () => {
     assert.deepEqual([await next, areOpen()], [['a'], [false, true]]);
   });
 
-  it('runs no waiting call after its end', async () => {
+  it('runs no queued call after it is closed', async () => {
     const { pool, pass, ran, areOpen } = createPool(1);
     const running = assert.rejects(pool.run('hang', []));
     const waiting = assert.rejects(pool.run('a', []), { code: 'stopped' });

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { type DatabaseAddress, readDatabaseUrl, readPoolUrl } from '../../../src/io/sql/database-url.js';
 
 describe('the URL of a database', () => {
-  it('is read as Java applications write it', () => {
+  it('is parsed in JDBC format', () => {
     const url = 'jdbc:mysql://[::1]:3307/shop?useUnicode=true&useSSL=false&serverTimezone=GMT%2B8&user=ada';
     const expected = {
       host: '::1',
@@ -31,7 +31,7 @@ describe('the URL of a database', () => {
     fc.assert(property, { seed: 1 });
   });
 
-  it('turns TLS on when it asks for it', () => {
+  it('enables TLS when its parameters request it', () => {
     const queries = [
       'sslmode=disable',
       'sslMode=REQUIRED',
@@ -47,7 +47,7 @@ describe('the URL of a database', () => {
     assert.deepEqual(checks, ['none', 'encrypt', 'encrypt', 'full', 'full', 'full', 'encrypt', 'full', 'full']);
   });
 
-  it('names files of certificates as the clients of PostgreSQL and MySQL do', () => {
+  it('names certificate files as the PostgreSQL and MySQL clients do', () => {
     const query = 'sslmode=verify-full&sslrootcert=/ca&sslcert=/cert&sslkey=/key&sslpassword=x&sslcrl=/crl';
     const files = { ca: '/ca', cert: '/cert', key: '/key', passphrase: 'x', crl: '/crl' };
     assert.deepEqual(readDatabaseUrl({ url: `postgres://db/shop?${query}` }).tls, files);
@@ -69,7 +69,7 @@ describe('the URL of a database', () => {
     }
   });
 
-  it('gives way to the option tls, which checks the certificate unless it says otherwise', () => {
+  it('is overridden by the tls option, which verifies the certificate by default', () => {
     const url = 'mysql://db/shop?sslmode=require&ssl-ca=/ca&ssl-cert=/cert';
     assert.equal(describeTls(readDatabaseUrl({ url, tls: {} })), 'full');
     assert.equal(describeTls(readDatabaseUrl({ url: 'mysql://db/shop?useSSL=false', tls: {} })), 'full');
@@ -77,13 +77,13 @@ describe('the URL of a database', () => {
     assert.deepEqual(readDatabaseUrl({ url, tls }).tls, { ...tls, cert: '/cert' });
   });
 
-  it('names each parameter about TLS that has no effect', () => {
+  it('reports each TLS parameter that has no effect', () => {
     const url =
       'jdbc:mysql://db/shop?useSSL=true&trustCertificateKeyStoreUrl=file:x&enabledTLSProtocols=1&useUnicode=true';
     assert.deepEqual(readDatabaseUrl({ url }).unused, ['trustCertificateKeyStoreUrl', 'enabledTLSProtocols']);
   });
 
-  it('names other parameters about security that have no effect, and files that prefer does not use', () => {
+  it('reports other security parameters that have no effect, and files that sslmode=prefer does not use', () => {
     const unused = {
       'useSSL=false&allowPublicKeyRetrieval=true&enabledTLSProtocols=1': [],
       'useSSL=false&serverRSAPublicKeyFile=/key': ['serverRSAPublicKeyFile'],
@@ -96,7 +96,7 @@ describe('the URL of a database', () => {
     assert.deepEqual(readPoolUrl('postgres://db/shop?sslmode=prefer&sslrootcert=/ca', undefined).unused, []);
   });
 
-  it('has in a pool the modes that pg documents', () => {
+  it('supports in a pool the modes that pg documents', () => {
     const modes = {
       'sslmode=disable': 'none',
       'sslmode=no-verify': 'encrypt',
@@ -117,19 +117,19 @@ describe('the URL of a database', () => {
     }
   });
 
-  it('lets MySQL be asked for its key only after a clear yes', () => {
+  it('allows MySQL public key retrieval only if explicitly enabled', () => {
     const allowed = ['true', 'TRUE', '1', 'yes', '', 'never', 'flase', 'false'].filter(
       (word) => readDatabaseUrl({ url: `mysql://db/shop?allowPublicKeyRetrieval=${word}` }).mayAskForKey,
     );
     assert.deepEqual(allowed, ['true', 'TRUE', '1', 'yes']);
   });
 
-  it('does not replace a given key of MySQL by TLS that checks nothing', () => {
+  it('does not replace a given MySQL public key with unverified TLS', () => {
     assert.equal(describeTls(readPoolUrl('mysql://db/shop?serverPublicKey=x', undefined)), 'none');
     assert.equal(describeTls(readPoolUrl('mysql://db/shop?serverPublicKey=x&ssl=true', undefined)), 'full');
   });
 
-  it('leaves the other parameters of a pool to its driver, unless they are for Java', () => {
+  it('passes the other parameters of a pool to its driver, unless they are for JDBC', () => {
     const query = 'db/shop?useSSL=true&connectionLimit=3';
     assert.equal(readPoolUrl(`mysql://${query}`, undefined).driverUrl, 'mysql://db/shop?connectionLimit=3');
     assert.equal(readPoolUrl(`jdbc:mysql://${query}`, undefined).driverUrl, undefined);

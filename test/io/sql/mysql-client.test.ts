@@ -33,12 +33,12 @@ async function listKills(listedId: number): Promise<string[]> {
   return kills;
 }
 
-describe('a statement of MySQL that is given up', () => {
+describe('an abandoned MySQL statement', () => {
   it('is killed with its connection', async () => {
     assert.deepEqual(await listKills(7), ['KILL 7']);
   });
 
-  it('is left to a proxy that has numbers of its own, where the number of the server names another client', async () => {
+  it('is not killed behind a proxy with its own connection ids, where the id could name another client', async () => {
     assert.deepEqual(await listKills(15_489), []);
   });
 });

@@ -136,14 +136,14 @@ describe('a connection to a database', () => {
     });
   }
 
-  it('goes without TLS if PostgreSQL refuses TLS, but not if it is only busy or starts', async () => {
+  it('falls back to plaintext if PostgreSQL refuses TLS, but not if it is only busy or starting', async () => {
     assert.equal(await logIn(fakePostgresql('28000', 'on request'), ''), 'admitted');
     for (const code of ['53300', '57P03', '3D000', '28P01']) {
       assert.match(await logIn(fakePostgresql(code, 'on request'), ''), /refused/, code);
     }
   });
 
-  it('checks the certificate where pg demands TLS by itself', async () => {
+  it('verifies the certificate where pg itself requires TLS', async () => {
     assert.match(await logIn(fakePostgresql('28P01', 'direct'), 'sslnegotiation=direct'), /certificate/);
     const { ssl } = defaults;
     defaults.ssl = true;

@@ -41,11 +41,11 @@ async function openExpired(sim: SimFolder, options: LogOptions): Promise<Log> {
   return log;
 }
 
-describe('a log whose records are all too old', () => {
+describe('a log whose records have all expired', () => {
   for (const durability of ['synced', 'interval', 'written'] as const) {
     const options = { durability, retention: { ageMs } };
 
-    it(`keeps its id and sequence if the power fails when its old file goes: ${durability}`, async () => {
+    it(`keeps its id and sequence if the power fails while its old file is deleted: ${durability}`, async () => {
       for (let seed = 1; seed <= 20; seed += 1) {
         const sim = new SimFolder(seed);
         const log = await openExpired(sim, options);
@@ -69,7 +69,7 @@ describe('a log whose records are all too old', () => {
     });
   }
 
-  it('deletes its old file as soon as the next one is safe', async () => {
+  it('deletes its old file as soon as the next one is durable', async () => {
     const sim = new SimFolder();
     const log = await openExpired(sim, { retention: { ageMs } });
     log.append(record);
@@ -78,7 +78,7 @@ describe('a log whose records are all too old', () => {
   });
 
   for (const killMs of [0, 2 * ageMs]) {
-    it(`deletes them although a record comes right after its opening: killed after ${killMs} ms`, async () => {
+    it(`deletes them even if a record is appended right after it opens: killed after ${killMs} ms`, async () => {
       const sim = new SimFolder();
       const options = { retention: { ageMs } };
       const killed = await open(sim, options);
@@ -96,7 +96,7 @@ describe('a log whose records are all too old', () => {
 });
 
 describe('a log that is trimmed to its end', () => {
-  it('keeps its id and sequence if the power fails when its full file goes', async () => {
+  it('keeps its id and sequence if the power fails while its full file is deleted', async () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const sim = new SimFolder(seed);
       const log = await open(sim, { fileBytes: 0x4000 });
@@ -111,7 +111,7 @@ describe('a log that is trimmed to its end', () => {
 });
 
 describe('a log with records from a node whose clock is behind', () => {
-  it('keeps them for its age after a crash', async () => {
+  it('keeps them for the retention period after a crash', async () => {
     const sim = new SimFolder();
     const options = { retention: { ageMs } };
     const source = await open(sim, options);
@@ -165,7 +165,7 @@ describe('a log with records from a node whose clock is ahead', () => {
     return open(sim, options);
   }
 
-  it('deletes them at its age after a crash', async () => {
+  it('deletes them at the end of the retention period after a crash', async () => {
     const sim = new SimFolder();
     const log = await openAfterKill(sim, { retention: { ageMs } });
     await sim.simulator.runUntil(() => false, ageMs - 5000);
@@ -173,7 +173,7 @@ describe('a log with records from a node whose clock is ahead', () => {
     assert.ok(await sim.simulator.runUntil(() => log.first === 4, 15_000));
   });
 
-  it('gives new records its own time after a crash', async () => {
+  it('timestamps new records with its own clock after a crash', async () => {
     const sim = new SimFolder();
     const log = await openAfterKill(sim, {});
     log.append(record);
@@ -182,7 +182,7 @@ describe('a log with records from a node whose clock is ahead', () => {
     assert.ok(batch.timeMs <= sim.simulator.wallMs());
   });
 
-  it('trusts their times after a crash if its clock is behind its own records', async () => {
+  it('trusts their timestamps after a crash if its clock is behind its own records', async () => {
     const sim = new SimFolder();
     const log = await openAfterKill(sim, { retention: { ageMs } }, ageMs);
     await sim.simulator.runUntil(() => false, 4 * ageMs);

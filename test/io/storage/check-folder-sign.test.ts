@@ -10,7 +10,7 @@ import { signFiles, signToText, textToSign } from '../../../src/io/storage/machi
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { makeFolder, openRealFolder } from './real-folder.js';
 
-describe('the sign of a data folder', () => {
+describe('the marker file of a data directory', () => {
   let folder: ReturnType<typeof makeFolder>;
   let errors: string[];
   const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
@@ -19,7 +19,7 @@ describe('the sign of a data folder', () => {
   beforeEach(() => void ([folder, errors] = [makeFolder(), []]));
   afterEach(() => folder.remove());
 
-  it('never says anything else after a flipped bit or a lost end', () => {
+  it('is never misread after a bit flip or truncation', () => {
     const sign = { format: 1, writtenBy: '0.1.0', node: 'plant-7' };
     const whole = textToBytes(signToText(sign));
     const flip = (bit: number): Uint8Array =>
@@ -36,7 +36,7 @@ describe('the sign of a data folder', () => {
     }
   });
 
-  it('stops no node when it is shortened', async () => {
+  it('does not prevent a node from starting when it is truncated', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.settle((await cluster.settle(cluster.start('a', { data: 'data' }))).streams.define('s'));
     await cluster.settle(cluster.stop('a'));
@@ -52,7 +52,7 @@ describe('the sign of a data folder', () => {
   });
 
   for (const name of signFiles) {
-    it(`keeps the name of the node when ${name} is damaged, and is repaired`, async () => {
+    it(`preserves the node name when ${name} is corrupt, and is repaired`, async () => {
       const files = new NodeFiles(folder.path);
       await checkFolderSign(files, { logger, nodeName: 'a' });
       const whole = textOf(name);
@@ -63,13 +63,13 @@ describe('the sign of a data folder', () => {
     });
   }
 
-  it('still refuses the folder of a newer release by its copy', async () => {
+  it('still refuses the directory of a newer release, using its backup copy', async () => {
     writeFileSync(join(folder.path, signFiles[0]), '{"for');
     writeFileSync(join(folder.path, signFiles[1]), signToText({ format: 2, writtenBy: '9.1.0', node: 'a' }));
     await assert.rejects(openRealFolder(folder.path), { code: 'incompatible' });
   });
 
-  it('is written again in the folder of an earlier release, which has no copy', async () => {
+  it('is rewritten in the directory of an earlier release, which has no backup copy', async () => {
     cpSync('test/fixtures/data-format-1', folder.path, { recursive: true });
     writeFileSync(join(folder.path, signFiles[0]), '');
     const opened = await openRealFolder(folder.path, logger);

@@ -6,7 +6,7 @@ import { textToBytes } from '../../../src/base/text.js';
 import type { DataFolder } from '../../../src/io/storage/data-folder.js';
 import { openRealFolder } from './real-folder.js';
 
-describe('a state store with a damaged log', () => {
+describe('a state store with a corrupt log', () => {
   let path: string;
 
   beforeEach(async () => {
@@ -40,7 +40,7 @@ describe('a state store with a damaged log', () => {
     }
   }
 
-  it('is not damaged while the log is whole', async () => {
+  it('reports no corruption while the log is intact', async () => {
     assert.equal(await readId(), undefined);
   });
 
@@ -48,7 +48,7 @@ describe('a state store with a damaged log', () => {
     ['a wrong byte', overwrite],
     ['a lost end', (bytes: Buffer, at: number) => bytes.subarray(0, at)],
   ] as const) {
-    it(`is damaged after ${fault}, with one id over restarts`, async () => {
+    it(`reports corruption after ${fault}, with the same id across restarts`, async () => {
       spoil('second', change);
       const id = await readId();
       assert.notEqual(id, undefined);
@@ -56,20 +56,20 @@ describe('a state store with a damaged log', () => {
     });
   }
 
-  it('is damaged when its last file is gone, and says so once', async () => {
+  it('reports corruption when its last file is gone, and reports the loss once', async () => {
     rmSync(join(path, 'logs', '%24state'), { recursive: true });
     assert.equal(await use(({ loss }) => loss), 'records 1 to 3 of the state log cannot be read');
     assert.deepEqual(await use(({ loss, state }) => [loss, state.damageId !== undefined]), [undefined, true]);
   });
 
-  it('notices new damage in front of known damage', async () => {
+  it('detects new corruption before a known corrupt range', async () => {
     spoil('second', overwrite);
     const known = await readId();
     spoil('first', overwrite);
     assert.ok(![known, undefined].includes(await readId()));
   });
 
-  it('gives new damage a new id, also when it has hit the note of the old one', async () => {
+  it('gives new corruption a new id, even if it hit the record of the old one', async () => {
     spoil('second', overwrite);
     const known = await readId();
     await use(({ state }) => state.table('a').put('later', textToBytes('value')));
@@ -77,7 +77,7 @@ describe('a state store with a damaged log', () => {
     assert.ok(![known, undefined].includes(await readId()));
   });
 
-  it('stays damaged when cleaning has deleted the damaged file @slow', async () => {
+  it('still reports corruption after compaction has deleted the corrupt file @slow', async () => {
     spoil('second', overwrite);
     const [damaged] = readdirSync(join(path, 'logs', '%24state'));
     await use(async ({ state }) => {

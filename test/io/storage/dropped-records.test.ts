@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { SimFolder } from './sim-folder.js';
 
 describe('a log that may drop its oldest records', () => {
-  it('reports what a full disk takes, and nothing for a hold before its first record', async () => {
+  it('reports the records dropped on a full disk, and none for a hold before its first record', async () => {
     const sim = new SimFolder();
     const { simulator, disk } = sim;
     const dropped: (readonly number[])[] = [];

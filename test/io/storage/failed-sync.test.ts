@@ -6,7 +6,7 @@ import { sleep } from '../../../src/base/time/waiting.js';
 import { SimFolder } from './sim-folder.js';
 
 describe('a log whose disk fails for a long time', () => {
-  it('leaves no files of its attempts, and goes on', async () => {
+  it('leaves no files from failed attempts, and recovers', async () => {
     const sim = new SimFolder();
     const { simulator, disk } = sim;
     const run = async (): Promise<void> => {
@@ -31,7 +31,7 @@ describe('a log whose disk fails for a long time', () => {
 });
 
 describe('a log that is opened on a full disk after a failed sync', () => {
-  it('goes on in a new file, and keeps its new records through a power failure', async () => {
+  it('continues in a new file, and keeps its new records through a power failure', async () => {
     const sim = new SimFolder();
     const { simulator, disk } = sim;
     const open = async (): Promise<Log> => (await sim.open()).logs.open('a', { durability: 'synced' });
@@ -63,7 +63,7 @@ describe('a log that is opened on a full disk after a failed sync', () => {
 });
 
 describe('a log that does not sync each record', () => {
-  it('uses no life twice after a failed sync, a kill and a power failure @slow', async () => {
+  it('never reuses a generation after a failed sync, a kill and a power failure @slow', async () => {
     for (const seed of [3091, 4399]) assert.deepEqual((await new LogRun(seed).run()).faults, []);
   });
 });

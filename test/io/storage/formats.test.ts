@@ -12,7 +12,7 @@ const fixture = 'test/fixtures/data-format-1';
 const readings = 'logs/%52eadings%2f%c3%a4';
 
 describe('stored formats', () => {
-  it('are as the documentation says: a reader written from it finds every record', () => {
+  it('match the documentation: a reader written from it finds every record', () => {
     const records = readLogFolder(join(fixture, readings));
     assert.equal(records.length, 200);
     assert.equal(records[0], '1 /device/0 0.0 ');
@@ -20,7 +20,7 @@ describe('stored formats', () => {
     assert.deepEqual(readLogFolder(join(fixture, 'logs/cut')), ['1 t 0a', '2 t 0b', '3 t 1a', '4 t 1b', '5 t 1c']);
   });
 
-  it('of version 1 can be opened, read and continued', async () => {
+  it('of version 1 can be opened, read and appended to', async () => {
     const { path, remove } = makeFolder();
     cpSync(fixture, path, { recursive: true });
     const folder = await openRealFolder(path);
@@ -58,7 +58,7 @@ describe('stored formats', () => {
     }
   });
 
-  it('can be damaged anywhere: one byte costs one batch, and the loss is reported @slow', async () => {
+  it('tolerate corruption anywhere: one bad byte costs one batch, and the loss is reported @slow', async () => {
     const whole = readLogFolder(join(fixture, readings));
     const files = readdirSync(join(fixture, readings));
     assert.ok(files.length >= 3);
@@ -73,7 +73,7 @@ describe('stored formats', () => {
     }
   });
 
-  it('with an incomplete end are cut there, and say so', async () => {
+  it('with an incomplete tail are truncated there, and the loss is reported', async () => {
     const { path, remove } = makeFolder();
     try {
       cpSync(fixture, path, { recursive: true });

@@ -17,7 +17,7 @@ async function openFull(): Promise<LogStateStore> {
 }
 
 describe('a full state store', () => {
-  it('refuses growth, changes nothing, and takes it after a deletion', async () => {
+  it('refuses growth without side effects, and accepts it after a deletion', async () => {
     const state = await openFull();
     const table = state.table('t');
     assert.throws(() => table.put('a', bytes(1001)), refusal);
@@ -27,7 +27,7 @@ describe('a full state store', () => {
     table.put('c', bytes(1500));
   });
 
-  it('takes changes that need no more space', async () => {
+  it('accepts changes that need no more space', async () => {
     const state = await openFull();
     const before = state.size.bytes;
     state.table('t').put('a', bytes(1000));

@@ -37,9 +37,9 @@ const wrongHints = {
   'cannot say whether a file is removed': () => Promise.reject(new ClusterError('disk-failed', 'not supported')),
 };
 
-describe('a log that looks for deleted files', () => {
+describe('a log that checks for deleted files', () => {
   for (const [kind, isRemoved] of Object.entries(wrongHints)) {
-    it(`stores without a listing for each sync on a file system that ${kind}`, async () => {
+    it(`does not list its directory on each sync, on a file system that ${kind}`, async () => {
       const { simulator, disk } = new SimFolder();
       let listings = 0;
       class OddFiles extends SimFiles {
@@ -67,7 +67,7 @@ describe('a log that looks for deleted files', () => {
   }
 
   for (const isDeleted of [false, true]) {
-    it(`tells retention from ${isDeleted ? 'a deleted' : 'no deleted'} oldest file after a power failure`, async () => {
+    it(`distinguishes retention from ${isDeleted ? 'a deleted' : 'no deleted'} oldest file after a power failure`, async () => {
       const sim = new SimFolder();
       await sim.simulator.settle(sim.open().then(fill), 100_000);
       sim.disk.failPower();
@@ -82,7 +82,7 @@ describe('a log that looks for deleted files', () => {
     });
   }
 
-  it('misses no file that the retention of an earlier release has deleted', async () => {
+  it('does not report files as missing that the retention of an earlier release deleted', async () => {
     const sim = new SimFolder();
     await sim.simulator.settle(sim.open().then(fill), 100_000);
     sim.disk.kill();
@@ -93,7 +93,7 @@ describe('a log that looks for deleted files', () => {
     assert.deepEqual([log.first, log.missingFrom], [6, undefined]);
   });
 
-  it('misses no file after a power failure at any moment of a trim or a cut @slow', async () => {
+  it('reports no missing file after a power failure at any point of a trim or a truncation @slow', async () => {
     const change = async (log: Log): Promise<void> => {
       log.trim(6);
       await log.cutEnd(2);
@@ -113,7 +113,7 @@ describe('a log that looks for deleted files', () => {
   });
 
   for (const isDeleted of [false, true]) {
-    it(`goes on after a crash that leaves only an empty file, ${isDeleted ? 'because the others were deleted' : 'as a cut does'}`, async () => {
+    it(`continues after a crash that leaves only an empty file, ${isDeleted ? 'because the others were deleted' : 'as a cut does'}`, async () => {
       const sim = new SimFolder();
       const run = async (): Promise<void> => {
         const first = await fill(await sim.open());
@@ -140,7 +140,7 @@ describe('a log that looks for deleted files', () => {
     });
   }
 
-  it('knows its end after an opening, although its last file was deleted', async () => {
+  it('recovers its end position on open, even if its last file was deleted', async () => {
     const sim = new SimFolder();
     const run = async (): Promise<void> => {
       const { logs } = await sim.open();

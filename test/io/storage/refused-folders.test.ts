@@ -10,8 +10,8 @@ import { makeFolder, openRealFolder } from './real-folder.js';
 
 const fixture = 'test/fixtures/data-format-1';
 
-describe('a data folder that cannot be used', () => {
-  it('names the process that has it @slow', async () => {
+describe('a data directory that cannot be used', () => {
+  it('names the process that has locked it @slow', async () => {
     const { path, remove } = makeFolder();
     const child = fork('test/integration/log-writer.ts', [path]);
     const ended = once(child, 'exit');
@@ -29,7 +29,7 @@ describe('a data folder that cannot be used', () => {
     }
   });
 
-  it('says so when nothing may be written, and is as it was', async function readOnly() {
+  it('reports that it is read-only, and stays unchanged', async function readOnly() {
     if (process.platform === 'win32') this.skip();
     const isRoot = process.getuid?.() === 0;
     try {
@@ -53,7 +53,7 @@ describe('a data folder that cannot be used', () => {
     remove();
   });
 
-  it('has a log of a newer release: that one is refused, and the others can be used', async () => {
+  it('refuses only the log of a newer release, while the other logs can be used', async () => {
     const { path, remove } = makeFolder();
     cpSync(fixture, path, { recursive: true });
     const last = join(path, 'logs/cut', readdirSync(join(path, 'logs/cut')).toSorted().at(-1) ?? '');

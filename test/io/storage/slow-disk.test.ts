@@ -9,8 +9,8 @@ import { StorageMetrics } from '../../../src/io/storage/storage-metrics.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { makeFolder, openRealFolder } from './real-folder.js';
 
-describe('the watch of a disk', () => {
-  it('counts slow syncs only while they are most of the last ones', () => {
+describe('the disk monitor', () => {
+  it('counts slow syncs only while they are the majority of recent ones', () => {
     const files = new SimFiles(new SimCluster(1, ['b']).disk('b'));
     const watch = new DiskWatch(files, silentLogger, new StorageMetrics(noMetrics));
     const sync = (count: number, durationMs: number): number => {

@@ -9,7 +9,7 @@ import type { SimFile } from '../../../src/testing/sim-file.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-describe('a state log that is damaged while its node runs', () => {
+describe('a state log that is corrupted while its node runs', () => {
   let cluster: SimCluster;
   let folder: DataFolder;
 
@@ -55,7 +55,7 @@ describe('a state log that is damaged while its node runs', () => {
     await write('deleted', textToBytes('1'));
   });
 
-  it('keeps its files while it is whole', async () => {
+  it('keeps its files while it is intact', async () => {
     await cluster.pass(3_700_000);
     assert.ok(firstFile());
   });
@@ -75,7 +75,7 @@ describe('a state log that is damaged while its node runs', () => {
     await assertWholeAfterPowerFailure();
   });
 
-  it('loses no value when cleaning deletes the damaged file @slow', async () => {
+  it('loses no value when compaction deletes the corrupt file @slow', async () => {
     await spoil('kept', textToBytes('2'));
     await write('deleted', undefined);
     while (firstFile() !== undefined) await write('large', new Uint8Array(0x10_0000));

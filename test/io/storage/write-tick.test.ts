@@ -40,8 +40,8 @@ async function start() {
 /** The simulated disk needs less for a write and a sync. */
 const atOnceMs = writeTickMs / 2;
 
-describe('records for which nobody waits', () => {
-  it('share one write and one sync for each tick, and none waits longer', async () => {
+describe('records that no caller awaits', () => {
+  it('share one write and one sync per tick, and wait at most one tick', async () => {
     const { disk, log, appendDensely, timeOf } = await start();
     await appendDensely();
     const before = { ...disk.counts, next: log.next };
@@ -53,7 +53,7 @@ describe('records for which nobody waits', () => {
     assert.equal(log.end, log.next);
   });
 
-  it('are stored at once when they come alone', async () => {
+  it('are stored immediately when they arrive alone', async () => {
     const { log, pass, timeOf } = await start();
     for (let count = 0; count < 20; count += 1) {
       log.append(record, 'tick');
@@ -62,7 +62,7 @@ describe('records for which nobody waits', () => {
     }
   });
 
-  it('are stored at once after many for which somebody has waited', async () => {
+  it('are stored immediately after many that were awaited', async () => {
     const { log, runDensely, timeOf } = await start();
     await runDensely(() => (log.append(record, 'tick'), log.stored()));
     await timeOf(log.stored());
@@ -77,7 +77,7 @@ describe('records for which nobody waits', () => {
     'the end of the log': (log) => log.close(),
   };
   for (const [name, hurry] of Object.entries(hurries)) {
-    it(`are stored at once after ${name}`, async () => {
+    it(`are stored immediately after ${name}`, async () => {
       const { log, appendDensely, timeOf } = await start();
       await appendDensely();
       assert.ok((await timeOf(hurry(log))) < atOnceMs);
@@ -85,7 +85,7 @@ describe('records for which nobody waits', () => {
     });
   }
 
-  it('do not delay an earlier record for which somebody waits', async () => {
+  it('do not delay an earlier record that is awaited', async () => {
     const { log, appendDensely, pass, timeOf } = await start();
     await appendDensely();
     log.append(record);
@@ -96,14 +96,14 @@ describe('records for which nobody waits', () => {
     assert.ok((await timeOf(stored)) < atOnceMs);
   });
 
-  it('do not wait when they are many', async () => {
+  it('do not wait for the tick when there are many', async () => {
     const { log, appendDensely, timeOf } = await start();
     await appendDensely();
     for (let count = 0; count < 5000; count += 1) log.append(record, 'tick');
     assert.ok((await timeOf(log.stored('synced', 'tick'))) < atOnceMs);
   });
 
-  it('hardly slow a program that sends each one when it has read the one before @slow', async () => {
+  it('barely slow down a program that sends each one after reading the previous one @slow', async () => {
     const durations: number[] = [];
     for (const timing of ['turn', 'tick'] as const) {
       const { log, timeOf } = await start();
@@ -132,7 +132,7 @@ describe('records for which nobody waits', () => {
     });
   }
 
-  it('include changes of the state, until somebody asks that they are stored', async () => {
+  it('include state changes, until a caller waits for them to be stored', async () => {
     const { disk, folder, runDensely, timeOf } = await start();
     const before = disk.counts.syncs;
     await runDensely(() => folder.state.table('values').put('d1', record.value), 500);
@@ -142,7 +142,7 @@ describe('records for which nobody waits', () => {
 });
 
 describe('the recent bytes of a file', () => {
-  it('give a copy of what was written, and nothing if a part is missing', () => {
+  it('return a copy of what was written, or undefined if a part is missing', () => {
     const recent = new RecentBytes();
     const part = Uint8Array.of(1, 2);
     recent.add(100, [part, Uint8Array.of(3)]);

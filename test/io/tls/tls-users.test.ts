@@ -89,7 +89,7 @@ describe('the option tls @slow', () => {
     });
   }
 
-  it('stops the start of a node if a file for its registry is missing', async () => {
+  it('prevents a node from starting if a file for its registry is missing', async () => {
     const registry = { etcd: { servers: '127.0.0.1:2379', tls: { ca: real.file('missing.pem') } } };
     await assert.rejects(real.start({}, { registry }), { code: 'invalid-options', message: /missing\.pem/ });
   });
@@ -123,7 +123,7 @@ describe('the option tls @slow', () => {
     await assert.rejects(async () => runRuleText(node, text), /PEM text/);
   });
 
-  it('opens an encrypted key for links, guests, the broker and listeners of devices', async () => {
+  it('decrypts an encrypted key for links, guests, the broker and device listeners', async () => {
     const tls = inFiles({ ...identityOf('node-a'), ca });
     const { node, broker } = await real.start({ listen: 'mqtts://127.0.0.1:0', tls }, { name: 'node-a', tls });
     const guest = await connectGuest({ addresses: [node.address], tls });
@@ -147,7 +147,7 @@ describe('the option tls @slow', () => {
     assert.deepEqual([await admits('empty-crl.pem'), await admits('device-crl.pem')], [true, false]);
   });
 
-  it('lets the console ask for certificates only with mutual', async () => {
+  it('makes the console require client certificates only with mutual', async () => {
     const { node } = await real.start();
     const answers = async (mutual: { mutual?: true }, own: object): Promise<boolean> => {
       const web = createConsole(node, { listen: '127.0.0.1:0', tls: { ...identityOf('node-a'), ca, ...mutual } });
@@ -161,7 +161,7 @@ describe('the option tls @slow', () => {
     assert.equal(await answers({ mutual: true }, identityOf('node-b')), true);
   });
 
-  it('gives a client the files as they are now, also after one was missing', async () => {
+  it('gives a client the current content of the files, even after one was missing', async () => {
     const path = real.file('late.pem');
     const watched = new WatchedTls({ ca: path }, { clock: new NodeClock(), logger: silentLogger });
     real.onEnd(() => watched.stop());

@@ -26,7 +26,7 @@ function runTurns(count: number, turnMs: number): number[] {
 }
 
 describe('batches of accepted connections', () => {
-  it('hand on a single connection when a turn brings no other', () => assert.deepEqual(runTurns(1, 0), [1]));
+  it('pass on a single connection when no other arrives in a turn', () => assert.deepEqual(runTurns(1, 0), [1]));
 
   it('have a limit when a fleet connects', () => assert.deepEqual(runTurns(150, 0), [64, 64, 22]));
 

@@ -3,7 +3,7 @@ import { AwakeLoop } from '../../../src/io/transport/awake-loop.js';
 import { TurnClock } from './turn-clock.js';
 
 describe('awake loop', () => {
-  it('polls in each turn until bytes come', () => {
+  it('polls in each turn until bytes arrive', () => {
     const { clock, loop } = create(500);
     loop.onSent();
     for (let turn = 0; turn < 10; turn += 1) assert.ok(clock.turn(0.04), `turn ${turn}`);
@@ -12,7 +12,7 @@ describe('awake loop', () => {
     assert.equal(clock.turn(0.04), false);
   });
 
-  it('sleeps after the longest wait', () => {
+  it('sleeps after the maximum wait', () => {
     const { clock, loop } = create(500);
     loop.onSent();
     assert.equal(clock.turnsUntilAsleep(0.125), 4);
@@ -28,7 +28,7 @@ describe('awake loop', () => {
     assert.equal(clock.turnsUntilAsleep(0.125), 1);
   });
 
-  it('sleeps nearly always when a busy sender never gets an answer', () => {
+  it('nearly always sleeps when a busy sender never gets a response', () => {
     const { clock, loop } = create(500);
     let turns = 0;
     for (let sent = 0; sent < 10_000; sent += 1) {
@@ -45,7 +45,7 @@ describe('awake loop', () => {
     assert.equal(clock.planned, 0);
   });
 
-  it('ignores more and more sends without answers, but waits after one of 65', () => {
+  it('backs off exponentially after sends without a response, but still waits after one in 65', () => {
     const { clock, loop } = create(500);
     assert.deepEqual(
       Array.from({ length: 9 }, () => waitInVain(clock, loop)),
@@ -53,7 +53,7 @@ describe('awake loop', () => {
     );
   });
 
-  it('halves the number of ignored sends with each answer in time', () => {
+  it('halves the number of ignored sends with each timely response', () => {
     const { clock, loop } = create(500);
     for (let wait = 0; wait < 5; wait += 1) waitInVain(clock, loop);
     // 16 sends are ignored, and 32 after the next wait without an answer; two answers make that 8.

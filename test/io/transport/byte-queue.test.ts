@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { ByteQueue } from '../../../src/io/transport/byte-queue.js';
 
 describe('byte queue', () => {
-  it('returns the pushed bytes in order, in pieces of any length', () => {
+  it('returns the pushed bytes in order, in chunks of any length', () => {
     const step = fc.oneof(
       fc.uint8Array({ maxLength: 20 }).map((bytes) => ({ push: bytes, take: 0 })),
       fc.nat(30).map((take) => ({ push: undefined, take })),
@@ -28,7 +28,7 @@ describe('byte queue', () => {
     );
   });
 
-  it('frees taken chunks even if the queue is never empty', () => {
+  it('frees consumed chunks even if the queue is never empty', () => {
     const queue = new ByteQueue();
     const target = new Uint8Array(1);
     queue.push(Uint8Array.of(0));

@@ -32,7 +32,7 @@ describe('the end of a TCP connection', () => {
     assert.equal(await closeBehindBytes((socket) => void socket.destroy()), true);
   });
 
-  it('does not after a reset that arrives together with bytes', async () => {
+  it('does not count as closed by the peer after a reset that arrives together with bytes', async () => {
     assert.equal(await closeBehindBytes((socket) => void socket.resetAndDestroy()), false);
   });
 });

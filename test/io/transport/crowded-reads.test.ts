@@ -19,7 +19,7 @@ describe('very many connections that send a request at the same moment @slow', (
     server.close();
   });
 
-  it('are read a few in a turn, and are all served, also after an upgrade', async () => {
+  it('are read a few per turn, and are all served, even after an upgrade', async () => {
     const clock = new SpentClock();
     const accepted: Socket[] = [];
     server = createServer({ keepAliveTimeout: 0 }, (_request, response) => void response.end());

@@ -9,7 +9,7 @@ import { createProxyLayer } from '../../../src/io/transport/proxy-layer.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('a listener behind a load balancer', () => {
-  it('says nothing of a health check that was reset before it was accepted', async () => {
+  it('does not report a health check that was reset before it was accepted', async () => {
     const reasons: unknown[] = [];
     const listener = new LayeredListener({
       clock: new Simulator({ seed: 1 }),

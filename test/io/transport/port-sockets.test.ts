@@ -14,7 +14,7 @@ function sendAway(connection: Connection): void {
 const countServers = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'TCPServerWrap').length;
 
 describe('a port for clients', () => {
-  it('serves a fleet on several sockets, belongs to one listener, and is free after its close', async () => {
+  it('serves a fleet on several sockets, belongs to one listener, and is released on close', async () => {
     const connections = new TcpConnections({ clock: new NodeClock(), isForClients: true });
     const server = await connections.listen({ host: '127.0.0.1', port: 0 }, sendAway);
     try {

@@ -17,7 +17,7 @@ const headers = [
 ] as const;
 
 describe('the header of the PROXY protocol', () => {
-  it('is read in both versions, when its last byte is there', () => {
+  it('is parsed in both versions, once its last byte has arrived', () => {
     for (const [bytes, remote] of headers) {
       assert.deepEqual(readProxyHeader(Buffer.concat([bytes, Buffer.of(0x10)])), { length: bytes.length, remote });
       for (let end = 0; end < bytes.length; end += 1) {
@@ -33,7 +33,7 @@ describe('the header of the PROXY protocol', () => {
     }
   });
 
-  it('is refused if it does not keep to the specification', () => {
+  it('is refused if it violates the specification', () => {
     const lines = ['1.2.3.4 ::1 1 1', '1.2.3.4 1.2.3.04 1 1', '1.2.3.4 1.2.3.4 01 1', '1.2.3.4 1.2.3.4 1 65536'];
     const texts = lines.map((line) => Buffer.from(`PROXY TCP4 ${line}\r\n`));
     for (const bytes of [...texts, ...['22 11', '11 11', '21 41', '21 13'].map((head) => binary(`${head} 0000`))]) {
@@ -41,7 +41,7 @@ describe('the header of the PROXY protocol', () => {
     }
   });
 
-  it('gives the same client in both versions, and takes no byte that follows', () => {
+  it('yields the same client address in both versions, and consumes no byte that follows', () => {
     const client = fc.oneof(...[4, 16].map((size) => fc.uint8Array({ minLength: size, maxLength: size })));
     const property = fc.property(client, fc.nat(65_535), fc.uint8Array(), (ip, port, more) => {
       const [hex, isOld] = [Buffer.from(ip).toString('hex'), ip.length === 4];
@@ -60,7 +60,7 @@ describe('the header of the PROXY protocol', () => {
     fc.assert(property, fuzzRuns(500));
   });
 
-  it('stays within its bytes when one of them is damaged', () => {
+  it('is never read out of bounds when one of its bytes is corrupt', () => {
     const property = fc.property(fc.constantFrom(...headers), fc.nat(), fc.nat(255), ([bytes], at, value) => {
       const header = readProxyHeader(Uint8Array.from(bytes).with(at % bytes.length, value));
       return typeof header === 'string' || header.length <= bytes.length;

@@ -25,7 +25,7 @@ describe('time slice for reading', () => {
     }
   });
 
-  it('of links waits for the end of one turn in a millisecond, however many short reads come', () => {
+  it('of links schedules only one end-of-turn callback per millisecond, however many short reads arrive', () => {
     const clock = new TurnClock();
     const timeSlice = new ReadTimeSlice(clock, readingMsMax);
     const ended = Array.from({ length: 160 }, () => {
@@ -72,7 +72,7 @@ describe('time slice for reading', () => {
 
 describe('a connection among busy ones', () => {
   for (const event of ['end', 'close']) {
-    it(`waits for its turn if many sockets ${event} at once`, () => {
+    it(`waits for its turn if many sockets ${event} simultaneously`, () => {
       const clock = new TurnClock();
       mock.method(clock, 'setTimer', () => () => undefined);
       const shared = { clock, reading: new ReadTimeSlice(clock, 2), lingerMs: 1000, heldBytesMax: 1, remote: 'a' };
@@ -90,7 +90,7 @@ describe('a connection among busy ones', () => {
     });
   }
 
-  it('keeps its bytes in order until its turn, unless it has reserved time', () => {
+  it('buffers its bytes in order until its turn, unless it has reserved time', () => {
     const clock = new TurnClock();
     const reading = new ReadTimeSlice(clock, 2);
     const got: string[] = [];

@@ -14,7 +14,7 @@ describe('RSocket over WebSocket', () => {
   });
   after((done) => server.close(done));
 
-  it('sends each frame as one message, wherever the bytes are cut', async () => {
+  it('sends each frame as one message, wherever the bytes are split', async () => {
     const bytes = Uint8Array.of(0, 0, 2, 1, 2, 0, 0, 3, 3, 4, 5);
     for (let cut = 0; cut <= bytes.length; cut += 1) {
       const messages: string[] = [];

@@ -17,7 +17,7 @@ function create(options: Omit<StrangerOptions, 'port'>) {
   return { clock, metrics, limit, dropped, warned, enter };
 }
 
-describe('the limit for connections without a login', () => {
+describe('the limit for unauthenticated connections', () => {
   it('closes the oldest silent connection of the address that has the most, counts it and warns once', () => {
     const { enter, dropped, warned, metrics } = create({ connectionsMax: 4 });
     enter('10.0.0.1:1');
@@ -28,7 +28,7 @@ describe('the limit for connections without a login', () => {
     assert.equal(metrics.sum('scalebus_strangers_dropped_total'), 2);
   });
 
-  it('lets the logins of one address finish, but gives their place to another address', () => {
+  it('lets the pending logins of one address finish, but evicts one for another address', () => {
     const { enter, dropped } = create({ connectionsMax: 2 });
     enter('10.0.0.1:1', () => 5);
     enter('10.0.0.1:2')?.hear(5);
@@ -37,7 +37,7 @@ describe('the limit for connections without a login', () => {
     assert.deepEqual(dropped, ['10.0.0.1:1 full']);
   });
 
-  it('takes an IPv6 /64 as one address, and an IPv4 address in either spelling', () => {
+  it('treats an IPv6 /64 as one address, and likewise both notations of an IPv4 address', () => {
     const remotes = ['[2001:db8::1]:1', '2001:db8::ffff:1:2:3', '[2001:db8:0:1::1]:1', '::ffff:10.0.0.1', '10.0.0.1:5'];
     assert.deepEqual(
       [...new Set(remotes.map((remote) => remoteToSource(remote)))],
@@ -45,7 +45,7 @@ describe('the limit for connections without a login', () => {
     );
   });
 
-  it('closes the oldest large senders when all together send too much, and never a usual login', async () => {
+  it('closes the oldest large senders when the total is too large, but never a login of normal size', async () => {
     const { enter, dropped, clock } = create({});
     const [small, admitted] = [enter('10.0.0.1:1'), enter('10.0.0.1:2')];
     small?.hear(4000);
@@ -67,7 +67,7 @@ describe('the limit for connections without a login', () => {
     assert.deepEqual([dropped, warned], [['10.0.0.1:2 late'], []]);
   });
 
-  it('never has too many, and always has a place for an address without one @slow', () => {
+  it('is never exceeded, and always admits an address that has no connection yet @slow', () => {
     const steps = fc.array(fc.tuple(fc.constantFrom('enter', 'enter', 'hear', 'leave'), fc.nat(4)), { size: 'large' });
     const property = fc.property(steps, (given) => {
       const { limit } = create({ connectionsMax: 3 });

@@ -3,8 +3,8 @@ import { throttleDatagrams } from '../../../src/io/transport/throttled-datagrams
 import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
 import { TurnClock } from './turn-clock.js';
 
-describe('datagrams that come together', () => {
-  it('are handled over several turns in their order, and each one that finds no capacity is reported', () => {
+describe('datagrams that arrive in a burst', () => {
+  it('are handled in order over several turns, and each one dropped over capacity is reported', () => {
     const clock = new TurnClock();
     const handled: number[] = [];
     const dropped: number[] = [];

@@ -36,8 +36,8 @@ function toConnection(socket: Socket, clock: TurnClock, writesAtOnce: boolean): 
   return connection;
 }
 
-describe('sockets that the other side ends at once', () => {
-  it('are closed over several turns, and all of them', () => {
+describe('sockets that peers close simultaneously', () => {
+  it('are all closed, over several turns', () => {
     const clock = new TurnClock();
     const sockets = resetMany(clock, 2 * endsPerTurn + 1);
     const counts = new Set<number>();
@@ -58,7 +58,7 @@ describe('sockets that the other side ends at once', () => {
     ['end', ['last', 'end']],
     ['resetAndDestroy', ['last', 'ECONNRESET']],
   ] as const) {
-    it(`report a real ${way} in their turn, behind the bytes`, async () => {
+    it(`report a real ${way} in their turn, after the bytes`, async () => {
       const [clock, server] = [new TurnClock(), createServer()];
       await once(server.listen(0, '127.0.0.1'), 'listening');
       const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
@@ -86,7 +86,7 @@ describe('sockets that the other side ends at once', () => {
   }
 
   for (const writesAtOnce of [false, true]) {
-    it(`keep their last bytes if a ${writesAtOnce ? 'direct ' : ''}write fails while the end waits`, async () => {
+    it(`deliver their last bytes if a ${writesAtOnce ? 'direct ' : ''}write fails while the close is queued`, async () => {
       const [clock, server] = [new TurnClock(), createServer()];
       await once(server.listen(0, '127.0.0.1'), 'listening');
       const client = connect((server.address() as AddressInfo).port, '127.0.0.1');

@@ -10,7 +10,7 @@ import { Simulator } from '../../../src/testing/simulator.js';
 const pem = (name: string): string => readFileSync(`test/fixtures/tls/${name}.pem`, 'utf8');
 
 describe('a TLS handshake behind eight others', () => {
-  it('is not read before its turn, and gets that although the others are silent', async () => {
+  it('is not read before its turn, which comes even if the others are silent', async () => {
     const clock = new Simulator({ seed: 1 });
     const server = createServer({ cert: pem('node-a'), key: pem('node-a-key') }, (socket) => socket.pipe(socket));
     throttleHandshakes(server, clock);

@@ -37,7 +37,7 @@ describe('throttled requests', () => {
     return counts;
   }
 
-  it('shares one limit for each turn between all connections, and loses no request', async () => {
+  it('share one limit per turn across all connections, and none is lost', async () => {
     let requests = 0;
     serve((_request, response) => void response.end(String((requests += 1))));
     for (let count = 0; count < 5; count += 1) send(get.repeat(100));
@@ -45,7 +45,7 @@ describe('throttled requests', () => {
     assert.equal(requests, 500);
   });
 
-  it('spreads tiny chunks over turns, in their order', async () => {
+  it('have their tiny chunks spread over turns, in order', async () => {
     const chunks: string[] = [];
     serve((request) => request.on('data', (chunk) => chunks.push(String(chunk))));
     const body = '0123456789'.repeat(600);
@@ -54,14 +54,14 @@ describe('throttled requests', () => {
     assert.equal(chunks.join(''), body);
   });
 
-  it('does not count the lines in a body of a known length', async () => {
+  it('are not charged for the lines in a body of known length', async () => {
     let bytes = 0;
     serve((request) => request.on('data', (chunk: Buffer) => (bytes += chunk.length)));
     send(`POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 50000\r\n\r\n${'\n'.repeat(50_000)}`);
     assert.equal((await countByTurn(() => bytes))[0], 50_000);
   });
 
-  it('reads a further request only for an answer', async () => {
+  it('are read beyond the pipelining limit only as responses are sent', async () => {
     const open: ServerResponse[] = [];
     serve((_request, response) => void open.push(response));
     send(get.repeat(8000));
@@ -72,7 +72,7 @@ describe('throttled requests', () => {
     assert.equal(open.length, 10);
   });
 
-  it('parses nothing more of a connection that was closed', async () => {
+  it('are no longer parsed once their connection is closed', async () => {
     let requests = 0;
     serve((request) => {
       requests += 1;
@@ -83,7 +83,7 @@ describe('throttled requests', () => {
     assert.equal(requests, 1);
   });
 
-  it('hands over all bytes after an upgrade in their order, wherever they are cut', async () => {
+  it('hand over all bytes after an upgrade in order, wherever they are split', async () => {
     serve(() => assert.fail('it is no request'));
     const rest = `first\n\n${get}last`;
     const whole = `GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n${rest}`;

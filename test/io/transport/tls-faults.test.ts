@@ -3,7 +3,7 @@ import { findTlsFault } from '../../../src/io/transport/tls-faults.js';
 
 const coded = (code: string): Error => Object.assign(new Error('it failed'), { code });
 
-describe('faults of TLS connections', () => {
+describe('TLS connection errors', () => {
   it('name the side whose certificate is wrong', () => {
     const rejectedHere = ['CERT_HAS_EXPIRED', 'UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'DEPTH_ZERO_SELF_SIGNED_CERT'];
     for (const code of rejectedHere) {
@@ -16,7 +16,7 @@ describe('faults of TLS connections', () => {
     }
   });
 
-  it('are none when a connection was lost, checked by a load balancer, or spoke HTTP', () => {
+  it('are not reported when a connection was lost, checked by a load balancer, or spoke HTTP', () => {
     for (const code of ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT', 'ERR_SSL_HTTP_REQUEST', 'ECONNREFUSED']) {
       assert.equal(findTlsFault(coded(code), null), undefined, code);
     }

@@ -9,8 +9,8 @@ import { SlowReader, UnreadBytes } from '../../../src/io/transport/unread-bytes.
 import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 
-describe('the bytes that wait for all clients', () => {
-  it('close the largest readers until a quarter is free, and count nothing more of them', () => {
+describe('the budget for bytes that clients have not read', () => {
+  it('closes the largest readers until a quarter is free, and stops counting them', () => {
     const closed: number[] = [];
     const unread = new UnreadBytes(100);
     const readers = [5, 20, 24, 22, 19, 11].map((bytes) => {
@@ -23,7 +23,7 @@ describe('the bytes that wait for all clients', () => {
     assert.deepEqual([unread.bytes, unread.isCrowded], [4, false]);
   });
 
-  it('spare the readers of a shared chunk, if closing another one frees more', () => {
+  it('spares the readers of a shared chunk, if closing another one frees more', () => {
     const closed: string[] = [];
     const unread = new UnreadBytes(100);
     const chunk = new Uint8Array(40);
@@ -32,7 +32,7 @@ describe('the bytes that wait for all clients', () => {
     assert.deepEqual([closed, unread.bytes], [['owns 31'], 70]);
   });
 
-  it('count a shared chunk once, until its last reader has ended', () => {
+  it('counts a shared chunk once, until its last reader has ended', () => {
     const unread = new UnreadBytes(100);
     const chunk = new Uint8Array(60);
     const [first, last] = [new SlowReader(unread, () => assert.fail()), new SlowReader(unread, () => assert.fail())];
@@ -46,7 +46,7 @@ describe('the bytes that wait for all clients', () => {
   });
 });
 
-describe('accepted connections that are not read', () => {
+describe('accepted connections whose clients do not read', () => {
   /** More than the system takes. */
   const length = 12 * 2 ** 20;
   const clock = new NodeClock();
@@ -71,7 +71,7 @@ describe('accepted connections that are not read', () => {
   }
 
   for (const [name, create] of Object.entries(listeners)) {
-    it(`lose the one with the most bytes, and the others go on: ${name}`, async () => {
+    it(`continue when the one with the most buffered bytes is closed: ${name}`, async () => {
       const unread = new UnreadBytes(2.5 * length);
       const listener = create(unread);
       const [large, small] = [await open(listener), await open(listener)];
@@ -80,7 +80,7 @@ describe('accepted connections that are not read', () => {
       assert.deepEqual([await large.next, await small.next, unread.bytes], ['destroyed', 'drained', 0]);
     });
 
-    it(`give their capacity back when their clients leave: ${name}`, async () => {
+    it(`release their budget when their clients disconnect: ${name}`, async () => {
       const unread = new UnreadBytes(Infinity);
       const { client, connection, next } = await open(create(unread));
       for (const bytes of [length, 100]) connection.write(new Uint8Array(bytes));
@@ -101,7 +101,7 @@ describe('accepted connections that are not read', () => {
     assert.deepEqual([dialed.bufferedBytes > 0, unread.bytes], [true, 0]);
   });
 
-  it('all keep a packet that they share, and give it back when their clients leave', async () => {
+  it('all stay open with a shared packet, and release it when their clients disconnect', async () => {
     const unread = new UnreadBytes(1.1 * length);
     const listener = new TcpConnections({ clock, unread, writesAtOnce: true });
     const all = [await open(listener), await open(listener), await open(listener)];

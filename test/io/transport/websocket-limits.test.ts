@@ -54,7 +54,7 @@ describe('the frames of WebSocket clients', () => {
     assert.deepEqual(seen, ['a1', 'a2', 'b1', 'b2', 'b closed']);
   });
 
-  it('get answers to the first pings of a flood, and to its last', async () => {
+  it('get pongs for the first pings of a flood, and for the last one', async () => {
     const { socket, below, written } = await accept();
     answerPings(socket);
     const numbers = Array.from({ length: 200 }, (_, at) => at);

@@ -57,7 +57,7 @@ describe('the short writes of a link', () => {
     assert.deepEqual(direct, [100, 16_384]);
   });
 
-  it('keep their order with long ones, also after the system has become full', async () => {
+  it('stay in order with long ones, even after the kernel buffer has filled up', async () => {
     const written: Buffer[] = [];
     const write = (length: number): void => {
       const bytes = randomBytes(length);
@@ -70,7 +70,7 @@ describe('the short writes of a link', () => {
     assert.ok((await readAll()).equals(Buffer.concat(written)));
   });
 
-  it('report a reset that they are the first to meet', async () => {
+  it('report a reset that they are the first to detect', async () => {
     const closed = new Promise((onClosed) =>
       connection.listen({ onBytes: () => assert.fail(), onDrain: () => undefined, onClosed }),
     );

@@ -34,7 +34,7 @@ describe('the time slice for writing to clients', () => {
     assert.equal(written, 30);
   });
 
-  it('writes nothing in the turn in which a sender has made messages for 25 ms, and then lets it go on', () => {
+  it('writes nothing in a turn in which a sender has produced messages for 25 ms, and then resumes the sender', () => {
     const clock = new SpentClock();
     const timeSlice = new WriteTimeSlice(clock);
     const begunAt = clock.now();
@@ -53,7 +53,7 @@ describe('the time slice for writing to clients', () => {
     assert.deepEqual(log, [...all, 'read']);
   });
 
-  it('holds senders after 16 MiB until that is written, and then lets them take turns', () => {
+  it('pauses senders after 16 MiB until that is written, and then lets them take turns', () => {
     const clock = new SpentClock();
     const timeSlice = new WriteTimeSlice(clock);
     const log: string[] = [];
@@ -70,7 +70,7 @@ describe('the time slice for writing to clients', () => {
     assert.ok(!timeSlice.isBehind);
   });
 
-  it('holds a sender that has made messages for 25 ms', () => {
+  it('pauses a sender that has produced messages for 25 ms', () => {
     const clock = new SpentClock();
     const timeSlice = new WriteTimeSlice(clock);
     const begunAt = clock.now();
@@ -82,7 +82,7 @@ describe('the time slice for writing to clients', () => {
     assert.deepEqual(answers, [false, true]);
   });
 
-  it('holds a sender whose packets take long without making messages', () => {
+  it('pauses a sender whose packets take long without producing messages', () => {
     const clock = new SpentClock();
     const timeSlice = new WriteTimeSlice(clock);
     const begunAt = clock.now();
@@ -93,7 +93,7 @@ describe('the time slice for writing to clients', () => {
     assert.equal(answers.indexOf(true), 15);
   });
 
-  it('holds senders whose backlogs have taken 25 ms together', () => {
+  it('pauses senders whose backlogs have taken 25 ms in total', () => {
     const timeSlice = new WriteTimeSlice(new SpentClock());
     const answers = [12, 12, 1].map((ms) => {
       timeSlice.countBacklog(ms);
@@ -102,7 +102,7 @@ describe('the time slice for writing to clients', () => {
     assert.deepEqual(answers, [false, false, true]);
   });
 
-  it('writes all in one step when more than 64 MiB wait', () => {
+  it('writes everything in one step when more than 64 MiB are queued', () => {
     const clock = new SpentClock();
     const timeSlice = new WriteTimeSlice(clock);
     let written = 0;

@@ -95,7 +95,7 @@ describe('a guest', () => {
     assert.equal(n2.bus.publish('/from/n2', 3).nodes, 0);
   });
 
-  it('loses the oldest events when more than 4096 wait for it', async () => {
+  it('loses the oldest events when more than 4096 are queued for it', async () => {
     const { cluster, guest, n1 } = await makeWorld();
     const values: unknown[] = [];
     const listening = (async () => {
@@ -133,7 +133,7 @@ describe('a guest', () => {
     await assert.rejects(cluster.settle(reading, 5000), { code: 'link-lost' });
   });
 
-  it('does not connect again when its node is back', async () => {
+  it('does not reconnect when its node is back', async () => {
     const { cluster, guest } = await makeWorld();
     cluster.kill('n1', 'reset');
     await cluster.settle(cluster.start('n1'));
@@ -153,7 +153,7 @@ describe('a guest', () => {
     assert.equal((await cluster.settle(guest.members(), 5000)).length, 1);
   });
 
-  it('tries the addresses in order, and names them when no node answers', async () => {
+  it('tries the addresses in order, and lists them when no node responds', async () => {
     const cluster = new SimCluster(4, ['n1']);
     await cluster.settle(cluster.start('n1'), 20_000);
     const guest = attachGuest(cluster, undefined, { addresses: ['n1:9', 'nowhere:1', 'n1:7700'], timeoutMs: 200 });

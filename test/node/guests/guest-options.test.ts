@@ -23,13 +23,13 @@ async function admits(options: NodeOptions, ...guests: (readonly [string, ...str
   return answers;
 }
 
-describe('a guest during a change of the cluster key', () => {
+describe('a guest during a cluster key rotation', () => {
   it('needs only one of the keys at a node that has both', async () => {
     assert.deepEqual(await admits({ key: old, acceptedKeys: [next] }, [old], [next]), [true, true]);
     assert.deepEqual(await admits({ key: next, acceptedKeys: [old] }, [old], [next]), [true, true]);
   });
 
-  it('gets in with the keys of a round, before and after the restart of its node in that round', async () => {
+  it('is admitted with the keys of each rotation step, before and after its node restarts in that step', async () => {
     assert.deepEqual(await admits({ key: old }, [old, next], [next]), [true, false]);
     assert.deepEqual(await admits({ key: old, acceptedKeys: [next] }, [old, next], [next, old]), [true, true]);
     assert.deepEqual(await admits({ key: next, acceptedKeys: [old] }, [next, old]), [true]);

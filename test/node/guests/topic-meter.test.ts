@@ -4,7 +4,7 @@ import { meteredTopicsMax, meterIdleMs, TopicMeter } from '../../../src/node/gue
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('topic meter', () => {
-  it('counts from the first question on, the busiest first', () => {
+  it('counts from the first read on, and lists the busiest topic first', () => {
     const { bus, meter } = makeMeter();
     bus.publish('/before', 1);
     assert.deepEqual(meter.read(), []);
@@ -16,7 +16,7 @@ describe('topic meter', () => {
     ]);
   });
 
-  it('ends after a while without questions, and starts again from zero', async () => {
+  it('stops after a while without reads, and starts again from zero', async () => {
     const { bus, meter, simulator } = makeMeter();
     meter.read();
     bus.publish('/a', 1);
@@ -33,7 +33,7 @@ describe('topic meter', () => {
     assert.deepEqual(meter.read()[0], { topic: '(other topics)', count: 5 });
   });
 
-  it('is not noticed by publishers', () => {
+  it('is invisible to publishers', () => {
     const { bus, meter } = makeMeter();
     meter.read();
     assert.deepEqual(bus.publish('/a', 1), { local: 0, nodes: 0, groups: 0, dropped: 0 });

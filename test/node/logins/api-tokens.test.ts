@@ -33,7 +33,7 @@ describe('the API tokens of a cluster', () => {
   }
   const usersOf = (count: number, end: string): string[] => Array.from({ length: count }, (_, at) => `u${at}${end}`);
 
-  it('last 30 days unless their maker asks for up to 366', async () => {
+  it('last 30 days unless their creator requests up to 366', async () => {
     const statuses = [
       await create('root'),
       await create('root', { life: '366d' }),
@@ -45,13 +45,13 @@ describe('the API tokens of a cluster', () => {
     assert.deepEqual(new Set(days), new Set([30, 366]));
   });
 
-  it('are limited for a tenant, and a long one counts several times', async () => {
+  it('are limited per tenant, and a large one counts several times', async () => {
     await store(usersOf(10, '@acme'));
     await store(usersOf(2, '@zeta'), { rights: { call: ['a'.repeat(2000)] } });
     assert.deepEqual([await create('admin@acme'), await create('admin@zeta'), await create('root')], [429, 429, 200]);
   });
 
-  it('are limited in all, with capacity for those who have few @slow', async () => {
+  it('are limited in total, with a reserve for owners who have few @slow', async () => {
     await store(usersOf(50, ''));
     for (let count = 0; count < 10; count += 1) assert.equal(await create('admin@acme'), 200);
     assert.deepEqual([await create('admin@acme'), await create('root')], [429, 200]);
@@ -74,7 +74,7 @@ describe('the API tokens of a cluster', () => {
     });
   }
 
-  it('are not called wrong while the node loads its accounts, and neither are passwords', async () => {
+  it('are not rejected as wrong while the node loads its accounts, and neither are passwords', async () => {
     const { token } = JSON.parse(await site.read('root', 'tokens/create', { label: 'a' }));
     const { startup, parts } = site.node;
     for (const headers of [{ authorization: `Bearer ${token}` }, {}]) {
@@ -91,13 +91,13 @@ describe('the API tokens of a cluster', () => {
     assert.equal((await site.ask('nobody', 'members')).status, 401);
   });
 
-  it('stay if only another console knows their user', async () => {
+  it('are kept if only another console knows their user', async () => {
     await store(['carl']);
     assert.equal(await create('root'), 200);
     assert.deepEqual([(await list('root')).length, await countStored()], [101, 101]);
   });
 
-  it('are parsed once for all lists, and not listed for a revocation', async () => {
+  it('are parsed once for all listings, and a revocation needs no listing', async () => {
     await store(['carl']);
     const [first] = await list('root');
     const [lists, parses] = [mock.method(site.node.registry, 'list'), mock.method(JSON, 'parse')];

@@ -17,7 +17,7 @@ function createCaller(isExpired = false): Caller {
 }
 
 describe('the refusal of a caller with an API token', () => {
-  it('names the token if its maker has the right', () => {
+  it('names the token if its creator has the permission', () => {
     const caller = createCaller();
     const message = /API token abc lacks the permission view for "devices", although ann has it/;
     assert.throws(() => caller.require('view', 'devices'), { code: 'unauthorized', message });
@@ -26,11 +26,11 @@ describe('the refusal of a caller with an API token', () => {
     }
   });
 
-  it('names the maker if no token could have the right', () => {
+  it('names the creator if no token could have the permission', () => {
     assert.throws(() => createCaller().require('manage', 'devices'), /ann lacks the permission manage/);
   });
 
-  it('says that the token has ended', () => {
+  it('says that the token has expired or was revoked', () => {
     assert.throws(() => createCaller(true).require('view', 'cluster'), /API token abc has expired or was revoked/);
   });
 });

@@ -147,7 +147,7 @@ describe('an RSocket client at a node without the service and without a console'
     assert.throws(() => createNode({ rsocketAccounts: true, authenticate: async () => 'a' }), /not both/);
   });
 
-  it('gets in with an account that its node is still loading', async () => {
+  it('is admitted with an account that its node is still loading', async () => {
     const { startup, parts } = site.plant.node('b');
     const keyOf = mock.method(parts.access, 'keyOf', () => undefined);
     startup.add(
@@ -163,7 +163,7 @@ describe('an RSocket client at a node without the service and without a console'
     assert.equal((await connect(simple('root'))).up, true);
   });
 
-  it('has only the rights of its token, and passes the interceptors of its node', async () => {
+  it('has only the permissions of its token, and passes the interceptors of its node', async () => {
     const link = await connect(bearer((await createToken({ rights: { call: ['other'] } })).token));
     assert.match(await ask(link, 'shop.who'), /unauthorized.*the API token/);
     assert.match(await ask(await connect(emptyBytes, 'c'), 'shop.guarded'), /not through this node/);
@@ -212,7 +212,7 @@ describe('an RSocket client at a node without the service and without a console'
     }
   });
 
-  it('loses no digit, and may send null for an optional field', async () => {
+  it('loses no numeric precision, and may send null for an optional field', async () => {
     const link = await connect(simple('root'));
     assert.deepEqual(JSON.parse(await ask(link, 'shop.row', '1874512345678901249')), {
       id: '1874512345678901249',
@@ -224,7 +224,7 @@ describe('an RSocket client at a node without the service and without a console'
   });
 });
 
-describe('the boundary of an RSocket client', () => {
+describe('the reach of an RSocket client', () => {
   before(startSite);
 
   const accounts = { few: { password: key, call: ['shop'] }, all: { password: key, call: ['*'] } };
@@ -247,7 +247,7 @@ describe('the boundary of an RSocket client', () => {
 });
 
 describe('the credentials in composite metadata', () => {
-  it('are found behind other entries, and never in a cut entry', () => {
+  it('are found after other entries, and never in a truncated entry', () => {
     const text = fc.string({ unit: 'grapheme', maxLength: 5 });
     const other = writeCompositeMetadata({ tag: 'a.b', dataType: undefined, headers: undefined });
     fc.assert(
@@ -261,7 +261,7 @@ describe('the credentials in composite metadata', () => {
     );
   });
 
-  it('cause no exception when they are damaged', () => {
+  it('cause no exception when they are corrupt', () => {
     const damaged = mutated(fc.constantFrom(simple('ann'), bearer('token')));
     fc.assert(
       fc.property(damaged, (bytes) => assert.doesNotThrow(() => findCredentials(bytes))),

@@ -20,7 +20,7 @@ function setUp() {
 const account = (name: string): ConsoleUser => ({ name, account: name });
 
 describe('the sessions of a console', () => {
-  it('end after 12 hours, also if they are used all the time', () => {
+  it('expire after 12 hours, even if they are in constant use', () => {
     const { clock, open, countOpen } = setUp();
     const tokens = open(account('ann'));
     let minutes = 0;
@@ -28,7 +28,7 @@ describe('the sessions of a console', () => {
     assert.equal(minutes, 12 * 60 + 1);
   });
 
-  it('end first for the tenant that has the most', () => {
+  it('are evicted first from the tenant that has the most', () => {
     const { open, countOpen } = setUp();
     const others = [...open(account('root'), 100), ...open(account('ann@beta'), 100), ...open({ name: 'carl' })];
     const flood = Array.from({ length: 101 }, (_, at) => open(account(`a${at}@acme`), 100)).flat();
@@ -36,7 +36,7 @@ describe('the sessions of a console', () => {
     assert.deepEqual([countOpen(others), countOpen(flood), countOpen(flood.slice(0, 302))], [202, 9798, 0]);
   });
 
-  it('end first for the account that has the most, whatever names a function gives it', () => {
+  it('are evicted first from the account that has the most, whatever user names a login function returns', () => {
     const { open, countOpen } = setUp();
     const root = open(account('root'), 2);
     for (let at = 0; at < 10_000; at += 1) open({ name: `user ${at}`, account: 'shared' });
@@ -50,7 +50,7 @@ describe('the sessions of a console', () => {
     assert.deepEqual([countOpen(beta), countOpen(acme), countOpen(acme.slice(0, 1))], [1, 100, 0]);
   });
 
-  it('take no place when they are over', async () => {
+  it('do not count toward the limit once they have expired', async () => {
     const { clock, open, countOpen } = setUp();
     for (let at = 0; at < 9999; at += 1) open(account(`a${at}`));
     await clock.runAsync(3_600_000);

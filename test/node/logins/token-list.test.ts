@@ -7,7 +7,7 @@ import { Simulator } from '../../../src/testing/simulator.js';
 import { settleLoading } from '../../settle-loading.js';
 
 describe('the list of API tokens', () => {
-  it('is read once for requests that come together, and keeps all tokens while the resources cannot be read', async () => {
+  it('is read once for concurrent requests, and keeps all tokens while the resources cannot be read', async () => {
     const clock = new Simulator({ seed: 1 });
     const registry = new MemoryRegistry(clock).client('a');
     const token = { user: 'eva', label: 'a', mark: 'b', createdMs: 0, expiresMs: 2 ** 50, hash: `${'a'.repeat(43)}=` };

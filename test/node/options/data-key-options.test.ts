@@ -14,7 +14,7 @@ function keysOf(options: NodeOptions, file = ''): readonly Uint8Array[] {
 }
 
 describe('the options for the data key', () => {
-  it('give the same keys as texts and from a file', () => {
+  it('yield the same keys from strings and from a file', () => {
     const fromFile = keysOf({ data: '/srv/data', dataKeyFile: '/srv/data.key' }, `${key}\r\n${earlier}\n\n`);
     assert.equal(fromFile.length, 2);
     assert.deepEqual(fromFile, keysOf({ dataKey: key, earlierDataKeys: [earlier] }));
@@ -34,7 +34,7 @@ describe('the options for the data key', () => {
     wrong({ earlierDataKeys: [earlier] }, /needs the option dataKey/);
   });
 
-  it('open a value that is written as the page of formats says, and only at its place', () => {
+  it('decrypt a value in the documented format, and only at its own location', () => {
     const derive = (use: string): Buffer =>
       createHmac('sha256', createHash('sha256').update(key).digest()).update(`scalebus data key 1 ${use}`).digest();
     const nonce = Buffer.alloc(12, 7);

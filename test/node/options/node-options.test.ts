@@ -38,7 +38,7 @@ describe('node options', () => {
     );
   });
 
-  it('take the time to stay awake with a unit', () => {
+  it('accept awakeMax with a unit', () => {
     const given = [{ awakeMax: '500us' }, { awakeMax: '0.5ms' }, { awakeMaxUs: 500 }];
     for (const options of given) assert.equal(resolve(options).awakeMaxUs, 500);
   });
@@ -51,7 +51,7 @@ describe('node options', () => {
     assert.equal(resolve({ profile: wan(), key, joinTimeoutMs: 5 }).joinTimeoutMs, 5);
   });
 
-  it('take what programs without types have always given', () => {
+  it('accept the loose values that untyped programs have always passed', () => {
     const loose = (options: object): ReturnType<typeof resolve> => resolve(options);
     assert.equal(loose({ rpc: { timeoutMs: null, select: null } }).rpc.timeoutMs, 10_000);
     assert.deepEqual(loose({ nodes: [{ name: 'a', address: 'a:1', zone: 'north' }] }).nodes, [
@@ -71,7 +71,7 @@ describe('node options', () => {
     assert.deepEqual(resolve(given as NodeOptions), resolve({}));
   });
 
-  it('take units, and the one shape of retries', () => {
+  it('accept units, and the common retry format', () => {
     const retry = { attempts: 2, backoff: '1s', delayMaxMs: 7000 } as const;
     const { drainMs, bus, registry, rpc } = resolve({
       drain: '1m',
@@ -89,7 +89,7 @@ describe('node options', () => {
     assert.deepEqual(resolve({ seeds }).seeds, seeds);
   });
 
-  it('hash a key that is a text, and take 32 bytes as they are', () => {
+  it('hash a string key, and use 32 bytes unchanged', () => {
     assert.deepEqual(resolve({ key }).key, Uint8Array.of(16));
     const bytes = new Uint8Array(32).fill(7);
     assert.equal(resolve({ key: bytes }).key, bytes);
@@ -97,7 +97,7 @@ describe('node options', () => {
 
   for (const [option, given, todo] of wrongOptions()) {
     const shown = JSON.stringify(Object.values(given)[0]);
-    it(`refuse ${option} ${shown.slice(0, 40)} and say what to give`, () => {
+    it(`refuse ${option} ${shown.slice(0, 40)} and say what is expected`, () => {
       assert.throws(
         () => resolve(given),
         (error: Error & { code?: string }) => {
@@ -142,12 +142,12 @@ describe('node options', () => {
     }
   });
 
-  it('refuse a single text as seeds', () => {
+  it('refuse a single string as seeds', () => {
     const seeds = 'a:1' as unknown as string[];
     assert.throws(() => resolve({ seeds }), /option seeds: give an array of strings, such as .+ not 'a:1'/);
   });
 
-  it('refuse to listen for other machines without a key, and say what to give', () => {
+  it('refuse to listen beyond loopback without a key, and say what is needed', () => {
     for (const given of [
       { profile: lan() },
       { host: '10.0.0.1' },

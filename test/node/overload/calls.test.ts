@@ -9,10 +9,10 @@ const callMs = 20;
 /** Calls that a node can take in a second. */
 const capacity = 1000 / callMs;
 
-describe('three nodes with ten times the calls that they can take', function () {
+describe('three nodes with ten times the calls that they can handle', function () {
   this.timeout(360_000);
 
-  it('keep answering while the leader of the registry is killed, and recover when the load falls @slow', async () => {
+  it('keep responding while the leader of the registry is killed, and recover when the load falls @slow', async () => {
     const cluster = new SimCluster(1, [...names, 'caller']);
     const starts = names.map(async (name) => {
       const machine = new BusyMachine(cluster, name);

@@ -66,7 +66,7 @@ async function startPlant(deviceSlots: number) {
 describe('three nodes that lose the leader of the registry', function () {
   this.timeout(360_000);
 
-  it('keep acknowledging under ten times the reports that they can take, and recover when the load falls @slow', async () => {
+  it('keep acknowledging reports at ten times their capacity, and recover when the load falls @slow', async () => {
     const { cluster, leader, staying, report, findLosses } = await startPlant(8);
     const shares = [await report(10, 5)];
     cluster.kill(leader, 'silent');

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { explainReceivers } from '../../../src/node/summary/explain-receivers.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-describe('the receivers of a topic', () => {
+describe("the explanation of a topic's receivers", () => {
   for (const strategy of ['oldest', 'by-key', 'hashed'] as const) {
     it(`names the one member that gets the event, in a group by ${strategy}`, async () => {
       const cluster = new SimCluster(1, ['a', 'b', 'c']);
@@ -28,14 +28,14 @@ describe('the receivers of a topic', () => {
     });
   }
 
-  it('remarks that a subscription which gets the event is not for events of other nodes', async () => {
+  it('notes when a matching subscription does not receive events from other nodes', async () => {
     const cluster = new SimCluster(1, ['a']);
     for (const node of await cluster.startAll()) node.bus.subscribe('/job', () => undefined, { broker: false });
     const { receivers } = await cluster.settle(explainReceivers(cluster.node('a'), '/job', 'a', {}));
     assert.equal(receivers[0]?.reason, 'The pattern matches. It is not for events of other nodes.');
   });
 
-  it('names no member of a group that chooses at random, also if another node publishes', async () => {
+  it('names no member of a group that chooses at random, even if another node publishes', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const group = { name: 'work', strategy: 'random' } as const;
     for (const node of await cluster.startAll()) node.bus.subscribe('/job', () => undefined, { group });

@@ -9,8 +9,8 @@ import { readFigures } from '../../../src/node/summary/node-figures.js';
 import { ownSeriesMax } from '../../../src/state/streams/limited-series.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-describe('the figures of a node', () => {
-  it('count all consumers, also those that have no series of their own, and no queue of a bridge', async () => {
+describe('the statistics of a node', () => {
+  it('count all consumers, including those without their own series, but no bridge queue', async () => {
     const cluster = new SimCluster(1, ['a']);
     const { streams, rpc } = await cluster.settle(cluster.start('a', { data: 'data', metrics: new ProcessMetrics() }));
     const fill = async (name: string, consumers: number): Promise<void> => {

@@ -44,7 +44,7 @@ function open() {
 }
 
 describe('the MQTT client', () => {
-  it('tells a server that refuses the client from one that closes because of a message', () => {
+  it('distinguishes a server that refuses the client from one that closes because of a message', () => {
     for (const [reasonCode, kind] of [
       [0x97, 'refused'],
       [0x95, 'closed'],
@@ -55,7 +55,7 @@ describe('the MQTT client', () => {
     }
   });
 
-  it('follows the terms of the server, and writes what another parser reads', () => {
+  it('respects the limits of the server, and writes packets that another parser reads', () => {
     const { machine } = open();
     machine.receive(0, connack);
     machine.publish(
@@ -82,7 +82,7 @@ describe('the MQTT client', () => {
     );
   });
 
-  it('finds a silent server by its ping, but not while it does not read', () => {
+  it('detects a silent server by ping, but not while reading is paused', () => {
     const { machine, seen } = open();
     machine.receive(0, connack);
     machine.tick(machine.nextMs);
@@ -92,7 +92,7 @@ describe('the MQTT client', () => {
     assert.deepEqual(seen, ['connected', 'failed silent']);
   });
 
-  it('reads bytes in any pieces, and does nothing after damaged ones have ended it @slow', () => {
+  it('parses bytes in any chunks, and does nothing after corrupt ones have closed it @slow', () => {
     const random = new SeededRandom(1);
     for (let round = 0; round < 2000; round += 1) {
       const { machine, seen } = open();
@@ -128,7 +128,7 @@ describe('the subscriptions of the MQTT client', () => {
     return { ...client, id, filters, packets };
   }
 
-  it('go out in their order, at most eight in a packet', () => {
+  it('are sent in order, at most eight per packet', () => {
     for (const [count, sizes] of [
       [1, [1]],
       [8, [8]],
@@ -148,7 +148,7 @@ describe('the subscriptions of the MQTT client', () => {
     }
   });
 
-  it('get one answer with each code at the place of its filter, in whatever order the server answers', () => {
+  it('get one result with the codes in filter order, in whatever order the server responds', () => {
     const { machine, answers, id, filters, packets } = subscribe(19);
     const toCode = (filter: string): number => (filter === 'f/9' ? 0x87 : 1);
     for (const packet of packets.toReversed()) {
@@ -158,7 +158,7 @@ describe('the subscriptions of the MQTT client', () => {
     assert.deepEqual([answers, machine.isWaiting], [[[id, filters.map(toCode)]], false]);
   });
 
-  it('fail if the server leaves one packet without an answer', () => {
+  it('fail if the server does not acknowledge one packet', () => {
     const { machine, seen, answers, id } = subscribe(9);
     machine.receive(0, suback(id, [1, 1, 1, 1, 1, 1, 1, 1]));
     machine.tick(1000);

@@ -16,7 +16,7 @@ const filters = fc
   .map(([levels, isRest]) => [...levels, ...(isRest ? ['#'] : [])].join('/'))
   .filter((filter) => parseFilter(filter) !== undefined);
 
-describe('topic filters of MQTT', () => {
+describe('MQTT topic filters', () => {
   it('match as the standard says', () => {
     const cases: readonly [filter: string, topic: string, matches: boolean][] = [
       ['sport/#', 'sport', true],
@@ -35,7 +35,7 @@ describe('topic filters of MQTT', () => {
     }
   });
 
-  it('in a tree, for retained messages and as patterns of the bus match the same topics', () => {
+  it('match the same topics in a tree, for retained messages and as bus patterns', () => {
     fc.assert(
       fc.property(fc.array(filters, { maxLength: 8 }), topics, fc.integer({ min: 0, max: 5 }), (all, topic, levels) => {
         const tree = new FilterTree<string>();
@@ -58,7 +58,7 @@ describe('topic filters of MQTT', () => {
     );
   });
 
-  it('and topics have a bus topic of their own', () => {
+  it('and topics map to unique bus topics', () => {
     fc.assert(
       fc.property(topics, (topic) => {
         const busTopic = findBusTopic(topic);

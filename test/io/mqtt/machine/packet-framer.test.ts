@@ -4,7 +4,7 @@ import { type FrameAnswer, PacketFramer } from '../../../../src/io/mqtt/machine/
 import { fuzzRuns } from '../../../fuzz-runs.js';
 
 describe('a packet framer', () => {
-  it('gives the same packets however the bytes are cut', () => {
+  it('returns the same packets however the bytes are split', () => {
     const packets = fc.array(
       fc.record({ type: fc.integer({ min: 0, max: 255 }), body: fc.uint8Array({ maxLength: 300 }) }),
       { maxLength: 12 },
@@ -24,7 +24,7 @@ describe('a packet framer', () => {
     );
   });
 
-  it('keeps what comes while it waits, in order', () => {
+  it('buffers what arrives while it is paused, in order', () => {
     const packets = [1, 2, 3, 4, 5].map((type) => frame(type, Uint8Array.of(type)));
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 7 }), { minLength: 1 }), (cuts) => {
@@ -41,7 +41,7 @@ describe('a packet framer', () => {
     );
   });
 
-  it('takes the largest length and refuses one more, before it holds anything', () => {
+  it('accepts the maximum length and refuses one byte more, before it buffers anything', () => {
     const got: Uint8Array[] = [];
     assert.equal(new PacketFramer(200).push(frame(3, new Uint8Array(200)), keep(got)), 'more');
     const framer = new PacketFramer(199);
@@ -50,7 +50,7 @@ describe('a packet framer', () => {
     assert.equal(got.length, 1);
   });
 
-  it('gives the beginning of packets that are too large, without storing them, however the bytes are cut @slow', () => {
+  it('reports the start of oversized packets without buffering them, however the bytes are split @slow', () => {
     const body = Uint8Array.from({ length: 9000 }, (_, index) => index % 251);
     const packets = [frame(1, Uint8Array.of(1)), frame(2, body), frame(3, body), frame(4, Uint8Array.of(4))];
     fc.assert(
@@ -77,7 +77,7 @@ describe('a packet framer', () => {
     assert.equal(new PacketFramer(1e9).push(Uint8Array.of(0x30, 0x80, 0x80, 0x80, 0x80, 1), keep([])), 'malformed');
   });
 
-  it('stops when it is told to', () => {
+  it('stops when its callback requests it', () => {
     const got: Uint8Array[] = [];
     const two = join([frame(1, Uint8Array.of(1)), frame(2, Uint8Array.of(2))]);
     assert.equal(new PacketFramer(10).push(two, keep(got, 'stop')), 'stopped');

@@ -18,7 +18,7 @@ const connect: IConnectPacket = {
   keepalive: 60,
 };
 
-describe('packets of MQTT', () => {
+describe('MQTT packets', () => {
   it('are refused when they break a rule: CONNECT', () => {
     const valid = generate(connect);
     const faults: Readonly<Record<string, [readonly number[], string]>> = {
@@ -87,7 +87,7 @@ describe('packets of MQTT', () => {
     );
   });
 
-  it('say the same as the packets of mqtt-packet', () => {
+  it('agree with those of mqtt-packet', () => {
     const word = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 20 })
       .filter((text) => !/[\0+#\ufffd]/.test(text));

@@ -19,7 +19,7 @@ function matchesNaively(filter: string, topic: string): boolean {
   return new RegExp(`^${body}$`).test(topic) && !(/^[+#]/.test(filter) && topic.startsWith('$'));
 }
 
-describe('every short filter of MQTT', () => {
+describe('every short MQTT filter', () => {
   // Topics have one more level and one more word than filters, so that each difference between two filters shows.
   const topics = combine(['a', '$s', '', 'other'], 4);
   const filters = combine(['a', '$s', '', '+', '#'], 3).filter((filter) => filter !== '' && !filter.includes('#/'));
@@ -50,7 +50,7 @@ describe('every short filter of MQTT', () => {
     }
   });
 
-  it('is left out of a list only if another filter brings its topics', () => {
+  it('is omitted from a list only if another filter covers its topics', () => {
     assert.deepEqual(widestFilters(['a/b', 'a/+', 'a/+', 'b']), ['a/+', 'b']);
     assert.deepEqual(widestFilters(['+/#', '#', '$aws/things/+', 'a/$b']), ['#', '$aws/things/+']);
   });

@@ -16,7 +16,7 @@ function toRouted(message: Message): Message {
 }
 
 describe('a long message for several subscribers', () => {
-  it('gives each the same packet in two parts, and no copy of the payload', () => {
+  it('gives each the same packet in two parts, without copying the payload for each', () => {
     const subscriber = fc.record({
       level: fc.constantFrom(4 as const, 5 as const),
       isTenant: fc.boolean(),
@@ -47,7 +47,7 @@ describe('a long message for several subscribers', () => {
     assert.equal(splitPublish(5, routed, plain, routed)?.[0].length, 9);
   });
 
-  it('keeps its own payload, because the bytes of the sender are used again', () => {
+  it("owns its payload, because the sender's buffer is reused", () => {
     const routed = toRouted(toMessage('t/a', long.slice()));
     const parts = splitPublish(4, toMessage('a'), plain, routed);
     routed.payload.fill(0);

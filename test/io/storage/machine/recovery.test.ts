@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { findLogEnd } from '../../../../src/io/storage/machine/recovery.js';
 
 describe('the end of a log whose records build on each other', () => {
-  it('is cut in a gap that reaches beyond what was synced', () => {
+  it('is truncated at a gap that extends beyond what was synced', () => {
     const end = { first: 1, limit: Infinity, next: 10, hasRecords: true, life: 1, term: 0, timeMs: 0, restBytes: 0 };
     const gaps = [{ first: 3, next: 8 }];
     assert.deepEqual(

@@ -25,8 +25,8 @@ function read(batch: RecordBatch): readonly string[] {
   return records;
 }
 
-describe('records that are taken out of a batch', () => {
-  it('leave the others with their sequences, in any number of steps and in any part of the batch', () => {
+describe('records that are removed from a batch', () => {
+  it('do not change the sequences of the others, in any number of steps and in any part of the batch', () => {
     const choices = array(tuple(boolean(), boolean()), { minLength: 1, maxLength: 20 });
     const check = property(choices, nat(20), nat(20), (kept, from, length) => {
       const whole = makeBatch(kept.length);

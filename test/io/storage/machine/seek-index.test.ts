@@ -3,7 +3,7 @@ import { segmentStart } from '../../../../src/io/storage/machine/layout.js';
 import { SeekIndex } from '../../../../src/io/storage/machine/seek-index.js';
 
 describe('the index of a segment', () => {
-  it('leaves a short walk in a small segment, and stays small in a full one', () => {
+  it('keeps scans short in a small segment, and stays small in a full one', () => {
     const [batchBytes, batches] = [1024, 65_536];
     const placeOf = (sequence: number): number => segmentStart + sequence * batchBytes;
     const index = new SeekIndex();

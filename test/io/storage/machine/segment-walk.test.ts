@@ -13,14 +13,14 @@ const plans: readonly BatchPlan[] = [
 const image = makeSegment(10, plans);
 
 describe('a segment of a log', () => {
-  it('gives back every record, whatever the size of the window', () => {
+  it('returns every record, whatever the window size', () => {
     for (const windowBytes of [56, 64, 100, 1000, 1 << 20]) {
       const reading = readSegment(image.bytes, 10, windowBytes);
       assert.deepEqual(reading, { records: image.records, gaps: [], next: 22, goodEnd: image.bytes.length });
     }
   });
 
-  it('ends with the last complete batch, wherever it is cut', () => {
+  it('ends with the last complete batch, wherever it is truncated', () => {
     for (let length = 128; length <= image.bytes.length; length += 1) {
       const reading = readSegment(image.bytes.subarray(0, length), 10);
       const complete = image.offsets.filter((offset) => offset <= length).length - 1;
@@ -50,7 +50,7 @@ describe('a segment of a log', () => {
     }
   });
 
-  it('takes nothing of another segment, or of an earlier use of the disk, for its own', () => {
+  it('does not mistake data of another segment, or stale data on the disk, for its own', () => {
     const other = makeSegment(10, [{ values: ['old', 'older', 'oldest'], life: 2 }]);
     const rest = new Uint8Array(image.bytes.length + 400);
     rest.set(image.bytes);
@@ -61,7 +61,7 @@ describe('a segment of a log', () => {
     expectSound(image, moved, 'an older batch over a newer one', plans.length);
   });
 
-  it('survives any damage to any segment', () => {
+  it('survives any corruption of any segment', () => {
     const batch = object({ values: array(string({ maxLength: 80 }), { minLength: 1, maxLength: 6 }) });
     const damage = object({ at: nat(), bytes: uint8Array({ minLength: 1, maxLength: 200 }) });
     assertProperty(

@@ -23,7 +23,7 @@ function assertCompact(table: StateTable): void {
 }
 
 describe('the memory of a state store', () => {
-  it('keeps no block for a small value between values that are replaced', async () => {
+  it('does not pin a whole block for a small value between values that are replaced', async () => {
     const table = await openTable();
     for (let round = 0; round < 30; round += 1) {
       table.put(`lasting ${round}`, filled(100, round));
@@ -41,7 +41,7 @@ describe('the memory of a state store', () => {
     for (let key = 0; key < 2000; key += 20) assert.deepEqual(table.get(`${key}`), filled(1000, key));
   });
 
-  it('changes neither the values that it moves nor the bytes that a reader has', async () => {
+  it('changes neither the values that it moves nor the bytes that a reader holds', async () => {
     const table = await openTable();
     const lengths = [0, 1, 30, 300, 700, 8192, 8193];
     const expected = new Map<string, Uint8Array>();
