@@ -30,7 +30,7 @@ void main(process.argv[2] ?? '', process.argv.slice(3));
 void (() => createNode({ registry: true }).streams);
 `;
 
-describe('the entry scalebus/core', function coreEntry() {
+describe('the entry point scalebus/core', function coreEntry() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
 
@@ -44,13 +44,13 @@ describe('the entry scalebus/core', function coreEntry() {
   beforeEach(() => folder.isolate());
   afterEach(() => folder.stop());
 
-  it('is below 1 MB in a minified bundle, and asks for no optional package', () => {
+  it('is below 1 MB in a minified bundle, and imports no optional package', () => {
     const { size } = statSync(join(folder.path, 'small.min.cjs'));
     assert.ok(size < 1_000_000, `${size} bytes`);
     assert.doesNotMatch(readFileSync(join(folder.path, 'small.json'), 'utf8'), /kafka|mysql2|rsocket-core/);
   });
 
-  it('runs from that file in two processes, and answers a running call after SIGTERM', async () => {
+  it('runs from that bundle in two processes, and completes an in-flight call after SIGTERM', async () => {
     const empty = new UserFolder();
     try {
       empty.write('main.cjs', readFileSync(join(folder.path, 'small.min.cjs'), 'utf8'));
@@ -68,7 +68,7 @@ describe('the entry scalebus/core', function coreEntry() {
     }
   });
 
-  it('is an ordinary member for the commands of a cluster of full nodes', async () => {
+  it('joins a cluster of full nodes as an ordinary member for CLI commands', async () => {
     const scalebus = 'node node_modules/scalebus/dist/cli/main.js';
     folder.write(
       'full.mjs',
@@ -113,7 +113,7 @@ describe('the entry scalebus/core', function coreEntry() {
     assert.equal(await folder.type('node shared.mjs'), '[true,["createNode"],[]]\n');
   });
 
-  it('has types for each kind of module resolution, which fit those of the main entry', async () => {
+  it('has types for each module resolution mode that are compatible with those of the main entry', async () => {
     const kinds = {
       'small-modules.mts': { module: 'nodenext' },
       'small-common.ts': { module: 'node16' },

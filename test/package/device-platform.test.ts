@@ -76,7 +76,7 @@ describe('the tutorial of the device platform', function platform() {
     folder.remove();
   });
 
-  it('starts, and its service passes its test and the compiler', async () => {
+  it('starts, and its service passes its test and the type check', async () => {
     await folder.type(`cd plant && ${block('init')}`);
     await startDev(['node.yaml']);
     await prints('started');
@@ -87,7 +87,7 @@ describe('the tutorial of the device platform', function platform() {
     assert.deepEqual(faults.match(/^\S+?(?=\()/gm), ['wrong.mjs'], faults);
   });
 
-  it('has an alarm and the data of a chart, also for the operator, who can change no device', async () => {
+  it('shows an alarm and chart data, also to the operator, who cannot modify devices', async () => {
     await type('login');
     await prints('raised');
     assert.match(await type('look'), /too-hot sim-1 +major[^]*boiler\/sim-1 +temperature +\d+/);
@@ -97,7 +97,7 @@ describe('the tutorial of the device platform', function platform() {
     assert.equal((await fetch(ports.inText('http://127.0.0.1:7780/api/alarms'))).status, 401);
   });
 
-  it('takes a device only with its password, and gives it a limit by the service', async function own() {
+  it('accepts a device only with its password, and sets its limit through the service', async function own() {
     skipWithout(this, ['which', 'mosquitto_pub']);
     await type('register');
     await assert.rejects(folder.type(toScript(block('report').replace('b1-password', 'admin-password'))), /refused/i);
@@ -129,7 +129,7 @@ describe('the tutorial of the device platform', function platform() {
     await stopDev();
   });
 
-  it('runs three nodes with logins and a bridge to PostgreSQL, which go on when one is killed', async function three() {
+  it('runs three nodes with logins and a bridge to PostgreSQL, which continue when one is killed', async function three() {
     skipWithout(this, ['which', 'mosquitto_pub', 'psql']);
     const missing = findMissingStore('postgresql');
     if (missing !== undefined) skipBecause(this, missing);

@@ -11,7 +11,7 @@ import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
 const tutorial = 'docs/tutorials/existing-devices.md';
 const waitMs = 120_000;
 
-describe('the tutorial about devices that exist already', function existing() {
+describe('the tutorial about existing devices', function existing() {
   this.timeout(installTimeoutMs);
   this.bail(true);
   let folder: UserFolder | undefined;
@@ -39,7 +39,7 @@ describe('the tutorial about devices that exist already', function existing() {
     folder?.remove();
   });
 
-  it('tries the profile, and starts', async () => {
+  it('tests the profile, and starts', async () => {
     await type(block('init'));
     user().write('profile.yaml', block('profile.yaml'));
     assert.match(await type(block('try')), /^report fridge\/f1 {"temperature":4.5/);
@@ -57,7 +57,7 @@ describe('the tutorial about devices that exist already', function existing() {
     assert.match(await type('npx scalebus device ls --search dairy'), /^fridge\/f1 .*"Dairy".*\n$/);
   });
 
-  it('takes each reading only from its own login, and judges it by its own limit', async () => {
+  it("accepts readings only from the device's own login, and checks them against the device's own limit", async () => {
     await assert.rejects(type(block('report').replace('pw-of-f1', 'pw-of-g1')), /refused/i);
     await type(block('report'));
     await prints(block('raised'));
@@ -77,7 +77,7 @@ describe('the tutorial about devices that exist already', function existing() {
     assert.deepEqual(alarms, ['offline f1 "Dairy"', 'offline f2 "Fish"', 'too-warm f2 "Fish"']);
   });
 
-  it('exports the readings of the site with the times of the devices', async () => {
+  it("exports the readings of the site with the devices' timestamps", async () => {
     await type(block('export'));
     const rows = readFileSync(join(user().path, 'audit.csv'), 'utf8').trim().split(/\r?\n/);
     assert.deepEqual(

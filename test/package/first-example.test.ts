@@ -13,7 +13,7 @@ const block = (name: string): string => readNamedBlock('README.md', name);
 const label = drawLabel();
 const waitMs = 120_000;
 
-describe('the first steps of the README, in an empty folder', function example() {
+describe('the first steps of the README, in an empty directory', function example() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
 
@@ -29,7 +29,7 @@ describe('the first steps of the README, in an empty folder', function example()
     await follow(block('install').replace(/"git[^"]*"/, `.${await packInto(folder)}`));
   });
 
-  it('work from the URL of a git repository, whose commit the package knows', async function fromGit() {
+  it('work from the URL of a git repository, and the package records its commit', async function fromGit() {
     // It installs all tools of the build once more.
     if (process.env['CI'] !== 'true') this.skip();
     const commit = copyCheckout(join(folder.path, 'scalebus'));

@@ -26,7 +26,7 @@ declare const any: any;
 ${defaults.map(({ name }) => callWith(name)).join('\n')}
 `;
 
-describe('the hover texts of options', function hover() {
+describe('the hover docs of options', function hover() {
   this.timeout(installTimeoutMs);
   let file: string;
   let editor: ReturnType<typeof openEditor>;
@@ -49,13 +49,13 @@ describe('the hover texts of options', function hover() {
       .filter(({ name }) => name === 'defaultValue')
       .map(({ text = [] }) => text.map((part) => part.text).join(''));
 
-  it('are the same under both names of a time, also in a group', () => {
+  it('are the same for both names of a duration option, also in a nested group', () => {
     assert.match(textAt('drainMs:'), /\w+ \w+/);
     assert.equal(textAt('drain:'), textAt('drainMs:'));
     assert.match(textAt('timeout:'), /\w+ \w+/);
   });
 
-  it('have the default that the manual has', () => {
+  it('show the same default as the manual', () => {
     assert.deepEqual(defaultsAt(program.indexOf('drain:')), ['`5s`']);
     assert.deepEqual(defaultsAt(program.indexOf('ackWait:')), ['`30s`']);
     const lacking = defaults.filter(({ name }) => {

@@ -5,7 +5,7 @@ import { readNamedBlock } from '../docs/snippets.js';
 import { startMailServer } from '../features/rules/steps/outside-servers.js';
 import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
 
-describe('the package beside other libraries', function libraries() {
+describe('the package alongside other libraries', function libraries() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
 
@@ -25,11 +25,11 @@ describe('the package beside other libraries', function libraries() {
     folder.remove();
   });
 
-  it('runs its command in a copy of the project folder', async () => {
+  it('runs its CLI in a copy of the project directory', async () => {
     assert.match(await folder.type('npx --offline scalebus --version'), /\d+\.\d+\.\d+/);
   });
 
-  it('puts its metrics into prom-client, as the guide shows', async () => {
+  it('exports its metrics to prom-client, as the guide shows', async () => {
     const example = readNamedBlock('docs/guide/programs.md', 'prom-client');
     folder.write(
       'metrics.mts',
@@ -48,7 +48,7 @@ await node.stop();`,
     assert.match(printed, /own: 0$/m);
   });
 
-  it('sends a mail with the oldest nodemailer that it accepts', async () => {
+  it('sends mail with the oldest supported nodemailer', async () => {
     const mail = await startMailServer();
     try {
       const fields = `server: 'smtp://${mail.host}', from: a@x.test, to: b@x.test`;

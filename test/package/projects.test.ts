@@ -42,13 +42,13 @@ describe('the package in a project', function projects() {
   const printsAnswer = async (line: string): Promise<void> =>
     assert.match(await folder.type(line), /^got \{"twice":41\} function$/m, line);
 
-  it('passes the linters of packages', async () => {
+  it('passes the package linters', async () => {
     const tarball = readdirSync(folder.path).find((name) => name.endsWith('.tgz')) ?? '';
     await folder.type(`${tools}/publint run ${tarball} --strict`);
     await folder.type(`${tools}/attw ${tarball}`);
   });
 
-  it('loads a few small chunks for a program that only uses the bus, without the later modules', async () => {
+  it('loads only a few small chunks and no lazy modules for a program that only uses the bus', async () => {
     folder.write('loaded.cjs', "require('scalebus'); console.log(Object.keys(require.cache).join('\\n'));");
     const loaded = (await folder.type('node loaded.cjs')).split('\n');
     const chunks = loaded.filter((path) => path.includes('/dist/chunks/')).map((path) => readFileSync(path, 'utf8'));
@@ -68,12 +68,12 @@ describe('the package in a project', function projects() {
     );
   });
 
-  it('answers on the command line', async () => {
+  it('prints its version on the command line', async () => {
     const { version } = JSON.parse(readFileSync(join(rootFolder, 'package.json'), 'utf8')) as { version: string };
     assert.equal((await folder.type('npx scalebus --version')).trim(), version);
   });
 
-  it('is one copy for import and require, with the RxJS of the program', async () => {
+  it("is one instance for import and require, and uses the program's RxJS", async () => {
     folder.write(
       'copies.mjs',
       `import { createRequire } from 'node:module';
@@ -86,7 +86,7 @@ describe('the package in a project', function projects() {
     assert.equal(await folder.type('node --no-experimental-require-module copies.mjs'), 'true true\n');
   });
 
-  it('gives a page only the code that it uses', async () => {
+  it('is tree-shaken in a browser bundle', async () => {
     const bundle = async (name: string): Promise<string> => {
       folder.write('page.js', `import * as client from 'scalebus/browser'; console.log(client.${name});`);
       return folder.type('npx esbuild page.js --bundle --format=esm');
@@ -121,7 +121,7 @@ describe('the package in a project', function projects() {
     }
   });
 
-  it('runs from one file that esbuild wrote, with the options of the guide', async () => {
+  it('runs from a single esbuild bundle built with the options of the guide', async () => {
     const commands = readNamedBlock('docs/guide/getting-started.md', 'esbuild').split('\n');
     assert.equal(commands.length, 2);
     folder.write('main.ts', imports + program(drawLabel()));

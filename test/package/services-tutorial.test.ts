@@ -72,7 +72,7 @@ describe('the tutorial "Services and events"', function tutorial() {
     for (const program of [billing, ledger, warehouse]) await interrupt(program);
   });
 
-  it('finds the double charge, and nothing after the mend', async () => {
+  it('finds the double charge, and nothing after the fix', async () => {
     const command = `${commandOf('explore')} 2>&1`;
     const story = readNamedBlock(page, 'explore-output');
     const [title = '', replay = ''] = [story.split('\n')[0], story.split('\n').at(-1)];

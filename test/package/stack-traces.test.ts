@@ -28,7 +28,7 @@ interface Frame {
   readonly callee: string;
 }
 
-describe('the stack of a handler that throws', function stacks() {
+describe('the stack trace of a handler that throws', function stacks() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
 
@@ -61,7 +61,7 @@ describe('the stack of a handler that throws', function stacks() {
     ['import', "await import('scalebus')"],
     ['require', "require('scalebus')"],
   ] as const) {
-    it(`opens formatted JavaScript after ${format}, and with source maps the same calls in TypeScript`, async () => {
+    it(`points to formatted JavaScript after ${format}, and with source maps to the same calls in TypeScript`, async () => {
       const plain = await readFrames(load, '');
       for (const frame of plain) {
         assert.match(frame.path, /^dist\/chunks\/[a-z][a-z\d.-]+\.cjs$/);

@@ -125,7 +125,7 @@ describe('a simulation of the package', function simulation() {
     }
   });
 
-  it('gives the same run 100 times, on Node.js 20 and 24, and lets the process end', async function repeat() {
+  it('produces the same run 100 times, on Node.js 20 and 24, and lets the process exit', async function repeat() {
     const nodes = ['20', '24'].map(
       (major) => process.env[`NODE_${major}`] ?? (process.version.startsWith(`v${major}.`) ? process.execPath : ''),
     );

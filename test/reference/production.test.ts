@@ -75,7 +75,7 @@ describe('the reference installation, under load', function production() {
     await checkHealthy();
   });
 
-  it('upgrades node by node, and serves the devices while each node is away', async () => {
+  it('upgrades node by node, and serves the devices while each node is down', async () => {
     for (const name of firstNodes) {
       await drain(name);
       await installation.untilDevicesProceed();
@@ -89,13 +89,13 @@ describe('the reference installation, under load', function production() {
     await checkHealthy();
   });
 
-  it('passes all health checks after the restarts, and names an expired certificate until it is renewed', async () => {
+  it('passes all health checks after the restarts, and reports an expired certificate until it is renewed', async () => {
     await checkNoFindings(installation);
     await expireCertificate(installation);
     await checkHealthy();
   });
 
-  it('drains a node, refuses to drain a second one, and leaves the stopped one out of a backup', async () => {
+  it('drains a node, refuses to drain a second one, and omits the stopped one from a backup', async () => {
     await drain('b');
     await assert.rejects(machines.type('npx scalebus drain c --wait 2s'), /c keeps running/);
     await machines.type('npx scalebus backup backups/sunday');
@@ -110,11 +110,11 @@ describe('the reference installation, under load', function production() {
     await checkHealthy();
   });
 
-  it('undoes a wrong apply', () => undoWrongApply(installation));
+  it('undoes a mistaken apply', () => undoWrongApply(installation));
 
-  it('undoes a wrong delete', () => undoDelete(installation));
+  it('undoes a mistaken delete', () => undoDelete(installation));
 
-  it('keeps the streams that its resources need', () => removeUsedStreams(installation));
+  it('protects the streams that its resources need from removal', () => removeUsedStreams(installation));
 
   it('rebalances the clients after the restarts', async () => {
     // So few clients are always within the tolerance. The simulator tests their move.
@@ -123,7 +123,7 @@ describe('the reference installation, under load', function production() {
     await installation.checkNothingLost();
   });
 
-  it('restores a backup with all that was acknowledged before it, and nothing of the time after it', async () => {
+  it('restores a backup with everything acknowledged before it, and nothing from after it', async () => {
     const saved = installation.acknowledged;
     await machines.type(guideBlock('backup'));
     await assert.rejects(machines.type(guideBlock('backup')), /exists; name a new directory/);
@@ -187,7 +187,7 @@ describe('the reference installation, from one node to a second site', function 
     await checkHealthy();
   });
 
-  it('names a voter that a backup lacks, and fails without two', async () => {
+  it('reports a voter that is missing from a backup, and fails if two are missing', async () => {
     await drain('c');
     await installation.untilDevicesProceed();
     saved = installation.acknowledged;
@@ -222,7 +222,7 @@ describe('the reference installation, from one node to a second site', function 
     await shutDown('d');
   });
 
-  it('restores it at other addresses, where bridge and receiver wait until the copy goes into service', async () => {
+  it('restores it at other addresses, where bridge and receiver wait until the restored cluster goes live', async () => {
     const label = /^label: .*/m.exec(await machines.type(guideBlock('elsewhere')))?.[0];
     const configure = (isolated: boolean): void => {
       for (const [at, name] of firstNodes.entries()) {
@@ -258,7 +258,7 @@ describe('the reference installation, on small disks', function smallDisks() {
   });
   useInstallation(this);
 
-  it('names full disks, and recovers by a lower retention with all that it has acknowledged', async () => {
+  it('reports full disks, and recovers through a lower retention without losing acknowledged data', async () => {
     machines.diskMebibytes = 128;
     await installation.start('current');
     await installation.untilDevicesProceed();

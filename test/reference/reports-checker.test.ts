@@ -10,7 +10,7 @@ describe('the checker of acknowledged reports', () => {
     assert.deepEqual(findMissing(expected, arrived), []);
   });
 
-  it('names a missing report, although another device has sent its number', () => {
+  it('detects a missing report, although another device has sent the same number', () => {
     assert.deepEqual(findMissing(expected, findReports([first, { id: 'm2', n: 1 }, null])), ['m1/1']);
   });
 });

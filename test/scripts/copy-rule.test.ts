@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { copyRule } from '../../scripts/tidy/copy-rule.js';
 import { parseSource } from '../../scripts/tidy/source.js';
 
-describe('the rule against copies', () => {
-  it('finds a pause that doubles between two limits', () => {
+describe('the rule against duplicated code', () => {
+  it('finds a hand-written exponential backoff', () => {
     for (const text of [
       'pauseMs = Math.min(Math.max(2 * this.#pauseMs, firstMs), lastMs);',
       'pauseMs = Math.min(lastMs, Math.max(firstMs, pauseMs * 2));',
@@ -12,7 +12,7 @@ describe('the rule against copies', () => {
     }
   });
 
-  it('finds a fraction of the heap limit outside its table', () => {
+  it('finds a fraction of the heap limit that is computed outside the central table', () => {
     for (const text of [
       'bytes = heapLimitBytes / 8;',
       'bytes = 0.25 * readHeapLimit();',

@@ -25,17 +25,17 @@ describe('the commit of a build', function commits() {
   });
   after(() => rmSync(folder, { recursive: true }));
 
-  it('is the head of a checkout', () => assert.equal(findCommit(folder, env), head));
+  it('is the HEAD of a checkout', () => assert.equal(findCommit(folder, env), head));
 
-  it('is not the head of a repository above the folder', () => {
+  it('is not the HEAD of a repository in a parent directory', () => {
     assert.equal(findCommit(join(folder, 'scripts'), env), undefined);
   });
 
-  it('can be given to a copy without .git', () => {
+  it('can be set by an environment variable for a copy without .git', () => {
     assert.equal(findCommit(join(folder, 'scripts'), { SCALEBUS_BUILD_COMMIT: '0123456789abcdef' }), '01234567');
   });
 
-  it('is in an archive', async () => {
+  it('is recorded in a git archive', async () => {
     const unpacked = join(folder, 'unpacked');
     mkdirSync(unpacked);
     git('archive', '--output', 'unpacked/source.tar', 'HEAD');

@@ -42,7 +42,7 @@ describe('the gates', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it('of the long run have every test file, and unique names', () => {
+  it('of the long run cover every test file, and have unique names', () => {
     for (const set of testSets) assert.deepEqual(listFilesRun(long, set).toSorted(), filesOfSet(set), set);
     assert.deepEqual(new Set(testSets.flatMap((set) => listFilesRun(long, set))), new Set(listTestFiles()));
     assert.equal(new Set(namesOf(long)).size, namesOf(long).length);
@@ -55,7 +55,7 @@ describe('the gates', () => {
     assert.match(text, /run: bash \.ci\/run --long/);
   });
 
-  it('of CI begin with the checks that run no node, and then test our own product', () => {
+  it('of CI begin with the checks that start no node, and then test the product itself', () => {
     const stages = listCiStages([]);
     assert.equal(stages[0]?.isPrecondition, true);
     assert.deepEqual(namesOf(stages.slice(0, 1)), ['format', 'types', 'lint', 'docs', 'unused', 'build']);
@@ -80,14 +80,14 @@ describe('the gates', () => {
     assert.equal(packageTests.filter((path) => filesOfSet('package').includes(path)).length, 4);
   });
 
-  it('of CI have one bridge and one external registry for a change below the connectors', () => {
+  it('of CI test one bridge and one external registry for a change to code that the connectors depend on', () => {
     for (const path of ['src/cluster/link/links.ts', 'src/features/bridges/sender.ts', 'package-lock.json']) {
       assert.deepEqual(serversOf(path), ['servers/bridge-redis', 'servers/etcd'], path);
     }
     assert.deepEqual(serversOf('src/features/jobs/start.ts', 'docs/style.md'), []);
   });
 
-  it('of CI have all tests of a changed back end', () => {
+  it('of CI include all tests of a changed backend', () => {
     assert.deepEqual(serversOf('src/state/registry/external/etcd/etcd-backend.ts'), [
       'servers/bridge-redis',
       'servers/registry-servers-page',
@@ -105,7 +105,7 @@ describe('the gates', () => {
     assert.deepEqual(['data-folders', 'offers', 'jobs', 'zones'].map(has), [true, true, false, false]);
   });
 
-  it('get only the servers that they need', () => {
+  it('install only the servers that they need', () => {
     const installsOf = (stages: readonly Stage[]): unknown =>
       listInstalls(namesOf(stages))
         .join(' ')
@@ -130,7 +130,7 @@ describe('the gates', () => {
     assert.ok(listCiStages([]).some(({ gates }) => gates.some(({ command }) => command.startsWith('npm test -- '))));
   });
 
-  it('of the first stage are in every part, and each other one is in exactly one', () => {
+  it('of the first stage run in every shard, and every other gate runs in exactly one', () => {
     const parts = ['1/3', '2/3', '3/3'].map((part) => chooseGates(long, { names: [], part }));
     for (const part of parts) assert.deepEqual(part[0], long[0]);
     const [shares, all] = [parts.map((part) => namesOf(part.slice(1))), namesOf(long.slice(1))];
@@ -138,7 +138,7 @@ describe('the gates', () => {
     assert.ok(shares.every(({ length }) => Math.abs(length - all.length / 3) < 1));
   });
 
-  it('are chosen by their name or its first words, and a wrong choice is refused', () => {
+  it('are selected by name or name prefix, and an invalid selection is rejected', () => {
     const choose = (names: string[], part = '1/1'): string[] => namesOf(chooseGates(long, { names, part }));
     assert.deepEqual(choose(['lint', 'servers/databases']), ['lint', 'servers/databases']);
     assert.ok(choose(['seeds']).includes('seeds/alarms'));
@@ -146,7 +146,7 @@ describe('the gates', () => {
     assert.throws(() => choose([], '4/3'), /--part takes/);
   });
 
-  it('that have passed are known to the next process, until they run again', () => {
+  it('that have passed are remembered across processes, until they run again', () => {
     const path = join(folder, 'new/long.jsonl');
     const pass = { gate: 'lint', commit: '98126cf8', counts: { passed: 1, failed: 0, skipped: 0 } };
     new Progress(path).add({ ...pass, gate: 'fast' });
@@ -156,7 +156,7 @@ describe('the gates', () => {
     assert.deepEqual(new Progress(path).read(), new Map([['lint', pass]]));
   });
 
-  it('see the change of a branch, and on the main branch that of the last hours', () => {
+  it('use the changes of a branch, and on the main branch those of the last few hours', () => {
     const git = (words: string, env = process.env): Buffer =>
       execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...words.split(' ')], {
         cwd: folder,

@@ -9,7 +9,7 @@ const { lookupFiles } = createRequire(import.meta.url)('mocha/lib/cli/lookup-fil
 };
 
 describe('the command of the fast tests', () => {
-  it('fits into a command line of Windows, and gives Mocha exactly the files of the set', () => {
+  it('fits the Windows command line limit, and passes Mocha exactly the files of the set', () => {
     const files = filesOfSet('fast');
     const words = mochaCommand('fast', files);
     assert.ok(words.join(' ').length < 32_000);

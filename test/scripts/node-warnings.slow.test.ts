@@ -12,9 +12,9 @@ describe('a suite', () => {
   it('never runs', () => undefined);
 });`;
 
-describe('the warnings of nodes in a run of tests', () => {
+describe('node warnings in a test run', () => {
   for (const flags of [[], ['--parallel', '--jobs', '2']]) {
-    it(`are printed only for what fails, with the flags [${flags.join(' ')}]`, () => {
+    it(`are printed only for failing tests and hooks, with the flags [${flags.join(' ')}]`, () => {
       const folder = new UserFolder();
       try {
         folder.write('a.test.ts', tests);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { pruneDeclarations } from '../../scripts/package/prune-declarations.js';
 
 describe('the pruning of declarations', () => {
-  it('keeps what a public name reaches, with its comments, and nothing else', () => {
+  it('keeps what is reachable from a public export, with its comments, and nothing else', () => {
     const files: Record<string, string> = {
       index: "export { open as start } from './a/open.js';",
       'a/open': [
@@ -28,7 +28,7 @@ describe('the pruning of declarations', () => {
     });
   });
 
-  it('refuses an import whose names it cannot follow', () => {
+  it('rejects an import whose names it cannot resolve', () => {
     assert.throws(() => pruneDeclarations(['index'], () => "export * from './a.js';"), /give names in braces/);
   });
 });

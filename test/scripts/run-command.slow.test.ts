@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runCommand, sumTimes, withTimes } from '../../scripts/gates/run-command.js';
 
-describe('the processor time of a gate', () => {
+describe('the CPU time of a gate', () => {
   it('is the sum of the shell and its children', () => {
     assert.equal(sumTimes('0m0.250000s 0m0.000000s\n2m1.500000s 0m3.000000s\n'), 124.75);
   });
 
-  it('is written also when the command fails, and the exit code stays', async () => {
+  it('is also written when the command fails, and the exit code is preserved', async () => {
     const folder = mkdtempSync(join(tmpdir(), "scalebus-gate's-"));
     try {
       const [logPath, timesPath] = [join(folder, 'log'), join(folder, 'times')];

@@ -7,7 +7,7 @@ const machine = { cores: 2, hasNamespaces: true };
 const may = (needs: Need, running: readonly Need[], hasNamespaces = true): boolean =>
   mayStart(gate(needs), running.map(gate), { cores: 2, hasNamespaces });
 
-describe('gates side by side', () => {
+describe('gates that run in parallel', () => {
   it('never share a loopback interface', () => {
     assert.deepEqual([may('loopback', ['loopback']), may('loopback', ['internet'])], [true, true]);
     assert.deepEqual([may('loopback', ['loopback'], false), may('loopback', ['internet'], false)], [false, false]);
@@ -15,7 +15,7 @@ describe('gates side by side', () => {
     assert.equal(may('core', ['internet'], false), true);
   });
 
-  it('have a core each, apart from those in spare time', () => {
+  it('get one core each, except those that run in spare time', () => {
     assert.deepEqual([may('core', ['core', 'core']), may('core', ['all cores'])], [false, false]);
     assert.deepEqual([may('all cores', ['core']), may('all cores', ['spare time'])], [false, true]);
     assert.deepEqual(
@@ -24,13 +24,13 @@ describe('gates side by side', () => {
     );
   });
 
-  it('let one gate compute in the background, but not beside one that needs all cores', () => {
+  it('allow one background gate, but not alongside one that needs all cores', () => {
     assert.deepEqual([may('background', ['core', 'core']), may('core', ['core', 'background'])], [true, true]);
     assert.deepEqual([may('background', ['all cores']), may('all cores', ['background'])], [false, false]);
     assert.deepEqual([may('background', ['background']), may('core', ['core', 'core', 'background'])], [false, false]);
   });
 
-  it('run once each, and a later one passes one that must wait', async () => {
+  it('run once each, and a later gate overtakes one that must wait', async () => {
     const started: string[] = [];
     const all = (['internet', 'internet', 'core', 'all cores'] as const).map(gate);
     await runStages([{ gates: all }], machine, async ({ name }) => started.push(name) > 0);
@@ -41,7 +41,7 @@ describe('gates side by side', () => {
 describe('a gate that fails', () => {
   const named = (...names: string[]): Gate[] => names.map((name) => ({ ...gate('core'), name }));
 
-  it('ends the run at once in a stage that is a precondition, while another gate still runs', async () => {
+  it('aborts the run immediately in a precondition stage, while another gate is still running', async () => {
     const started: string[] = [];
     const stages = [{ gates: named('format', 'types', 'lint'), isPrecondition: true }, { gates: named('fast') }];
     await runStages(stages, machine, ({ name }) => {

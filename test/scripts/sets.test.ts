@@ -3,16 +3,16 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { findUnitTests, isServerTestAffected } from '../../scripts/tests/affected.js';
 import { filesOfSet, listTestFiles, mediumFiles, setOfFile, testSets } from '../../scripts/tests/sets.js';
 
-describe('the sets of tests', () => {
-  it('have every test file', () => {
+describe('the test sets', () => {
+  it('cover every test file', () => {
     assert.deepEqual([...new Set(testSets.flatMap(filesOfSet))].toSorted(), listTestFiles());
   });
 
-  it('have each file that is listed as medium, so that none returns to npm test by a new name', () => {
+  it('contain each file that is listed as medium, so that a rename moves none back to npm test', () => {
     assert.deepEqual(filesOfSet('medium'), mediumFiles.toSorted());
   });
 
-  it('follow from the path of a file', () => {
+  it('are derived from the path of a file', () => {
     for (const [path, set] of [
       ['test/features/rules/window.test.ts', 'fast'],
       ['test/features/rules/window.slow.test.ts', 'processes'],
@@ -35,7 +35,7 @@ describe('the sets of tests', () => {
     assert.ok(filesOfSet('package').includes('test/integration/readme.test.ts'));
   });
 
-  it('give the network only to the tests of servers that download something', () => {
+  it('allow network access only for the server tests that download something', () => {
     const names = ['bridge-kafka', 'bridge-rocketmq-classic', 'bridge-rocketmq', 'deployment-run', 'java'];
     assert.deepEqual(
       filesOfSet('downloads'),
@@ -67,7 +67,7 @@ describe('the unit tests of a change', () => {
     assert.deepEqual(findUnitTests(['src/index.ts', 'package.json', 'deploy/Chart.yaml'], tests), []);
   });
 
-  it('are only the changed test, or the test of the links for a page', () => {
+  it('are only the changed test, or the link test for a changed page', () => {
     assert.deepEqual(findUnitTests(['test/features/rules/steps/notify.test.ts'], tests), [notify]);
     assert.deepEqual(findUnitTests(['docs/guide/rules.md'], tests), [links]);
   });
@@ -78,7 +78,7 @@ describe('the tests with third-party servers of a change', () => {
   const selectedBy = (...changed: string[]): string[] =>
     files.filter((path) => isServerTestAffected(path, readFileSync(path, 'utf8'), changed));
 
-  it('are those of the changed connector or back end', () => {
+  it('are those of the changed connector or backend', () => {
     assert.deepEqual(selectedBy('src/features/history/databases/rows.ts'), ['test/servers/history-databases.test.ts']);
     assert.deepEqual(selectedBy('src/features/bridges/ends/kafka/produce.ts'), ['test/servers/bridge-kafka.test.ts']);
     assert.deepEqual(selectedBy('src/features/history/start.ts', 'src/base/errors.ts', 'docs/style.md'), []);
@@ -90,7 +90,7 @@ describe('the tests with third-party servers of a change', () => {
     assert.ok(selectedBy('docs/guide/write-a-device.md').includes('test/servers/write-a-device-guide.test.ts'));
   });
 
-  it('each have code of their own that exists', () => {
+  it('are each selected by some existing source file', () => {
     const product = ['src', 'web', 'deploy', '.github'].flatMap((top) =>
       readdirSync(top, { recursive: true, encoding: 'utf8' }).map((path) => `${top}/${path.replaceAll('\\', '/')}`),
     );

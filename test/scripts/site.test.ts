@@ -37,7 +37,7 @@ describe('the site', () => {
     assert.match(contentsToLlmsText(contents), /^- \[Concepts\]\(docs\/concepts\.md\): \w/m);
   });
 
-  it('makes a page of each file and folder that a page links to, and leaves code alone', () => {
+  it('generates a page for each linked file and directory, and leaves code unchanged', () => {
     write({
       'docs/a.md':
         '[top](../README.md#x) [f](../deploy) ![p](p.svg) <!-- mark -->`[c](b.md) <!-- c -->`\n```ts run=a/1\n[c](b.md)\n```',
@@ -69,7 +69,7 @@ describe('the site', () => {
     );
   });
 
-  it('searches without the words of every question, and without endings', () => {
+  it('ignores stop words and word endings in a search', () => {
     const { tokenize, processTerm } = miniSearch.options;
     const terms = (text: string): string[] => tokenize(text).flatMap((word) => processTerm(word) ?? []);
     assert.deepEqual(terms('Why are the retained messages retried?'), terms('retain message retry'));
@@ -80,7 +80,7 @@ describe('the site', () => {
     assert.deepEqual(terms('createNode()'), [...terms('createnode'), ...terms('create node')]);
   });
 
-  it('leaves the pages for maintainers out of the search', () => {
+  it('excludes the pages for maintainers from the search', () => {
     const unsearched = findUnsearchedPages(readContents(readFileSync('docs/README.md', 'utf8')));
     const pages = ['reference/formats', 'architecture', 'style', 'internals/raft', 'guide/jobs', 'troubleshooting'];
     assert.deepEqual(
@@ -89,7 +89,7 @@ describe('the site', () => {
     );
   });
 
-  it('shows angle brackets and braces as text, and has the anchors of GitHub @slow', async () => {
+  it('shows angle brackets and braces as text, and uses the same anchors as GitHub @slow', async () => {
     const { createMarkdownRenderer } = await import('vitepress');
     const parser = await createMarkdownRenderer(folder, markdown);
     const html = parser.render('## 1. `a.b` & c\n\nA <name>, {{ one }}, `{{ two }}`, :x: and {id}');
@@ -102,7 +102,7 @@ describe('the site', () => {
     );
   });
 
-  it('has the exports with their comments, members and an example of the manual @slow', () => {
+  it('documents the exports with their comments, members and an example from the manual @slow', () => {
     const entries = Object.values(entryPoints).map((path) => path.replace(/^src\/(.*)\.ts$/, '$1.d.cts'));
     write({
       ...Object.fromEntries(entries.map((path) => [path, 'export {};'])),

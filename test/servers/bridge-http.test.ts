@@ -13,11 +13,11 @@ async function post(url: string, body: string | URLSearchParams): Promise<string
   return text;
 }
 
-describe('a bridge to a real database with HTTP', function httpBridge() {
+describe('a bridge to a real database over HTTP', function httpBridge() {
   this.timeout(180_000);
   const rig = new EndRig();
 
-  it('runs the file of the guide for InfluxDB, and each text stays in its field or is refused', async function influx() {
+  it('runs the file of the guide for InfluxDB, and each string stays in its field or is rejected', async function influx() {
     skipWithout(this, ['influxd', 'version']);
     const port = await freePort();
     const server = await startInflux(port);

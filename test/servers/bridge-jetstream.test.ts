@@ -117,7 +117,7 @@ describe('a bridge to a real JetStream', () => {
     assert.deepEqual([orders, (await read('readings'))[0]?.key], [[{ item: 'boiler' }], 'readings/boiler/b1']);
   });
 
-  it('tests its login, and makes no message and no consumer for that', async () => {
+  it('tests its login without creating a message or a consumer', async () => {
     const { server, manager, fields } = await start();
     const test = async (own: object = {}): Promise<string> =>
       (await rig.test({ ...fields, subscription: [{ remote_topic: 'orders.>', to: '/in' }], ...own })).join();
@@ -158,7 +158,7 @@ describe('a bridge to a real JetStream', () => {
     await assert.rejects(rig.start({ ...fields, domain: 'a.b' }), /domain/);
   });
 
-  it('begins with TLS on request, and encodes what NATS does not allow in a header', async () => {
+  it('starts with a TLS handshake on request, and encodes what NATS does not allow in a header', async () => {
     const port = await freePort();
     const conf = `listen: 127.0.0.1:${port}\njetstream { store_dir: data }\nallow_non_tls: true
       tls { cert_file: "${tlsFiles.cert}", key_file: "${tlsFiles.key}" }`;
@@ -186,7 +186,7 @@ describe('a bridge to a real JetStream', () => {
     assert.equal((await streams.getMessage('out', { seq: 1 }))?.header.get('%E9%94%85%20a%3Ab'), 'x%0Ay');
   });
 
-  it('gives the server no commands, and delays only a subject without a stream', async () => {
+  it('cannot inject server commands, and delays only a subject without a stream', async () => {
     const { manager, read, fields } = await start();
     await rig.start({
       ...fields,
@@ -205,7 +205,7 @@ describe('a bridge to a real JetStream', () => {
     await rig.settled(3, 5);
   });
 
-  it('gives up a message that only a plain subscriber hears', async () => {
+  it('drops a message that only a plain subscriber receives', async () => {
     const { connection, fields } = await start();
     connection.subscribe('plain');
     await connection.flush();
@@ -216,7 +216,7 @@ describe('a bridge to a real JetStream', () => {
     await rig.settled(1, 1);
   });
 
-  it('tells the server that a slow handler still has a message', async () => {
+  it('notifies the server that a slow handler is still processing a message', async () => {
     const { connection, client, fields } = await start();
     const answers: string[] = [];
     connection.subscribe('$JS.ACK.>', { callback: (_, answer) => void answers.push(answer.string()) });

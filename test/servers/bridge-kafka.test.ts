@@ -263,7 +263,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     assert.equal((await read(out))[0]?.value, 2);
   });
 
-  it('names a batch that decodes to more than its limit, and skips nothing', async () => {
+  it('reports a batch that decodes to more than its limit, and skips nothing', async () => {
     const topic = await newTopic(1);
     const got = rig.collect('/in');
     await put(topic, ['small']);
@@ -293,7 +293,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     [true, [1, 2, 3]],
     [false, [1, 2, 2, 3]],
   ] as const) {
-    it(`stores ${values.join()} when an answer is lost, with idempotent: ${idempotent}`, async () => {
+    it(`stores ${values.join()} when a response is lost, with idempotent: ${idempotent}`, async () => {
       const topic = await newTopic(1);
       const sockets: Socket[] = [];
       const note = (message: unknown): void => void sockets.push((message as { socket: Socket }).socket);
@@ -389,7 +389,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     await rig.until(() => new Set(got).size === count);
   });
 
-  it('carries 100,000 records each way while the broker is killed and restarted', async () => {
+  it('transfers 100,000 records each way while the broker is killed and restarted', async () => {
     const [out, source] = [await newTopic(6), await newTopic(3)];
     for (let at = 0; at < 100_000; at += 5000) {
       await put(

@@ -79,7 +79,7 @@ describe('a bridge to mosquitto', function () {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it('does what the page about failover says', async () => {
+  it('behaves as the page about failover describes', async () => {
     const ports = [await freePort(), await freePort(), await freePort()];
     const nodePort = await freePort();
     const block = (name: string): string =>
@@ -132,7 +132,7 @@ describe('a bridge to mosquitto', function () {
     await eventually('the return', async () => (await type('return')).length === 0, patienceMs);
   });
 
-  it('loses nothing while its servers are stopped, are killed, refuse and come back, and its node is killed', async () => {
+  it('loses nothing while its servers stop, are killed, refuse connections and return, and its node is killed', async () => {
     const ports = [await freePort(), await freePort(), await freePort()] as const;
     const [first, second] = [await mosquitto(ports[0]), await mosquitto(ports[1]), await mosquitto(ports[2])];
     const { seen } = await watch(ports[0], '#');
@@ -270,7 +270,7 @@ describe('a bridge to mosquitto', function () {
       assert.deepEqual([await listRetained(own), await listRetained(far)], [expected, expected]);
     });
 
-    it(`does not run commands again that a backup server has collected, with version ${protoVer}`, async () => {
+    it(`does not rerun commands that a backup server has queued, with version ${protoVer}`, async () => {
       const [first, backup] = [await freePort(), await freePort()];
       await mosquitto(backup);
       const { node, commands, logged } = await startReceiver({ protoVer }, first, backup);
@@ -301,7 +301,7 @@ describe('a bridge to mosquitto', function () {
   });
 
   for (const kind of ['server', 'cluster']) {
-    it(`stays at a ${kind} that takes the user for the client id`, async () => {
+    it(`stays connected to a ${kind} that uses the username as the client id`, async () => {
       const [first, backup] = [await freePort(), await freePort()];
       const byUser = 'use_username_as_clientid true';
       if (kind === 'server') await Promise.all([mosquitto(first, [byUser]), mosquitto(backup)]);

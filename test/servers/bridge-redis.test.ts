@@ -94,7 +94,7 @@ describe('a bridge to a real Redis', () => {
     );
   });
 
-  it('tests its login, and makes no key and leaves no connection for that', async () => {
+  it('tests its login without creating a key or leaving a connection open', async () => {
     const { server, client, fields } = await start();
     const test = async (own: object = {}): Promise<string> =>
       (await rig.test({ ...fields, forwards: [{ from: '/out/**', remote_topic: 'out' }], ...own })).join();
@@ -109,7 +109,7 @@ describe('a bridge to a real Redis', () => {
     assert.match(silent, /^false,.*(?:no answer|timeout)/);
   });
 
-  it('delivers entries that it or a dead consumer has not confirmed', async () => {
+  it('delivers entries that it or a dead consumer has not acknowledged', async () => {
     const { client, fields } = await start();
     await client.xGroupCreate('in', 'scalebus-test', '0', { MKSTREAM: true });
     for (const n of ['1', '2']) await client.xAdd('in', `${n}-0`, { payload: n });

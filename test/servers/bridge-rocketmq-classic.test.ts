@@ -88,7 +88,7 @@ describe("a bridge to RocketMQ's classic protocol, with Apache's network layer a
     assert.match(id, /^01[\dA-F]{32}$/);
   });
 
-  it('says what is wrong with a certificate, a port, a topic or a login', async () => {
+  it('reports what is wrong with a certificate, a port, a topic or a login', async () => {
     const fields = forwardTo(await server.createTopic());
     const cases = [
       [{ tls: true }, /certificate/],
@@ -126,7 +126,7 @@ describe("a bridge to RocketMQ's classic protocol, with Apache's network layer a
     await rig.fails(/zstd, which needs Node.js 22.15/);
   });
 
-  it('carries 100,000 records there and back while the server is killed, in order for each key', async () => {
+  it('round-trips 100,000 records in order per key while the server is killed', async () => {
     const topic = await server.createTopic(8);
     const got: { position: string; key: string; value: unknown }[] = [];
     const distinct = new Set<unknown>();

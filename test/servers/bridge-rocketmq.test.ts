@@ -13,7 +13,7 @@ describe('a bridge to a real RocketMQ', function rocketmqBridge() {
   this.timeout(900_000);
   const rig = new EndRig();
 
-  it('carries 100,000 messages while the broker is killed and restarted', async function carry() {
+  it('transfers 100,000 messages while the broker is killed and restarted', async function carry() {
     const { SCALEBUS_ROCKETMQ: endpoints, SCALEBUS_ROCKETMQ_KILL: kill, SCALEBUS_ROCKETMQ_START: start } = process.env;
     if (endpoints === undefined || kill === undefined || start === undefined) {
       skipBecause(this, 'no RocketMQ was named: see test/servers/bridge-rocketmq.test.ts');

@@ -89,7 +89,7 @@ for (const [type, database] of [
       );
     });
 
-    it('tests its login and its columns, and creates no table for that', async () => {
+    it('tests its login and its columns without creating a table', async () => {
       const forward = { from: '/out/**', table: 'not_yet', valueColumn: 'value' };
       const test = async (more: object, own: object = {}): Promise<string> =>
         (await rig.test({ ...login, ...own, forwards: [{ ...forward, ...more }] })).join();
@@ -100,7 +100,7 @@ for (const [type, database] of [
       assert.match(await test({}, { password: 'expired' }), /^false,.*password/);
     });
 
-    it('gives up a row for an error that it does not know, because other rows pass', async () => {
+    it('drops a row that fails with an unknown error, because other rows succeed', async () => {
       const table = await newTable('n int');
       await query(`CREATE VIEW v${table} AS SELECT n FROM ${table} WHERE n > 0 WITH CHECK OPTION`);
       await rig.start({ ...login, forwards: [{ from: '/out/**', table: `v${table}`, columns: { n: 'value' } }] });
@@ -131,7 +131,7 @@ for (const [type, database] of [
         assert.deepEqual(long, repeat(short, 9000));
       });
 
-      it('cancels a statement that waits for a lock when it gives up, so the row is stored once', async () => {
+      it('cancels a timed-out statement that waits for a lock, so the row is stored once', async () => {
         const table = await newTable('n int');
         const holder = new Client({ host: '127.0.0.1', port: store?.port, user: 'shop', password: '123456', database });
         await holder.connect();
@@ -146,7 +146,7 @@ for (const [type, database] of [
         assert.deepEqual(await query(`SELECT n FROM ${table}`), [{ n: 1 }]);
       });
 
-      it('cancels a read of the history that waits for a lock when it gives up', async () => {
+      it('cancels a timed-out history query that waits for a lock', async () => {
         const table = await newTable('device text, at bigint, data json');
         const columns = { device: 'value.device', at: 'value.timeMs', data: 'value.properties' };
         const history = { device: 'device', time: 'at', properties: 'data' };
@@ -195,7 +195,7 @@ for (const [type, database] of [
       ]);
     });
 
-    it('reads a time in seconds, refuses one of 1970, and stores a row that has NaN', async () => {
+    it('reads a timestamp in seconds, rejects one in 1970, and stores a row that has NaN', async () => {
       const table = await newTable(`at ${type === 'mysql' ? 'datetime' : 'timestamptz'}, n float8`);
       await rig.start({ ...login, forwards: [{ from: '/out/**', table, columns: { at: 'value.at', n: 'value.n' } }] });
       await rig.send('/out/a', { at: 1_781_000_000, n: Number.NaN }, { at: 4711, n: 1 });
@@ -207,7 +207,7 @@ for (const [type, database] of [
       );
     });
 
-    it('keeps the messages while a constraint refuses those of all devices', async () => {
+    it('retains the messages while a constraint rejects those of all devices', async () => {
       const table = await newTable('n int, CONSTRAINT tight CHECK (n < 0)');
       const forwards = [{ from: '/out/**', table, value_column: 'n' }];
       const retry = { backoff: '20ms', backoffMax: '50ms', attempts: 2 };
@@ -225,7 +225,7 @@ for (const [type, database] of [
       await rig.settled(3, 3);
     });
 
-    it('keeps the queue of a single device too, when a constraint refuses all of it', async () => {
+    it('also retains the queue of a single device when a constraint rejects all of it', async () => {
       const table = await newTable('n int, CONSTRAINT narrow CHECK (n < 0)');
       const forwards = [{ from: '/out/**', table, value_column: 'n' }];
       await rig.start({ ...login, forwards, retry: { backoff: '20ms', backoffMax: '50ms' }, batch: { messages: 1 } });
@@ -235,7 +235,7 @@ for (const [type, database] of [
       await rig.settled(21, 9);
     });
 
-    it('reads bytes as a text, except for a binary column', async () => {
+    it('decodes bytes as a string, except for a binary column', async () => {
       const table = await newTable(`n float8, raw ${type === 'mysql' ? 'blob' : 'bytea'}`);
       await rig.start({
         ...login,
@@ -250,7 +250,7 @@ for (const [type, database] of [
       );
     });
 
-    it('does not fall back to plain text when TLS is asked for', async () => {
+    it('does not fall back to plaintext when TLS is required', async () => {
       const forwards = [{ from: '/out/**', table: await newTable('n int'), value_column: 'n' }];
       await rig.start({ ...login, server: `${login.server}?sslmode=verify-full`, forwards });
       await rig.fails(/SSL|secure|certificate/);

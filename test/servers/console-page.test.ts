@@ -6,7 +6,7 @@ import { type ConsoleCluster, password, startConsoleCluster } from './console-cl
 import { type ConsoleTab, openConsoleTab } from './console/console-tab.js';
 import { skipWithout } from './needs.js';
 
-describe('the page of the console in Chromium', function inChromium() {
+describe('the console page in Chromium', function inChromium() {
   this.timeout(240_000);
   const stops: (() => unknown)[] = [];
   let cluster: ConsoleCluster;

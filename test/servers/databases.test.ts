@@ -15,7 +15,7 @@ import { skipBecause, skipWithout } from './needs.js';
 
 type Ask = (sql: string) => Promise<unknown[]>;
 
-describe('databases as people run them', function databases() {
+describe('databases in typical production setups', function databases() {
   this.timeout(120_000);
   const real = new RealBrokers();
   const servers: StoreServer[] = [];
@@ -112,14 +112,14 @@ describe('databases as people run them', function databases() {
       assert.deepEqual(await ask("SELECT schemaname FROM pg_tables WHERE tablename = 'scalebus_keys'"), ['plant']);
     });
 
-    it('finds the tables of a bridge and a login in their schema, and uses TLS without being asked', async () => {
+    it('finds the tables of a bridge and a login in their schema, and uses TLS by default', async () => {
       assert.equal(await (await startLogin(`${pooled}/postgres?currentSchema=plant`))(), 0);
       await writeByBridge(`${pooled.replace('shop:123456@', '')}/postgres?currentSchema=plant`);
       await startNode(`${pooled}/postgres?currentSchema=plant&sslmode=allow`);
       await assert.rejects(openSession(`${pooled}/postgres?sslmode=disable`), /SSL required/);
     });
 
-    it('cancels at the server what the registry and a login give up', async () => {
+    it('cancels on the server the queries that the registry and a login abandon', async () => {
       const locker = await open(direct);
       await checkCancels(
         `${pooled}/postgres?currentSchema=plant&sslmode=no-verify`,
@@ -128,7 +128,7 @@ describe('databases as people run them', function databases() {
       );
     });
 
-    it('lets the server end the transaction of a node that pauses', async () => {
+    it('lets the server abort the transaction of a paused node', async () => {
       const handle = new Socket();
       real.onEnd(() => handle.destroy());
       const address = readDatabaseUrl({ url: `${pooled}/postgres` });
@@ -137,7 +137,7 @@ describe('databases as people run them', function databases() {
       await eventually('the connection ends', () => handle.destroyed);
     });
 
-    it('leaves no setting in a session that the application gets next', async () => {
+    it('leaks no setting into a pooled session that the application gets next', async () => {
       const admin = await open(`${pooled}/pgbouncer?sslmode=no-verify`);
       await admin('SET server_reset_query_always = 0');
       const application = await open(`${pooled}/single?sslmode=no-verify`);
@@ -147,7 +147,7 @@ describe('databases as people run them', function databases() {
       assert.deepEqual(await application(settings), before);
     });
 
-    it('does not create tables again that it has seen, because tokens would start again', async () => {
+    it('does not recreate dropped tables, because fencing tokens would restart', async () => {
       const { registry } = await startNode(direct, { namespace: 'dropped' });
       await ask('DROP TABLE dropped_head');
       const isRefused = (): Promise<boolean> =>
@@ -181,7 +181,7 @@ describe('databases as people run them', function databases() {
     });
 
     for (const query of ['', '?useSSL=false&allowPublicKeyRetrieval=true']) {
-      it(`admits the registry, a bridge and a login with the parameters "${query}"`, async () => {
+      it(`connects the registry, a bridge and a login with the parameters "${query}"`, async () => {
         const url = `mysql://shop:123456@${place}${query}`;
         const users = [
           async () => (await startNode(`jdbc:${url}`)).stop(),
@@ -196,7 +196,7 @@ describe('databases as people run them', function databases() {
       });
     }
 
-    it('cancels at the server what the registry and a login give up', async () => {
+    it('cancels on the server the queries that the registry and a login abandon', async () => {
       const [rows, table, watcher] = [await open(), await open(), await open()];
       const lock = async (): Promise<void> => {
         await rows('BEGIN');
@@ -207,7 +207,7 @@ describe('databases as people run them', function databases() {
       await checkCancels(`mysql://shop:123456@${place}?sslmode=require`, lock, () => watcher(waiting));
     });
 
-    it('compares a certificate with the IP address of the server', async () => {
+    it('verifies a certificate against the IP address of the server', async () => {
       const useCertificate = async (name: string): Promise<string> => {
         const [cert, key] = [real.file(`${name}.pem`), real.file(`${name}-key.pem`)];
         const kind = ['-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-subj', '/CN=db'];

@@ -67,7 +67,7 @@ describe('the Helm chart', function chart() {
     assert.deepEqual(rule?.spec, parse(read('deploy/prometheus-alerts.yaml')));
   });
 
-  it('has the same fields as kubernetes.yaml where Kubernetes allows no change', async () => {
+  it('matches kubernetes.yaml in the fields that Kubernetes treats as immutable', async () => {
     const [own, plain] = [await renderChart(), textToManifests(read('deploy/kubernetes.yaml'))].map((manifests) => {
       const [{ metadata, spec } = {}] = listKind(manifests, 'StatefulSet');
       return [metadata?.name, spec?.serviceName, spec?.selector, spec?.podManagementPolicy, spec?.volumeClaimTemplates];
@@ -75,7 +75,7 @@ describe('the Helm chart', function chart() {
     assert.deepEqual(own, plain);
   });
 
-  it('leaves out the secrets that the other files of its folder ask for', () => {
+  it('excludes the secrets that the other files in its directory require', () => {
     const folder = real.file('scalebus');
     cpSync('deploy', folder, { recursive: true });
     for (const name of ['.env', 'mqtt-passwords', 'prometheus-password', 'tls.key']) {
@@ -96,11 +96,11 @@ describe('the Helm chart', function chart() {
     await assert.rejects(renderChart('--set=replicas=2'), /at least 3/);
   });
 
-  it('refuses values without an image, as those of an upgrade that has forgotten the earlier ones', async () => {
+  it('rejects values without an image, as in an upgrade that does not reuse the earlier values', async () => {
     await assert.rejects(renderChart('--set=image.repository='), /--reset-then-reuse-values/);
   });
 
-  it('keeps a tag of digits, and refuses one that Helm may have changed', async () => {
+  it('preserves a numeric tag, and rejects one that Helm may have altered', async () => {
     assert.match(containerOf(await renderChart('--set=image.tag=20270101'))?.image ?? '', /:20270101$/);
     assert.match(containerOf(await renderChart('--set-string=image.tag=1.10'))?.image ?? '', /:1\.10$/);
     const inFile = (tag: string): string => `--values=${real.file('tag.yaml', `image: { tag: ${tag} }`)}`;
@@ -108,7 +108,7 @@ describe('the Helm chart', function chart() {
     await assert.rejects(renderChart(inFile('1.10')), /--set-string/);
   });
 
-  it('gives the node the listeners of the values', async () => {
+  it('configures the node with the listeners from the values', async () => {
     const readListeners = async (flag: string): Promise<unknown> => {
       const manifests = await renderChart(flag);
       const [variable, ...duplicates] =
@@ -129,7 +129,7 @@ describe('the Helm chart', function chart() {
     ]);
   });
 
-  it('adds ports and Secrets, and can keep the addresses of clients', async () => {
+  it('adds ports and Secrets, and can preserve client addresses', async () => {
     const manifests = await renderChart(guideValues(), listenerValues(), '--set=service.externalTrafficPolicy=Local');
     const services = listKind(manifests, 'Service').filter(({ spec }) =>
       spec?.ports?.some(({ port }) => port === 8083),
@@ -143,7 +143,7 @@ describe('the Helm chart', function chart() {
     assert.equal(volumes?.find(({ name }) => name === mount?.name)?.secret?.secretName, 'rule-secrets');
   });
 
-  it('opens only MQTT to the outside', async () => {
+  it('exposes only MQTT externally', async () => {
     const outside = listKind(await renderChart(guideValues()), 'Service').filter(
       ({ spec }) => spec?.type === 'LoadBalancer',
     );
@@ -153,7 +153,7 @@ describe('the Helm chart', function chart() {
     );
   });
 
-  it('draws its keys once, keeps them and the passwords in an upgrade, and refuses an upgrade without them', async () => {
+  it('generates its keys once, keeps them and the passwords in an upgrade, and refuses an upgrade without them', async () => {
     const readKeys = (manifests: readonly Manifest[]): unknown => readData(manifests, 'Secret', 'scalebus-keys');
     const installed = await renderChart('--set=mqtt.passwords=old');
     assert.notDeepEqual(readKeys(await renderChart()), readKeys(installed));

@@ -131,7 +131,7 @@ describe('the image of the Dockerfile', function deployments() {
     return { pods, connect };
   }
 
-  it('runs as the pods of kubernetes.yaml, and is updated while DNS keeps old addresses for 30 s', async () => {
+  it('runs as the pods of kubernetes.yaml, and is updated while DNS caches old addresses for 30 s', async () => {
     const { pods, connect } = await startPods([
       ...(await typeKubectl()),
       ...textToManifests(read('deploy/kubernetes.yaml')),
@@ -174,7 +174,7 @@ describe('the image of the Dockerfile', function deployments() {
     assert.match(await site.run(curl(`${scheme}://${address}${page}`, user.join(':'))), /^scalebus_members 2$/m);
   });
 
-  it('runs as the unit of systemd with the file of the guide, and reloads', async () => {
+  it('runs as the systemd unit with the file of the guide, and reloads', async () => {
     const unit = read('deploy/scalebus.service').replace('%S', '/var/lib');
     const words = (key: string): string[] => new RegExp(`^${key}=(.*)`, 'm').exec(unit)?.[1]?.split(' ') ?? [];
     const nodeFile = readNamedBlock('docs/guide/production.md', 'node.yaml');

@@ -18,7 +18,7 @@ function run(program: string, ...words: readonly string[]): string {
   return stdout + stderr;
 }
 
-describe('the files for a deployment, read by their own tools', () => {
+describe('the deployment files, checked by their own tools', () => {
   const real = new RealBrokers();
 
   it('Prometheus accepts each query of the dashboard', function queries() {
@@ -40,7 +40,7 @@ describe('the files for a deployment, read by their own tools', () => {
     );
   });
 
-  it('Prometheus objects to no metric but the released ones in milliseconds', async function names() {
+  it('Prometheus flags no metric except the already released ones in milliseconds', async function names() {
     skipWithout(this, ['promtool', '--version']);
     const [clock, metrics] = [new NodeClock(), new ProcessMetrics()];
     await real.start({}, { metrics });
@@ -121,7 +121,7 @@ describe('the files for a deployment, read by their own tools', () => {
     assert.match(run('promtool', 'test', 'rules', file), /SUCCESS/);
   });
 
-  it('systemd has no remark about the unit', function unit() {
+  it('systemd reports no problem with the unit', function unit() {
     skipWithout(this, ['systemd-analyze', '--version']);
     assert.doesNotMatch(run('systemd-analyze', 'verify', 'deploy/scalebus.service'), /scalebus\.service/);
   });

@@ -75,7 +75,7 @@ describe('listeners with real clients', function suite() {
     }
   });
 
-  it('take CBOR and SenML from coap-client, also with a late answer', async function test() {
+  it('accept CBOR and SenML from coap-client, also with a delayed response', async function test() {
     skipWithout(this, ['which', 'coap-client-notls']);
     const { address } = await startListener(node, {
       listen: 'coap://127.0.0.1:0',

@@ -22,7 +22,7 @@ describe('the example of an edge and its hub', function edgeAndHub() {
     if (folder !== undefined) rmSync(folder, { recursive: true });
   });
 
-  it('commands a device of the edge, and gets what was reported while the hub was away', async function run() {
+  it('sends a command to an edge device, and receives what was reported while the hub was down', async function run() {
     skipWithout(this, ['which', 'mosquitto_pub']);
     const cwd = (folder = createModuleFolder());
     cpSync(example, cwd, { recursive: true });

@@ -9,7 +9,7 @@ import { eventually } from '../integration/process-fixture.js';
 import { RealBrokers } from '../integration/real-brokers.js';
 import { skipWithout } from './needs.js';
 
-describe('a move from mosquitto', function move() {
+describe('a migration from mosquitto', function move() {
   this.timeout(120_000);
   const real = new RealBrokers();
 

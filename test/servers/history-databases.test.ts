@@ -105,7 +105,7 @@ function describeDatabase(name: string, database: Database): EndRig {
     await check({ store, publish, nowMs: Date.now, mayLag: true });
   });
 
-  it('hides what is older than a shorter keep, and deletes it with purge', async () => {
+  it('hides rows beyond a shortened `keep`, and deletes them with `purge`', async () => {
     const store = await apply({ keep: '60d' });
     await store.write(
       [50, 1].map((days) => ({ device: 'a/1', timeMs: Date.now() - days * dayMs, properties: { x: 1 } })),
@@ -146,7 +146,7 @@ function describeDatabase(name: string, database: Database): EndRig {
       await awaitTrouble();
     });
 
-    it('records other devices, hides the old rows, and finishes after a new start without the later ones', async () => {
+    it('records other devices, hides the old rows, and finishes after a restart without deleting later rows', async () => {
       await awaitAnswer('a/2=3');
       const askedMs = Date.now();
       const { completeUntilMs, notes = [] } = await rig.node.history.points({ product: 'a' });
@@ -170,7 +170,7 @@ function describeDatabase(name: string, database: Database): EndRig {
     });
   });
 
-  it('reads more rows than one statement gives, and survives a sum that no number holds', async () => {
+  it('reads more rows than one statement returns, and survives a sum that overflows', async () => {
     const store = await apply();
     const fromMs = Date.now() - dayMs;
     const times = Array.from({ length: 2100 }, (_, index) => fromMs + index * 1000);
@@ -191,7 +191,7 @@ function describeDatabase(name: string, database: Database): EndRig {
     );
   });
 
-  it('says how far it is complete while the server stands still, and then catches up', async () => {
+  it('reports up to when it is complete while the server is frozen, and then catches up', async () => {
     const store = await apply();
     assert.equal(await countReadings(store), 0);
     database.server().signal('SIGSTOP');
@@ -212,7 +212,7 @@ function describeDatabase(name: string, database: Database): EndRig {
     assert.equal(await countReadings(store), 1);
   });
 
-  it('keeps the reports while the login is wrong, and shows no password', async () => {
+  it('retains the reports while the credentials are wrong, and shows no password', async () => {
     rig.setEnv('BRIDGE_HISTORY', 'not-the-one');
     const store = await apply({}, { username: 'shop', password: { env: 'BRIDGE_HISTORY' } });
     rig.node.bus.publish(report, { properties: { x: 1 } });
@@ -234,7 +234,7 @@ function describeDatabase(name: string, database: Database): EndRig {
     assert.deepEqual((await history.points({ product: 'a' })).items, []);
   });
 
-  it('answers for a range that is far longer than all times', async () => {
+  it('handles a query whose range far exceeds all timestamps', async () => {
     const store = await apply({ keep: '36500d' });
     await store.write([{ device: 'a/1', timeMs: Date.now() - 5, properties: { x: 1 } }], cancel);
     assert.equal(await countReadings(store), 1);
@@ -244,7 +244,7 @@ function describeDatabase(name: string, database: Database): EndRig {
     }
   });
 
-  it('answers the question of a program with the days of a time zone', async () => {
+  it('groups the query of a program by the days of a time zone', async () => {
     await apply({ keep: '36500d', products: ['a'] });
     const fromMs = Date.parse('2025-03-28T23:00Z');
     const points = Array.from({ length: 71 }, (_, hour) => ({
@@ -299,7 +299,7 @@ describe('a history in PostgreSQL', () => {
     /** Ends a statement at its 300th row, as `statement_timeout` would. */
     const timesOut = `IF set_config('test.rows', coalesce(current_setting('test.rows', true), '') || '.', true) = repeat('.', 300) THEN RAISE query_canceled; END IF`;
 
-    it('removes a device in steps that are small enough for the deadline', async () => {
+    it('removes a device in batches that are small enough for the deadline', async () => {
       await fill('slow_removal', timesOut);
       await rig.node.history.remove('a/1');
       await awaitEmpty('slow_removal');
@@ -322,7 +322,7 @@ describe('a history in PostgreSQL', () => {
       await eventually('the rows are gone', async () => (await devices()) === 'a/2');
     });
 
-    it('removes a device while the rows of two others are locked, and names the lock', async () => {
+    it('removes a device while the rows of two others are locked, and reports the lock', async () => {
       await fill('two_locked', 'NULL');
       await server.query(`INSERT INTO two_locked_readings (device, time, property, type, number)
         SELECT 'a/' || n, now(), 'x', 'number', n FROM generate_series(2, 3) n`);
@@ -336,7 +336,7 @@ describe('a history in PostgreSQL', () => {
       assert.match(JSON.stringify(await rig.node.resources.status()), /cannot remove a\/[12]: .*lock timeout/);
     });
 
-    it('deletes what is older than keep in such steps', async () => {
+    it('deletes rows older than `keep` in such batches', async () => {
       await fill('slow_expiry', timesOut);
       await apply('slow_expiry', '10d');
       await awaitEmpty('slow_expiry');
@@ -361,7 +361,7 @@ describe('a history in PostgreSQL', () => {
       await hub.node.resources.wait((await hub.node.resources.apply([{ file: 'history.yaml', text }])).revision);
     }
 
-    it('has what an edge recorded before the hub had the history, with the times of the edge', async () => {
+    it("stores what an edge recorded before the hub had the history, with the edge's timestamps", async () => {
       const data = mkdtempSync(join(tmpdir(), 'history-edge-'));
       hub.onEnd(() => rmSync(data, { recursive: true }));
       const options = { name: 'hall', label: 'hall', port: 0, seeds: [], data, history: true };
@@ -379,7 +379,7 @@ describe('a history in PostgreSQL', () => {
       ]);
     });
 
-    it('stops filling the stream of the store that it had before', async () => {
+    it('stops writing to the stream of its previous store', async () => {
       const isFilled = async (part: string): Promise<boolean> => {
         const { definition } = await (await hub.node.streams.open(`history.default.${part}`)).info();
         return (definition.topics ?? []).length + (definition.sources ?? []).length > 0;
@@ -393,7 +393,7 @@ describe('a history in PostgreSQL', () => {
   });
 
   // Neither Debian nor conda-forge has TimescaleDB. The stand-in has the first parameters of its functions.
-  it('asks a stand-in for TimescaleDB for hypertables, and drops their old chunks', async () => {
+  it('creates hypertables in a stand-in for TimescaleDB, and drops their old chunks', async () => {
     await server.query(`CREATE SCHEMA scale; CREATE TABLE calls (call text);
       CREATE SCHEMA timescaledb_information; CREATE TABLE timescaledb_information.hypertables (hypertable_schema name, hypertable_name name);
       CREATE FUNCTION scale.by_range(name) RETURNS text RETURN $1;

@@ -41,7 +41,7 @@ describe('an MQTT gateway', function gateway() {
     });
 
   for (const version of ['mqttv311', 'mqttv5']) {
-    it(`takes reports of mosquitto_pub and answers mosquitto_sub: ${version}`, async function mosquitto() {
+    it(`accepts reports from mosquitto_pub and responds to mosquitto_sub: ${version}`, async function mosquitto() {
       skipWithout(this, ['sh', '-c', 'command -v mosquitto_pub mosquitto_sub']);
       const reports = takeReports(3);
       for (const qos of ['0', '1', '2']) {

@@ -20,7 +20,7 @@ describe('three MQTT brokers', function brokers() {
     await seed?.stop();
   });
 
-  it('give mosquitto_sub all its messages on another node after its node was killed', async function resume() {
+  it('deliver all messages to mosquitto_sub on another node after its node was killed', async function resume() {
     skipWithout(this, ['sh', '-c', 'command -v mosquitto_pub mosquitto_sub']);
     const started = (programs = new Programs());
     seed = createNode({ port: 0, seeds: [] });

@@ -16,7 +16,7 @@ describe('the SQL login of an MQTT broker', function sqlLogin() {
     ['postgresql', 'postgres'],
     ['mysql', 'shop'],
   ] as const) {
-    it(`asks ${type}, and refuses clients while it is down`, async function ask() {
+    it(`queries ${type}, and rejects clients while it is down`, async function ask() {
       const missing = findMissingStore(type);
       if (missing !== undefined) skipBecause(this, missing);
       const [server] = await startStore(type);
@@ -33,7 +33,7 @@ describe('the SQL login of an MQTT broker', function sqlLogin() {
       assert.equal(await login("o'hara", 'secret'), 'failed');
     });
 
-    it(`checks the certificate of ${type} as its address or the option tls say`, async function check() {
+    it(`verifies the certificate of ${type} as its address or the tls option specifies`, async function check() {
       const missing = findMissingStore(type);
       if (missing !== undefined) skipBecause(this, missing);
       const [server] = await startStore(type);

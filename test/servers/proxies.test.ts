@@ -186,7 +186,7 @@ describe('three nodes behind a load balancer', function balanced() {
     });
   }
 
-  it('get no client from HAProxy while they are not ready, as a node that is cut off', async function unready() {
+  it('get no client from HAProxy while they are not ready, such as when partitioned', async function unready() {
     skipWithout(this, ['sh', '-c', proxies.haproxy.needs]);
     const { nodes, brokers } = (site = new Site());
     await site.start();
@@ -206,7 +206,7 @@ describe('three nodes behind a load balancer', function balanced() {
     await eventually('the node gets clients again', getsClients, 60_000);
   });
 
-  it('keep a quiet live answer open for three minutes behind each', async function quiet() {
+  it('keep an idle streaming response open for three minutes behind each proxy', async function quiet() {
     if (process.env['SCALEBUS_LONG'] !== '1') skipBecause(this, 'it waits three minutes; set SCALEBUS_LONG=1');
     skipWithout(this, ['sh', '-c', `${proxies.haproxy.needs} && ${proxies.nginx.needs}`]);
     const started = (site = new Site());

@@ -12,7 +12,7 @@ import { skipBecause } from './needs.js';
 const page = 'docs/guide/registry-servers.md';
 
 describe('the page about the registry in other servers', () => {
-  it('works as typed, and the keys move on to MariaDB and to a voter', async function guide() {
+  it('works as written, and the keys migrate to MariaDB and to a voter', async function guide() {
     this.timeout(180_000);
     const missing = findMissingStore('zookeeper') ?? findMissingStore('mysql');
     if (missing !== undefined) skipBecause(this, missing);

@@ -20,7 +20,7 @@ const logger = { ...silentLogger, warn: (text: string) => void warnings.push(tex
 const context: RegistryContext = { nodeName: 'a', clock: new NodeClock(), logger, timeoutMs: 20_000 };
 
 function suite(type: 'etcd' | 'zookeeper', addTests: () => void): void {
-  describe(`usual setups of ${type}`, function setups() {
+  describe(`common setups of ${type}`, function setups() {
     this.timeout(120_000);
     before(function check() {
       const missing = findMissingStore(type);
@@ -93,7 +93,7 @@ suite('etcd', () => {
     await answers(() => put(backend, '/a'), /^.*\[unavailable\].*add enable-grpc-gateway: true/);
   });
 
-  it('tells a quiet watch the revision, and says what to do at the quota', async () => {
+  it('reports the revision to an idle watch, and says what to do when the quota is reached', async () => {
     const backend = await startEtcd({ 'quota-backend-bytes': 1_000_000 }, [
       '--experimental-watch-progress-notify-interval=200ms',
     ]);
@@ -109,7 +109,7 @@ suite('etcd', () => {
 });
 
 suite('zookeeper', () => {
-  it('says that SASL is not supported, and gets in by the other scheme that it names', async () => {
+  it('reports that SASL is not supported, and authenticates with the other scheme that it names', async () => {
     const port = await freePort();
     const sasl = '-Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider';
     const server = await startZookeeper(port, './data', sasl, '-Dzookeeper.sessionRequireClientSASLAuth=true');
@@ -126,7 +126,7 @@ suite('zookeeper', () => {
     await answers(() => backend.openSession(10_000), /works/);
   });
 
-  it('refuses a server that has lost data, also after others wrote there, and goes on when the data is back', async () => {
+  it('rejects a server that has lost data, also after others wrote to it, and resumes when the data is back', async () => {
     const [port, folder] = [await freePort(), mkdtempSync(join(tmpdir(), 'scalebus-'))];
     ends.push(() => rmSync(folder, { recursive: true }));
     let server = await startZookeeper(port, join(folder, 'full'));

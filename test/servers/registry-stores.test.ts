@@ -98,7 +98,7 @@ for (const type of storeTypes) {
       );
     });
 
-    it('says when the changes of a watch are gone', async () => {
+    it('fails a watch whose changes were compacted', async () => {
       const options = empty();
       const registry = await connect(options);
       const afterRevision = await registry.put('/a', '');
@@ -113,7 +113,7 @@ for (const type of storeTypes) {
       await assert.rejects(firstValueFrom(registry.watch('/a', { afterRevision })), { code: 'compacted' });
     });
 
-    it('takes a large commit, or says which limit of the server to raise', async () => {
+    it('accepts a large commit, or says which limit of the server to raise', async () => {
       const registry = await connect(empty());
       const value = 'x'.repeat(400_000);
       await registry.put('/large', value);
@@ -125,7 +125,7 @@ for (const type of storeTypes) {
       assert.ok((await registry.get('/large'))?.value === value);
     });
 
-    it('restores the keys of a process that was stopped beyond its session, and refuses its old token', async () => {
+    it('restores the keys of a process that was paused beyond its session, and rejects its old token', async () => {
       // A build blocks this process, so no session must be open yet.
       const entryUrl = builtEntryUrl();
       const options = empty();
@@ -167,7 +167,7 @@ for (const type of storeTypes) {
       await assert.rejects(wrong.session(), { message: /^(?!.*guess).*password/ });
     });
 
-    it('carries resources, jobs and strict objects', async () => {
+    it('supports resources, jobs and strict objects', async () => {
       const options = empty();
       const one = await startNode(options);
       const two = await startNode(options, [one.address]);

@@ -39,7 +39,7 @@ describe('the clients of ThingsBoard', function clients() {
     rmSync(folder, { recursive: true });
   });
 
-  it('get a token, report, read and follow attributes, and answer calls', async () => {
+  it('get a token, report, read and subscribe to attributes, and reply to calls', async () => {
     await startNode();
     await apply(
       '{ kind: product, name: lamp, provisioning: { key: lamps, secret: from-the-factory-2030, devices: any } }',
@@ -54,7 +54,7 @@ describe('the clients of ThingsBoard', function clients() {
     await shell.prints('written {"level":80}');
   });
 
-  it('finish a firmware update that a desired value overlaps, and get the value then', async () => {
+  it('finish a firmware update that overlaps with a desired value, and then receive the value', async () => {
     await beginUpdate();
     await shell.type(`scalebus device want lamp/l1 '{"level":80}'`);
     await shell.shows(`curl --silent 127.0.0.1:${httpPort}/metrics`, /wanted-written".*\} [1-9]/);
@@ -70,7 +70,7 @@ describe('the clients of ThingsBoard', function clients() {
     await finishUpdate();
   });
 
-  it('bring a server of OPC UA through the gateway, as the guide says', async () => {
+  it('connect an OPC UA server through the gateway, as the guide describes', async () => {
     const opcPort = String(await freePort());
     const withPorts = (text: string): string => text.replace('1883', port).replace('4840', opcPort);
     shell.start(`${program('opcua_server.py')} ${opcPort}`);

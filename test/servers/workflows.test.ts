@@ -17,7 +17,7 @@ describe('the workflows for GitHub Actions', () => {
     assert.equal(status, 0, stdout + stderr);
   });
 
-  it('release only a tag that agrees with the version, the changelog and the repository', function tag() {
+  it('release only a tag that matches the version, the changelog and the repository', function tag() {
     skipWithout(this, ['bash', '--version']);
     const { jobs } = parse(readFileSync(join(folder, 'release.yml'), 'utf8')) as {
       jobs: { tag: { steps: readonly { run?: string }[] } };

@@ -56,7 +56,7 @@ describe('the Python device of the guide', function guide() {
     assert.match(shell.output, /"output":\{"firmware":"2.0"\}/);
   });
 
-  it('fetches the firmware in parts if no node serves files by HTTP, and is provisioned again after a reset', async () => {
+  it('fetches the firmware in chunks if no node serves files by HTTP, and is provisioned again after a reset', async () => {
     await followGuide(config.replace(/^files:.*\n/m, ''));
     const readState = (): string => readFileSync(join(folder, 'state.json'), 'utf8');
     const before = readState();

@@ -64,7 +64,7 @@ escalate:
   - { after: 1h, to: /boss }
 `;
 
-describe('the composer of rules in Chromium', function inChromium() {
+describe('the rule composer in Chromium', function inChromium() {
   this.timeout(120_000);
   const stops: (() => unknown)[] = [];
   let node: ClusterNode;

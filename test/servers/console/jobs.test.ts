@@ -4,7 +4,7 @@ import { Consoles, key } from '../../integration/console/console-fixture.js';
 import { skipWithout } from '../needs.js';
 import { type ConsoleTab, openConsoleTab } from './console-tab.js';
 
-describe('the page Jobs in Chromium', function inChromium() {
+describe('the Jobs page in Chromium', function inChromium() {
   this.timeout(240_000);
   const consoles = new Consoles();
   const stops: (() => unknown)[] = [() => consoles.stop()];

@@ -44,7 +44,7 @@ const harmless = [
 const ofTenant =
   /^(?!.*(?:bridge|tenant|voter|listener|broker))(?!(?:Deny|Allow|Drain|Restore|Try|Test the connection|Write a key)$)/is;
 
-describe('the way of an operator through the console, from an empty cluster', function journey() {
+describe("an operator's journey through the console, starting from an empty cluster", function journey() {
   this.timeout(240_000);
   const stops: (() => unknown)[] = [];
   const hookBodies: string[] = [];

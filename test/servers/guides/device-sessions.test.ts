@@ -16,7 +16,7 @@ describe('the guides to devices', function guides() {
   describe('on connecting them', () => {
     const reader = new GuideReader('devices');
 
-    it('take a report, show a mistyped topic below /mqtt, and read a batch', async () => {
+    it('accept a report, show a mistyped topic below /mqtt, and read a batch', async () => {
       await reader.save('boiler.yaml', reader.block('product'));
       await reader.save('batch.yaml', reader.block('batch'));
       await reader.node(`${reader.block('start')} --devices json,batch.yaml`);
@@ -53,7 +53,7 @@ describe('the guides to devices', function guides() {
   describe('on their history', () => {
     const reader = new GuideReader('history');
 
-    it('give Grafana rows with a time, a group and a mean, for a token that can only read', async () => {
+    it('give Grafana rows with a time, a group and a mean, for a read-only token', async () => {
       const password = 'choose a long password';
       await reader.node(`${reader.block('start')} --registry --http 127.0.0.1:7780`);
       await reader.save('anna.yaml', `{ kind: account, name: anna, password: ${password}, manage: ['*'] }`);
@@ -86,7 +86,7 @@ describe('the guides to devices', function guides() {
   describe('on files', () => {
     const reader = new GuideReader('files');
 
-    it('start a node whose port serves a signed address of the form that is shown', async () => {
+    it('start a node whose port serves a signed URL in the documented form', async () => {
       const [node = '', put, , , sign] = reader.lines('commands', 6);
       await reader.node(node.replace(':8090', ':0'));
       await reader.save('boiler-1.2.bin', 'the firmware');

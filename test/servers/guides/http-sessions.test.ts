@@ -22,7 +22,7 @@ describe('the commands of the guide to the console', function guide() {
   const reader = new GuideReader('console');
   const asAnna = (line = ''): string => line.replace('-u anna', "-u 'anna:choose another password'");
 
-  it('let people in, follow and publish events, keep the audit log, and revoke a token', async () => {
+  it('log users in, follow and publish events, write the audit log, and revoke a token', async () => {
     await reader.node(reader.block('start'));
     reader.setVariable('SUDO_USER', 'anna');
     await reader.type(reader.block('audit'));
@@ -60,7 +60,7 @@ describe('the commands of the guide to the console', function guide() {
     assert.match(await reader.type(request), /unauthorized/);
   });
 
-  it('serve HTTPS, which is closed before there is an account, and which browsers remember for a day', async () => {
+  it('serve HTTPS, which denies access until an account exists and sets HSTS for a day', async () => {
     copyFileSync(fixture('node-a'), 'fullchain.pem');
     copyFileSync(fixture('node-a-key'), 'privkey.pem');
     await reader.node(reader.block('https'));
@@ -77,7 +77,7 @@ describe('the commands of the guide to clients', function guide() {
   });
   const reader = new GuideReader('clients');
 
-  it('call a service by HTTP, and open only the WebSocket to the named site', async () => {
+  it('call a service over HTTP, and allow the named origin only on the WebSocket', async () => {
     const entry = new URL('../../../src/index.ts', import.meta.url).href;
     await reader.save(
       'shop.mjs',
@@ -98,7 +98,7 @@ describe('the commands of the guide to security', function guide() {
   });
   const reader = new GuideReader('security');
 
-  it('make certificates with which nodes and commands connect, also beside a second authority', async () => {
+  it('create certificates with which nodes and commands connect, also alongside a second CA', async () => {
     await reader.type(`set -e\n${reader.block('certificates')}`);
     copyFileSync(fixture('node-b'), 'node-b.pem');
     copyFileSync(fixture('node-b-key'), 'node-b.key');
@@ -137,7 +137,7 @@ describe('the commands of the guide to security', function guide() {
     }
   });
 
-  it('keep the client of a listener to the device that its certificate names', async () => {
+  it('restrict the client of a listener to the device that its certificate names', async () => {
     const node = await reader.node('scalebus node --registry --data data');
     copyFileSync(fixture('node-a'), 'server.pem');
     copyFileSync(fixture('node-a-key'), 'server.key');
@@ -171,7 +171,7 @@ describe('the commands of the guide to security', function guide() {
     await untilPrinted(listener, /^\/device\/boiler\/b3\//m);
   });
 
-  it('take the password of an account from a file, and store only its hash', async () => {
+  it('read the password of an account from a file, and store only its hash', async () => {
     await reader.node(
       'scalebus node --registry --data data --http 127.0.0.1:7780 --http-accounts --mqtt 127.0.0.1:1883',
     );

@@ -35,7 +35,7 @@ async function startNode(reader: GuideReader, config: string): Promise<Job> {
 }
 
 describeGuide('mqtt-broker', (reader, real) => {
-  it('take messages and answer questions by HTTP', async () => {
+  it('accept messages and respond to queries over HTTP', async () => {
     const [command, publish, read] = reader.lines('http', 3);
     await reader.node('scalebus node --mqtt 127.0.0.1:1883 --http 127.0.0.1:7780');
     await reader.type(command);
@@ -91,7 +91,7 @@ describeGuide('mqtt-sessions', (reader) => {
 });
 
 describeGuide('mqtt-access', (reader, real) => {
-  it('admit accounts, users of a file and tokens, and give nothing to a token without rights', async () => {
+  it('authenticate accounts, users from a file and tokens, and deny everything to a token without permissions', async () => {
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const keys = JSON.stringify({ keys: [publicKey.export({ format: 'jwk' })] });
     const issuer = createServer((_request, response) => response.end(keys)).listen(0, '127.0.0.1');

@@ -16,7 +16,7 @@ function describeGuide(page: string, define: (reader: GuideReader) => void): voi
 }
 
 describeGuide('mqtt-broker', (reader) => {
-  it('give a message to an MQTT client and to the bus', async () => {
+  it('deliver a message to an MQTT client and to the bus', async () => {
     const [node, subscribe, publish, events] = reader.lines('start', 4);
     await reader.node(node);
     const client = await reader.open(subscribe);
@@ -29,7 +29,7 @@ describeGuide('mqtt-broker', (reader) => {
 });
 
 describeGuide('mqtt-sessions', (reader) => {
-  it('give a client its message on another node after its own was killed', async () => {
+  it('deliver a message to a client on another node after its own node was killed', async () => {
     const [a, b, c] = reader.lines('cluster', 3);
     const killed = await reader.node(a, 'process');
     await reader.node(b);
@@ -41,7 +41,7 @@ describeGuide('mqtt-sessions', (reader) => {
 });
 
 describeGuide('mqtt-access', (reader) => {
-  it('keep a user to its topics by two files, and ban clients', async () => {
+  it('restrict a user to its topics with a password file and an ACL file, and ban clients', async () => {
     const [passwords, acl, node, publish] = reader.lines('files', 4);
     await reader.type(passwords);
     await reader.type(acl);
@@ -67,7 +67,7 @@ describeGuide('mqtt-access', (reader) => {
     assert.match(await reader.type('mosquitto_pub -t a -m 1', 4), /bad user name/);
   });
 
-  it('keep client ids and groups for their users', async () => {
+  it('reserve client ids and groups for their users', async () => {
     const password = 'a-password-for-all';
     const account = `{ key: ${password}, subscribe: [/mqtt/**] }`;
     const accounts = `accounts: { boilers: ${account}, worker1: ${account} }`;
@@ -117,7 +117,7 @@ describeGuide('device-state', (reader) => {
     assert.doesNotMatch(await reader.type('scalebus device history boiler/b1 --from 2h --to 1h --every 5m'), /21\.5/);
   });
 
-  it('admit a device by the login of the config file, unless it is disabled', async () => {
+  it('authenticate a device with the login of the config file, unless it is disabled', async () => {
     await reader.save('node.yaml', reader.block('logins.yaml'));
     await untilPrinted(await reader.node('scalebus node --config node.yaml'), /^mqtt /m);
     const report = "mosquitto_pub -u boiler/b1 -P first-secret -q 1 -t boiler/b1/report -m '{}'";

@@ -3,8 +3,8 @@ import { AnswersChange } from '../../../src/state/placement/answer-memory.js';
 
 const id = (caller: string, number: number, oldestOpen = 1) => ({ caller, number, oldestOpen });
 
-describe('answers of calls that may be repeated', () => {
-  it('stay until their own caller has them, or until they expire', () => {
+describe('cached results of calls that may be retried', () => {
+  it('are retained until their own caller has received them, or until they expire', () => {
     const answers = new AnswersChange(undefined, 0);
     const calls = [id('a', 1), id('b', 1), id('a', 2), id('a', 3, 2)];
     for (const [index, call] of calls.entries()) answers.add(call, Uint8Array.of(index), 1000);

@@ -65,13 +65,13 @@ describe('a cluster with slow disks @slow', () => {
     });
   }
 
-  it('has no concern if all disks are slow, because no copy is missing', async () => {
+  it('raises no warning if all disks are slow, because no replica is missing', async () => {
     await begin(three);
     await slowDown(...three);
     assert.deepEqual(findDegraded(), []);
   });
 
-  it('moves nothing while all disks are about equally slow, but leaves out one that is far slower', async () => {
+  it('moves nothing while all disks are about equally slow, but excludes one that is far slower', async () => {
     await begin(three);
     const { cluster } = nodes;
     const seen = new Set<string>();
@@ -100,9 +100,9 @@ describe('a cluster with slow disks @slow', () => {
   });
 });
 
-describe('strict keys beside a node that flaps', () => {
+describe('strict keys with a flapping node', () => {
   for (const away of ['a', 'c']) {
-    it(`answer soon after a cut of ${away}, although TCP would retransmit only in the next one`, async () => {
+    it(`respond soon after ${away} is cut off, although TCP would retransmit only during the next outage`, async () => {
       const nodes = new PlacedNodes(1, three, { strict: true, slots: 8 });
       const { cluster } = nodes;
       await cluster.settle(Promise.all(three.map((name) => cluster.start(name, withCopies(three)))));

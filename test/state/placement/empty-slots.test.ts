@@ -47,7 +47,7 @@ describe('the work for thousands of empty slots', () => {
     return nodes;
   }
 
-  it('is linear at the start, and a stop moves the slots with records first and the others in few rounds', async () => {
+  it('is linear at startup, and a stop moves non-empty slots first and the others in a few rounds', async () => {
     const nodes = await join();
     await nodes.calm();
     assert.ok(looks < 40 * slots, `${looks / slots} looks at each slot`);
@@ -72,7 +72,7 @@ describe('the work for thousands of empty slots', () => {
     assert.ok(rounds.size <= 12, `${rounds.size} rounds`);
   });
 
-  it('sends little to a node that is behind while another one stops, so that leases and changes do not queue', async () => {
+  it('sends little to a lagging node while another one stops, so that leases and changes do not queue', async () => {
     const nodes = await join();
     await nodes.calm();
     sent = [];
@@ -87,7 +87,7 @@ describe('the work for thousands of empty slots', () => {
     assert.equal([...nodes.role('a').owned(), ...nodes.role('b').owned()].length, slots);
   });
 
-  it('begins the copies of all slots, although the first ones get no answer', async () => {
+  it('starts replicating all slots, although the first ones get no response', async () => {
     const nodes = await join();
     await nodes.calm();
     const asked = new Set<number>();
@@ -99,7 +99,7 @@ describe('the work for thousands of empty slots', () => {
     await nodes.cluster.settle(left);
   });
 
-  it('looks at no other slot while one is wanted or changed', async () => {
+  it('scans no other slot while one is requested or changed', async () => {
     const nodes = await join();
     await nodes.calm();
     await nodes.cluster.pass(1000);
@@ -110,7 +110,7 @@ describe('the work for thousands of empty slots', () => {
     assert.ok(looks < slots / 10, `${looks} looks`);
   });
 
-  it('lets the slot of a call pass those that wait for their turn', async () => {
+  it('prioritizes the slot of a call over the queued slots', async () => {
     const nodes = await join();
     await nodes.cluster.simulator.runUntil(() => countSent('ask') > 0, 10_000);
     nodes.cluster.network.machine('b').loop.pause(1200);

@@ -67,7 +67,7 @@ function keysBeside(): readonly string[] {
 for (const strict of [false, true]) {
   describe(`${strict ? 'strict' : 'default'} keys on a bad disk @slow`, () => {
     for (const victim of ['owner', 'copy'] as const) {
-      it(`get a record back that the ${victim} has lost, and do not get a deleted one back`, async () => {
+      it(`recover a record that the ${victim} has lost, and do not resurrect a deleted one`, async () => {
         const places = await begin(strict);
         await writeBeside('rotten', 'first');
         await writeBeside('deleted', 'second');
@@ -84,7 +84,7 @@ for (const strict of [false, true]) {
       });
     }
 
-    it('take the last change from the copy if the owner has lost it', async () => {
+    it('recover the last change from the follower if the owner has lost it', async () => {
       const { owner } = await begin(strict);
       await nodes.call('a', 'k', 'confirmed');
       kill(...names);
@@ -93,7 +93,7 @@ for (const strict of [false, true]) {
       assert.equal(await nodes.call('a', 'k', '', patient), 'one confirmed');
     });
 
-    it('keep everything if owner and copy have lost different records', async () => {
+    it('keep everything if owner and follower have lost different records', async () => {
       const { owner, copy } = await begin(strict);
       await writeBeside('left', 'first');
       await writeBeside('right', 'second');
@@ -124,8 +124,8 @@ for (const strict of [false, true]) {
   });
 }
 
-describe('keys on a disk that fills up again and again', () => {
-  it('stay away for longer, but return at once if no other node is left @slow', async () => {
+describe('keys on a disk that fills up repeatedly', () => {
+  it('avoid it for longer, but return immediately if no other node is left @slow', async () => {
     const { owner, copy, third } = await begin(false);
     const { faults } = nodes.cluster.disk(owner);
     const { totalBytes } = faults;
@@ -143,7 +143,7 @@ describe('keys on a disk that fills up again and again', () => {
   });
 });
 
-describe('keys whose copy starts alone after a power failure', () => {
+describe('keys whose follower starts alone after a power failure', () => {
   it('keep their confirmed changes when the owner returns with an unconfirmed one', async () => {
     const { owner, copy, third } = await begin(false);
     for (const name of [copy, third]) nodes.kill(name, 'silent');
@@ -158,8 +158,8 @@ describe('keys whose copy starts alone after a power failure', () => {
   });
 });
 
-describe('strict keys of a node that knows of a loss', () => {
-  it('wait for the other replica, although what is left looks whole', async () => {
+describe('strict keys of a node that has detected data loss', () => {
+  it('wait for the other replica, although the remaining data looks intact', async () => {
     const { owner, copy, third } = await begin(true);
     await nodes.call('a', 'k', 'confirmed');
     const other = ['x', 'y', 'z', 'w'].find((key) => nodes.role('a').slotOf(key) !== nodes.role('a').slotOf('k'));
@@ -178,8 +178,8 @@ describe('strict keys of a node that knows of a loss', () => {
   });
 });
 
-describe('keys that began empty', () => {
-  it('give way to the whole records, also after a restart, and the dropped change is reported', async () => {
+describe('keys that restarted empty', () => {
+  it('yield to the complete records, also after a restart, and the dropped change is reported', async () => {
     const { owner, copy, third } = await begin(false);
     kill(owner, copy);
     assert.equal(await nodes.call(third, 'k', 'lone', patient), 'lone');
@@ -194,7 +194,7 @@ describe('keys that began empty', () => {
     assert.match(concerns('lost').join(), /were dropped. Records: 1\./);
   });
 
-  it('give way to records that began empty earlier @slow', async () => {
+  it('yield to records that restarted empty earlier @slow', async () => {
     const { owner, copy, third } = await begin(false);
     kill(owner, copy);
     for (const name of [owner, copy]) nodes.cluster.disk(name).erase();
@@ -211,8 +211,8 @@ describe('keys that began empty', () => {
   });
 });
 
-describe('strict keys after a new registry', () => {
-  it('go on by themselves with a higher token', async () => {
+describe('strict keys after the registry was replaced', () => {
+  it('resume automatically with a higher token', async () => {
     const { owner } = await begin(true);
     const slot = nodes.role(owner).slotOf('k');
     const token = nodes.role(owner).tokenOf(slot);
@@ -223,7 +223,7 @@ describe('strict keys after a new registry', () => {
     assert.ok(nodes.role(nodes.placesOf('k').owner).tokenOf(slot) > token);
   });
 
-  it('go on without a restart of their nodes when the only voter has lost its disk @slow', async () => {
+  it('resume without a restart of their nodes when the only voter has lost its disk @slow', async () => {
     nodes = new PlacedNodes(1, [...names, 'v'], { strict: true, slots: 4 });
     options = { data: 'data', registry: { voters: ['v:7700'], sessionMs: 5000 } };
     await nodes.start('v', { ...options, joins: false });
@@ -270,7 +270,7 @@ describe('strict keys after a new registry', () => {
       assert.equal(await nodes.call('a', 'k', '', patient), 'one two');
     });
 
-    it('go on without it after the command that the concern names', async () => {
+    it('resume without it after the command that the warning suggests', async () => {
       await restartWithOldReplicas();
       const [, path = '', value = ''] = /registry put (\S+) (\S+)`/.exec(concerns('stopped').join()) ?? [];
       await nodes.cluster.settle(nodes.cluster.node('a').registry.put(path, value));
@@ -290,7 +290,7 @@ describe('strict keys after a new registry', () => {
   });
 
   for (const end of ['return', 'are given up']) {
-    it(`stop and say so while both replicas may be away, until they ${end}`, async () => {
+    it(`stop with a warning while both replicas may be down, until they ${end}`, async () => {
       const { owner, copy, third } = await begin(true);
       for (let index = 0; index < 20; index += 1) await nodes.call('a', `other ${index}`, 'one');
       kill(...names);
@@ -311,8 +311,8 @@ describe('strict keys after a new registry', () => {
   }
 });
 
-describe('strict keys whose nodes were all renamed at once', () => {
-  it('ask for the old names, and continue with them', async () => {
+describe('strict keys whose nodes were all renamed together', () => {
+  it('warn that the old names are needed, and resume under them', async () => {
     await begin(true);
     kill(...names);
     for (const name of names) await nodes.start(name, { ...options, name: `new-${name}` });

@@ -50,7 +50,7 @@ describe('placement with a full state store', () => {
   }
 
   for (const place of ['owner', 'copy'] as const) {
-    it(`tells the module and the operator while the ${place} is full, and stores what was accepted`, async () => {
+    it(`notifies the module and the operator while the ${place} is full, and stores what was accepted`, async () => {
       const nodes = await start(['a', 'b']);
       const name = nodes.placesOf('k0')[place];
       storeOf(nodes, name).bytesMax = 95_000;
@@ -64,7 +64,7 @@ describe('placement with a full state store', () => {
     });
   }
 
-  it('holds growth back above twice the limit, until a later deletion outweighs it', async () => {
+  it('defers growth above twice the limit, until a later deletion outweighs it', async () => {
     const nodes = await start(['a']);
     const state = storeOf(nodes, 'a');
     const { bytes } = state.size;
@@ -78,7 +78,7 @@ describe('placement with a full state store', () => {
     assert.equal(concerns(nodes, 'a').length, 1);
   });
 
-  it('hands its slots to a node with space above twice the limit, and so becomes empty', async () => {
+  it('hands its slots to a node with space when above twice the limit, and so becomes empty', async () => {
     const nodes = await start(['a', 'b']);
     const { owner, copy } = nodes.placesOf('k0');
     storeOf(nodes, copy).bytesMax = 30_000;

@@ -6,7 +6,7 @@ const names = ['a', 'b', 'c'];
 const options = { ...withCopies(names), nodes: names.map((name) => ({ name, address: `${name}:7700` })) };
 const patient = { repeat: true, timeoutMs: 30_000 };
 
-describe('stored data in a cluster by a list of nodes', () => {
+describe('stored data in a cluster with a static node list', () => {
   let nodes: PlacedNodes;
   let victim: string;
   let healthy: string;
@@ -26,12 +26,12 @@ describe('stored data in a cluster by a list of nodes', () => {
     await cluster.pass(2000);
   });
 
-  it('goes on within 3 s after a process has died', async () => {
+  it('is available within 3 s after a process has died', async () => {
     nodes.kill(victim, 'reset');
     assert.equal(await writeWithin(3000, 'two'), 'one two');
   });
 
-  it('goes on within 10 s after a node is cut off, also the second time, and takes it back @slow', async () => {
+  it('is available within 10 s after a node is cut off, also the second time, and the node rejoins @slow', async () => {
     const { cluster } = nodes;
     for (const word of ['two', 'three']) {
       for (const other of names.filter((name) => name !== victim)) {

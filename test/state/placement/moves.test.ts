@@ -4,7 +4,7 @@ import { startPlaced } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('placement while nodes come and go', () => {
+describe('placement while nodes join and leave', () => {
   for (const group of [['a', 'b'], names]) {
     it(`fails no call during a rolling restart of ${group.length} nodes under load${group.length === 2 ? '' : ' @slow'}`, async () => {
       const nodes = await startPlaced(group, { slots: 256 }, { data: 'data' });
@@ -42,7 +42,7 @@ describe('placement while nodes come and go', () => {
     assert.ok(share > 0.85 && share < 1.15, `${share} of the time that the rate needs`);
   });
 
-  it('does not hold back the records that a call waits for', async () => {
+  it('does not throttle the records that a call waits for', async () => {
     const nodes = await startPlaced(names, {}, { transferBytesPerSecond: 1000 });
     await nodes.fill(500, 1000);
     const { owner, third } = nodes.placesOf('k');
@@ -51,7 +51,7 @@ describe('placement while nodes come and go', () => {
     assert.ok(nodes.info(third).incomplete > 0);
   });
 
-  it('confirms with another node within about a second when the copy is silent @slow', async () => {
+  it('confirms with another node within about a second when the follower is unresponsive @slow', async () => {
     const nodes = await startPlaced(names);
     const { owner, copy, third } = nodes.placesOf('k');
     nodes.kill(copy, 'silent');
@@ -69,7 +69,7 @@ describe('placement while nodes come and go', () => {
     assert.equal(await nodes.call(copy, 'k', 'two', { repeat: true, timeoutMs: 20_000 }), 'one two');
   });
 
-  it('says that a half lacks records, and merges what both halves changed @slow', async () => {
+  it('reports that one side of a partition is missing records, and merges the changes of both sides @slow', async () => {
     const nodes = await startPlaced(names, {
       merge: (_key, sides) =>
         textToBytes(
@@ -95,7 +95,7 @@ describe('placement while nodes come and go', () => {
     );
   });
 
-  it('keeps its slots through a pause that nobody took for a failure', async () => {
+  it('keeps its slots through a pause that was not detected as a failure', async () => {
     for (const group of [['a'], names]) {
       const nodes = await startPlaced(group);
       const role = nodes.role('a');
@@ -107,7 +107,7 @@ describe('placement while nodes come and go', () => {
     }
   });
 
-  it('lets a change wait for a second node if the role asks for it, but not for ever @slow', async () => {
+  it('makes a change wait for a second node if the role requires it, but not forever @slow', async () => {
     const nodes = await startPlaced(['a', 'b'], { confirmAlone: false });
     nodes.kill('b');
     await nodes.cluster.pass(20_000);

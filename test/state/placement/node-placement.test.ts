@@ -6,7 +6,7 @@ import { PlacedNodes } from './placed-nodes.js';
 const names = ['a', 'b', 'c'];
 
 describe('placement on whole nodes', () => {
-  it('gives each slot one owner and one copy, and calls find the owner from anywhere', async () => {
+  it('assigns each slot one owner and one follower, and routes calls to the owner from any node', async () => {
     const nodes = new PlacedNodes(1, [...names, 'caller']);
     for (const name of names) await nodes.start(name);
     await nodes.start('caller', { joins: false });
@@ -19,7 +19,7 @@ describe('placement on whole nodes', () => {
     assert.equal(new Set(owners).size, 1);
   });
 
-  it('goes on with the copy when the owner fails', async () => {
+  it('fails over to the follower when the owner fails', async () => {
     const nodes = new PlacedNodes(2, names);
     for (const name of names) await nodes.start(name);
     await nodes.calm();
@@ -49,7 +49,7 @@ describe('placement on whole nodes', () => {
     for (let key = 0; key < 100; key += 1) assert.equal(await nodes.call('c', `k${key}`, ''), 'one two');
   });
 
-  it('counts a repeated change once, whenever the owner fails @slow', async () => {
+  it('applies a retried change once, whenever the owner fails @slow', async () => {
     for (let seed = 10; seed < 16; seed += 1) {
       const nodes = new PlacedNodes(seed, names);
       for (const name of names) await nodes.start(name);
@@ -83,7 +83,7 @@ describe('placement on whole nodes', () => {
     await nodes.cluster.until(() => concerns.list().length === 0);
   });
 
-  it('is ready when all slots have owners and copies', async () => {
+  it('is ready when all slots have owners and followers', async () => {
     const nodes = new PlacedNodes(6, ['a', 'b']);
     for (const name of ['a', 'b']) await nodes.start(name);
     const { startup } = nodes.cluster.node('a');
@@ -93,7 +93,7 @@ describe('placement on whole nodes', () => {
     assert.equal(nodes.info('a').incomplete, 0);
   });
 
-  it('says when there is no role, no owner and no time', async () => {
+  it('reports a missing role, a missing owner and an expired deadline', async () => {
     const nodes = new PlacedNodes(5, ['a']);
     await nodes.start('a');
     await assert.rejects(nodes.call('a', 'k', 'w', { timeoutMs: 50 }), { code: 'unavailable' });

@@ -59,7 +59,7 @@ describe('the ledger of a strict role', () => {
     await cluster.until(() => ledger.unreadable.size === 0);
   });
 
-  it('warns once of a registry that stays away, but not while the voters may still start', async () => {
+  it('warns once about a registry that stays unavailable, but not while the voters may still be starting', async () => {
     const cluster = new SimCluster(1, []);
     const clock = cluster.simulator;
     const server = new MemoryRegistry(clock);

@@ -54,7 +54,7 @@ function modes(): readonly boolean[] {
   return Array.from(nodes.roles.values(), ({ isStrict }) => isStrict);
 }
 
-describe('strict keys in a cluster that is slow as a whole', () => {
+describe('strict keys in a uniformly slow cluster', () => {
   const metrics = new ProcessMetrics();
 
   async function writeFor(durationMs: number): Promise<void> {
@@ -70,7 +70,7 @@ describe('strict keys in a cluster that is slow as a whole', () => {
     return Number(/event="copy-silent".* (\d+)$/m.exec(metricsToText(metrics.snapshot()))?.[1] ?? 0);
   }
 
-  it('keep their replicas, and replace a silent one quickly again afterwards', async () => {
+  it('keep their replicas, and afterwards replace an unresponsive one quickly again', async () => {
     await begin(five, { strict: true, slots: 32 }, { copies: 3, metrics });
     for (const delayMs of [200, 400, 550]) {
       nodes.cluster.network.faults.setEverywhere({ delayMinMs: delayMs, delayMaxMs: delayMs });
@@ -97,7 +97,7 @@ describe('strict keys with a slow disk among their replicas', () => {
   }
 
   for (const [rank, role] of ['owner', 'copy'].entries()) {
-    it(`do not wait for their ${role}, and have three replicas again when it is well`, async () => {
+    it(`do not wait for their ${role}, and have three replicas again when it recovers`, async () => {
       await begin(three, { strict: true }, { copies: 3 });
       const slow = ranked()[rank] ?? '';
       await slowDown(slow);
@@ -109,7 +109,7 @@ describe('strict keys with a slow disk among their replicas', () => {
       assert.equal(await copiesOfWrite(ranked()[0]), 3);
     });
 
-    it(`keep each change, and go on with the slow disk, if their ${role} loses its disk`, async () => {
+    it(`keep each change, and continue with the slow disk, if their ${role} loses its disk`, async () => {
       await begin(three, { strict: true }, { copies: 3 });
       const [, , slow] = ranked();
       const lost = ranked()[rank] ?? '';
@@ -152,7 +152,7 @@ for (const strict of [false, true]) {
       assert.equal(await nodes.call(third, 'k', 'three', patient), 'one two three');
     });
 
-    it('answer while a new copy is filled', async () => {
+    it('respond while a new replica catches up', async () => {
       await begin(three, { strict, copies: 3, slots: 1 }, { transferBytesPerSecond: 10_000 });
       await nodes.fill(10, 60_000);
       const [owner, , third] = ranked();
@@ -166,7 +166,7 @@ for (const strict of [false, true]) {
 
     for (const victim of [0, 1]) {
       for (const [fault, limitMs] of Object.entries({ stop: 1000, kill: 3000, cut: 10_000 })) {
-        it(`answer within ${limitMs} ms after a ${fault} of ${victim === 0 ? 'the owner' : 'a copy'}`, async () => {
+        it(`respond within ${limitMs} ms after a ${fault} of ${victim === 0 ? 'the owner' : 'a copy'}`, async () => {
           await begin(three, { strict, copies: 3 });
           const { [victim]: name = '', 2: caller } = ranked();
           const stopped = fault === 'stop' ? nodes.cluster.stop(name) : undefined;
@@ -225,8 +225,8 @@ for (const strict of [false, true]) {
   });
 }
 
-describe('strict keys with a registry whose answers are lost', () => {
-  it('keep their owner, because a repeated claim finds that it has counted', async () => {
+describe('strict keys with a registry whose responses are lost', () => {
+  it('keep their owner, because a retried claim detects that it was already applied', async () => {
     await begin(three, { strict: true, copies: 3, slots: 1 });
     const [owner, , third] = ranked();
     const token = nodes.role(owner).tokenOf(0);
@@ -256,7 +256,7 @@ describe('a strict owner that is cut off but keeps its session', () => {
 });
 
 describe('a change of `strict` @slow', () => {
-  it('counts when the last node has it, in both directions, and keeps the records @slow', async () => {
+  it('takes effect when the last node has it, in both directions, and keeps the records @slow', async () => {
     await begin(three, {});
     const words = ['one'];
     for (const strict of [true, false, true]) {
@@ -287,7 +287,7 @@ describe('a change of `strict` @slow', () => {
     assert.deepEqual(modes(), [true, true, true]);
   });
 
-  it('keeps the strict half after a long partition, and reports the changes of the other one @slow', async () => {
+  it('keeps the strict side after a long partition, and reports the changes of the other side @slow', async () => {
     await begin(three, {});
     const [lone, second, third] = ranked();
     nodes.definition = { slots: 4, strict: true };
@@ -315,7 +315,7 @@ describe('a change of `strict` @slow', () => {
     assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of words'));
   });
 
-  it('begins no key empty after a restart of all nodes', async () => {
+  it('resets no key to empty after a restart of all nodes', async () => {
     await begin(three, {});
     for (let index = 0; index < 20; index += 1) await nodes.call('a', `other ${index}`, 'one');
     const [owner, second, third] = ranked();
@@ -329,7 +329,7 @@ describe('a change of `strict` @slow', () => {
 });
 
 describe('strict keys whose replicas are declared lost', () => {
-  it('are named before, and begin empty afterwards @slow', async () => {
+  it('are reported beforehand, and restart empty afterwards @slow', async () => {
     await begin(['a', 'b', 'c', 'd'], { strict: true, slots: 1 });
     const [owner, second, third] = ranked();
     const { cluster } = nodes;
@@ -363,7 +363,7 @@ describe('default keys after a partition', () => {
     });
   }
 
-  it('keep a state that began empty against a new node that started alone @slow', async () => {
+  it('prefer a state that restarted empty over that of a new node that started alone @slow', async () => {
     await begin(five, {});
     const [owner, second, third] = ranked();
     for (const name of [owner, second]) nodes.kill(name);

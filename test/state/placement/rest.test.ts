@@ -15,7 +15,7 @@ async function startAtRest(strict: boolean): Promise<PlacedNodes> {
   return nodes;
 }
 
-describe('placement at rest', function () {
+describe('idle placement', function () {
   this.timeout(60_000);
 
   for (const strict of [false, true]) {
@@ -27,7 +27,7 @@ describe('placement at rest', function () {
     });
   }
 
-  it('keeps its leases when wall clocks step by a part of the period', async () => {
+  it('keeps its leases when wall clocks jump by a fraction of the period', async () => {
     const nodes = await startAtRest(true);
     const { simulator, network } = nodes.cluster;
     const role = nodes.role(nodes.placesOf('k').owner);
@@ -38,7 +38,7 @@ describe('placement at rest', function () {
     }
   });
 
-  it('replaces a silent replica as soon after its last lease as a busy node does', async () => {
+  it('replaces an unresponsive replica as soon after its last lease as a busy node does', async () => {
     const nodes = await startAtRest(true);
     const { simulator, network } = nodes.cluster;
     const { owner, copy } = nodes.placesOf('k');

@@ -60,7 +60,7 @@ async function assertWaitsForLast(): Promise<void> {
 }
 
 describe('strict keys whose replicas have all restarted', () => {
-  it('wait for a third replica that runs when two of five nodes were restored', async () => {
+  it('wait for a running third replica when two of five nodes were restored', async () => {
     await begin(five);
     await killAndRestore('a', 'b');
     await start(['c'], false);
@@ -68,7 +68,7 @@ describe('strict keys whose replicas have all restarted', () => {
     await assertWaitsForLast();
   });
 
-  it('wait while two of three replicas are away @slow', async () => {
+  it('wait while two of three replicas are down @slow', async () => {
     await begin(five);
     await killAndRestore('a');
     await start(['a']);
@@ -85,12 +85,12 @@ describe('strict keys whose replicas have all restarted', () => {
     await assertWaitsForLast();
   });
 
-  it('wait for a second replica that runs when one of three nodes was restored @slow', async () => {
+  it('wait for a running second replica when one of three nodes was restored @slow', async () => {
     await restoreOneOfTwo();
     await assertWaitsForLast();
   });
 
-  it('wait on while that replica restarts to define them @slow', async () => {
+  it('keep waiting while that replica restarts to define them @slow', async () => {
     await restoreOneOfTwo();
     await nodes.cluster.pass(13_000);
     assert.match(concerns(), /Let c define/);
@@ -98,7 +98,7 @@ describe('strict keys whose replicas have all restarted', () => {
     await assertWaitsForLast();
   });
 
-  it('go on when the records of that replica are given up, and say so @slow', async () => {
+  it('resume with a warning when that replica is declared lost @slow', async () => {
     await restoreOneOfTwo();
     await nodes.cluster.pass(13_000);
     await nodes.cluster.settle(nodes.cluster.node('a').registry.put('/placement/words/lost', 'c'));
@@ -106,7 +106,7 @@ describe('strict keys whose replicas have all restarted', () => {
     assert.match(concerns(), /Node c is declared lost/);
   });
 
-  it('go on with the first two of three nodes that stopped in turn @slow', async () => {
+  it('resume with the first two of three nodes that stopped in turn @slow', async () => {
     await begin(three);
     await nodes.stop('a');
     await nodes.call('b', 'k', 'two');
@@ -115,14 +115,14 @@ describe('strict keys whose replicas have all restarted', () => {
     assert.equal(await nodes.call('a', 'k', 'three', patient), 'one two three');
   });
 
-  it('go on with two replicas of three nodes @slow', async () => {
+  it('resume with two replicas of three nodes @slow', async () => {
     await begin(three);
     await killAndRestore('a');
     await start(['a', 'b']);
     assert.equal(await nodes.call('a', 'k', 'three', patient), 'one two three');
   });
 
-  it('go on when the other replicas answer with empty folders @slow', async () => {
+  it('resume when the other replicas return with empty data directories @slow', async () => {
     await begin(five);
     await killAndRestore();
     for (const name of ['a', 'b']) nodes.cluster.disk(name).erase();
@@ -130,7 +130,7 @@ describe('strict keys whose replicas have all restarted', () => {
     assert.equal(await nodes.call('a', 'k', 'three', patient), 'one two three');
   });
 
-  it('go on when the third replica has nothing newer, although it does not join @slow', async () => {
+  it('resume when the third replica has nothing newer, although it does not join @slow', async () => {
     await begin(five);
     await killAndRestore();
     await start(['a', 'b']);
@@ -138,7 +138,7 @@ describe('strict keys whose replicas have all restarted', () => {
     assert.equal(await nodes.call('a', 'k', 'three', patient), 'one two three');
   });
 
-  it('go on when the third replica is declared lost, and say so @slow', async () => {
+  it('resume with a warning when the third replica is declared lost @slow', async () => {
     await begin(five);
     await killAndRestore();
     nodes.cluster.disk('b').erase();

@@ -12,7 +12,7 @@ function countReplicas(rows: readonly RoleRow[]): number {
 }
 
 describe('a role with replication', () => {
-  it('gets its third replica only when none of its nodes has an earlier release', () => {
+  it('gets its third replica only when none of its nodes runs an earlier release', () => {
     assert.equal(countReplicas([current, current, earlier]), 2);
     assert.equal(countReplicas([current, current, current]), 3);
   });

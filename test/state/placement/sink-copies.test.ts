@@ -5,8 +5,8 @@ import { SinkCopies } from '../../../src/state/placement/sink-copies.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { PlacedNodes } from './placed-nodes.js';
 
-describe('copies for the rules of other nodes', () => {
-  it('begin when this node has left the role, and are not defined again for other changes', async () => {
+describe('replicas for the rules of other nodes', () => {
+  it('start when this node has left the role, and are not redefined on unrelated changes', async () => {
     const cluster = new SimCluster(1, ['b']);
     const listeners: ((deletedId: undefined) => void)[] = [];
     let isLeaving = true;
@@ -40,7 +40,7 @@ describe('copies for the rules of other nodes', () => {
     copies.stop();
   });
 
-  it('look like a new node to an earlier release, so that it gives them no slot', () => {
+  it('look like a new node to an earlier release, so that it assigns them no slot', () => {
     const row = { slots: 64, copies: 3, format: 1, strict: false, isFailing: false } as const;
     const stance = { wantsStrict: false, isFirm: false, standing: 'unknown', isCopyOnly: true } as const;
     const settled = writeRoleRow({ ...row, phase: 'settled', stance });
@@ -49,7 +49,7 @@ describe('copies for the rules of other nodes', () => {
     assert.deepEqual(readRoleRow(settled), { ...row, phase: 'settled', stance });
   });
 
-  it('do not begin while the old records of the role are deleted', async () => {
+  it('do not start while the old records of the role are being deleted', async () => {
     const nodes = new PlacedNodes(1, ['a'], { slots: 1 });
     await nodes.start('a', { data: '/data' });
     await nodes.call('a', 'k', 'old');

@@ -6,7 +6,7 @@ import { endTurnWith } from '../../../src/base/time/slices.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 describe('calls that have waited for their slots', () => {
-  it('run over several turns if they are large, and no later call overtakes them', async () => {
+  it('are spread over several event loop turns if they are large, and no later call overtakes them', async () => {
     const nodes = new PlacedNodes(1, ['a']);
     const ran: [key: string, word: number][] = [];
     const late: Promise<unknown>[] = [];
@@ -41,7 +41,7 @@ describe('calls that have waited for their slots', () => {
     assert.ok(inTurnMax <= 16, `${inTurnMax} calls ran in one turn`);
   });
 
-  it('become fewer although large calls keep coming, and so leave time for other slots', async () => {
+  it('drain although large calls keep arriving, and so leave time for other slots', async () => {
     const nodes = new PlacedNodes(1, ['a']);
     const open = new Set<Promise<string>>();
     const send = (key: string): void => {

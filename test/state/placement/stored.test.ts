@@ -7,7 +7,7 @@ import { startPlaced } from './placed-nodes.js';
 
 const data = { data: 'data' };
 
-describe('placement with data folders', () => {
+describe('placement with data directories', () => {
   it('sends only what changed to a node that returns @slow', async () => {
     const nodes = await startPlaced(['a', 'b'], {}, data);
     await nodes.fill(1000, 1000);
@@ -26,7 +26,7 @@ describe('placement with data folders', () => {
     );
   });
 
-  it('waits ten seconds for the nodes that its folder names, and then says that records may be missing', async () => {
+  it('waits ten seconds for the nodes listed in its data directory, and then reports that records may be missing', async () => {
     const nodes = await startPlaced(['a', 'b'], {}, data);
     await nodes.call('a', 'k', 'one');
     nodes.cluster.failPower();
@@ -36,7 +36,7 @@ describe('placement with data folders', () => {
     assert.equal(nodes.info('a').partial, 64);
   });
 
-  it('has all of a large change or none of it, whenever the power fails @slow', async () => {
+  it('stores a large change atomically, whenever the power fails @slow', async () => {
     const nodes = await startPlaced(['a'], { slots: 1 }, data);
     const write = (round: number): Promise<unknown> => {
       const value = new Uint8Array(500_000).fill(round);
@@ -60,7 +60,7 @@ describe('placement with data folders', () => {
     assert.equal(kept.size, 2);
   });
 
-  it('copies and stores the largest record, and refuses a larger one @slow', async () => {
+  it('replicates and stores a record of the maximum size, and rejects a larger one @slow', async () => {
     const nodes = await startPlaced(['a', 'b'], {}, data);
     const { owner, copy } = nodes.placesOf('k');
     const bytes = 15 * 1024 * 1024;
@@ -70,7 +70,7 @@ describe('placement with data folders', () => {
     assert.equal(nodes.role(copy).read('k')?.length, bytes);
   });
 
-  it('confirms nothing while the disk is full, and goes on afterwards @slow', async () => {
+  it('confirms nothing while the disk is full, and resumes afterwards @slow', async () => {
     const nodes = await startPlaced(['a'], {}, data);
     const { faults } = nodes.cluster.disk('a');
     const { totalBytes } = faults;
@@ -85,7 +85,7 @@ describe('placement with data folders', () => {
     assert.equal((await nodes.call('a', 'k', '')).slice(-5), 'x two');
   });
 
-  it('keeps a shared value once, until the last slot has deleted it', async () => {
+  it('stores a shared value once, until the last slot has deleted it', async () => {
     const nodes = await startPlaced(['a'], { slots: 4, isShared: (key) => key === 'm' }, data);
     const write = (slots: readonly number[], value?: Uint8Array): Promise<unknown> =>
       nodes.cluster.settle(Promise.all(slots.map((slot) => nodes.role('a').writeSlot(slot, [{ key: 'm', value }]))));
@@ -102,7 +102,7 @@ describe('placement with data folders', () => {
     assert.equal(countShared(), 0);
   });
 
-  it('opens a folder of format 1, and refuses another number of slots @slow', async () => {
+  it('opens a data directory of format 1, and rejects a different number of slots @slow', async () => {
     const { path, remove } = makeFolder();
     cpSync('test/fixtures/placement-format-1', path, { recursive: true });
     const node = createNode({ name: 'a', port: 0, seeds: [], data: path, logger: false });

@@ -23,7 +23,7 @@ describe('strict keys', () => {
     await nodes.call('a', 'k', 'one');
   });
 
-  it('stop in the half without the registry, and go on in the other with a higher token', async () => {
+  it('stop on the side of a partition without the registry, and continue on the other with a higher token', async () => {
     const { owner, copy } = nodes.placesOf('k');
     const slot = nodes.role(owner).slotOf('k');
     const token = nodes.role(owner).tokenOf(slot);
@@ -40,7 +40,7 @@ describe('strict keys', () => {
     assert.equal(await nodes.call(owner, 'k', 'two'), 'one two');
   });
 
-  it('pause without the registry, and go on with the same owner and token, also if a replica has failed meanwhile', async () => {
+  it('pause without the registry, and resume with the same owner and token, also if a replica has failed meanwhile', async () => {
     const { owner, copy, third } = nodes.placesOf('k');
     const role = nodes.role(owner);
     const slot = role.slotOf('k');
@@ -58,7 +58,7 @@ describe('strict keys', () => {
     assert.deepEqual([role.isServing(slot), role.tokenOf(slot)], [true, token]);
   });
 
-  it('leave an owner that alone has lost the registry, by the end of its session', async () => {
+  it('move away by the end of its session from an owner that alone has lost the registry', async () => {
     const { owner, copy } = nodes.placesOf('k');
     registry.cutOff(owner);
     await nodes.cluster.until(() => nodes.role(copy).isServing(nodes.role(copy).slotOf('k')), 11_000);
@@ -76,7 +76,7 @@ describe('strict keys', () => {
     assert.deepEqual([[...nodes.role(owner).owned()].includes(slot), nodes.info(owner).owned], [false, owned - 1]);
   });
 
-  it('are released when the registry stays away', async () => {
+  it('are released when the registry stays unavailable', async () => {
     for (const name of names) registry.cutOff(name);
     await nodes.cluster.pass(40_000);
     assert.deepEqual(
@@ -85,7 +85,7 @@ describe('strict keys', () => {
     );
   });
 
-  it('do not repeat their questions to a node that has not read them yet', async () => {
+  it('do not resend their requests to a node that has not read them yet', async () => {
     const slots = nodes.info('a').owned;
     const onAsk = mock.method(Takeovers.prototype, 'onAsk');
     nodes.cluster.network.faults.setEdge('b', 'c', { delayMinMs: 1000, delayMaxMs: 1000 });
@@ -106,7 +106,7 @@ describe('strict keys', () => {
     assert.equal(await nodes.call(third, 'k', 'new'), 'new');
   });
 
-  it('are refused with one copy', async () => {
+  it('are rejected with only one replica', async () => {
     const role = { name: 'words', slots: 64, handle: () => ({ answer: new Uint8Array(0) }) };
     await nodes.cluster.settle(nodes.role('a').leave());
     assert.throws(() => nodes.placement('a').join({ ...role, strict: true, copies: 1 }), /two replicas/);
@@ -114,7 +114,7 @@ describe('strict keys', () => {
 });
 
 describe('strict keys with three voters', () => {
-  it('go on without any one node, and survive a power failure of all @slow', async () => {
+  it('survive the loss of any one node, and a power failure of all @slow', async () => {
     const nodes = new PlacedNodes(1, names, { strict: true, slots: 16 });
     const { cluster } = nodes;
     const options = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`), sessionMs: 5000 } };

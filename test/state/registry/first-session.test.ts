@@ -19,7 +19,7 @@ describe('a node that starts without its registry', () => {
     await cluster.until(() => node.registry.state === 'connected');
   });
 
-  it('has a concern with the cause while it gets no session', async () => {
+  it('raises a warning with the cause while it cannot get a session', async () => {
     const { cluster, backend, node, starting } = start('continue');
     const concerns = (): string[] =>
       concernsOf(node)
@@ -41,7 +41,7 @@ describe('a node that starts without its registry', () => {
     await assert.rejects(cluster.settle(starting), { code: 'unavailable', message: /partitioned/ });
   });
 
-  it('waits until the registry answers', async () => {
+  it('waits until the registry responds', async () => {
     const { cluster, backend, node, starting } = start('wait');
     await cluster.pass(60_000);
     assert.equal(node.state, 'starting');

@@ -22,7 +22,7 @@ describe('the registry block of an application.yaml', () => {
     }
   });
 
-  it('keeps a password as it was typed', async () => {
+  it('preserves a password exactly as written', async () => {
     for (const password of ['123456', '0123', '1e5', '1234567890123456789', 'no']) {
       const options = await read(
         `registry: { type: mysql, mysql: { url: jdbc:mysql://db:3306/shop, password: ${password} } }`,
@@ -31,7 +31,7 @@ describe('the registry block of an application.yaml', () => {
     }
   });
 
-  it('understands the names, times and variables of Spring, also in UTF-16', async () => {
+  it("understands Spring's names, durations and variables, also in UTF-16", async () => {
     const text = [
       '\uFEFFversion: @project.version@',
       'registry:',
@@ -49,7 +49,7 @@ describe('the registry block of an application.yaml', () => {
     assert.deepEqual(await read(Buffer.from(text, 'utf16le')), expected);
   });
 
-  it('takes each form of a secret', async () => {
+  it('accepts every form of a secret', async () => {
     const forms = { '${ZK}': 'a:2181,b:2181', '{ env: ZK }': 'a:2181,b:2181', '!file pass': '${A}' };
     for (const [form, password] of Object.entries(forms)) {
       const options = await read(`registry:\n  mysql:\n    url: mysql://db/shop\n    password: ${form}`);
@@ -73,7 +73,7 @@ describe('the registry block of an application.yaml', () => {
     assert.equal(mysql?.username, '-a');
   });
 
-  it('says what is wrong, without a secret', async () => {
+  it('reports what is wrong without revealing a secret', async () => {
     const mysql = 'registry:\n  mysql:\n    url: mysql://db/shop\n';
     const cases = {
       'needs a block': 'server: { port: 1 }',

@@ -30,7 +30,7 @@ describe('the password of an account resource', () => {
     await assert.rejects(plant.commit('{ kind: account, name: x }'), /"password" or "key"/);
   });
 
-  it('can be set alone, and then takes the place of a key that was the password @slow', async () => {
+  it('can be set on its own, and then replaces a key that served as the password @slow', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.apply('kind: account\nname: ben\nkey: |\n  a long old password\nview: [devices]');
     const set = (account: string, password: string) =>
@@ -53,7 +53,7 @@ describe('the password of an account resource', () => {
     `key: ${first}`,
     'key: !file first.txt',
   ]) {
-    it(`that its owner chose stays until the document gives another one than ${field.slice(0, 24)} @slow`, async () => {
+    it(`chosen by its owner is retained until the document specifies something other than ${field.slice(0, 24)} @slow`, async () => {
       const plant = await Plant.of({ a: {} });
       const apply = async (...lines: readonly string[]) => {
         const text = ['kind: account', 'name: ben', ...lines].join('\n');
@@ -78,7 +78,7 @@ describe('the password of an account resource', () => {
     });
   }
 
-  it('that its owner chooses during an apply is not undone by it @slow', async () => {
+  it('chosen by its owner during an apply is not overwritten by that apply @slow', async () => {
     const plant = await Plant.of({ a: {} });
     const text = `{ kind: account, name: ben, password: ${first} }`;
     await plant.apply(text);

@@ -6,14 +6,14 @@ import { Plant } from './plant.js';
 
 const config = (value: string): string => `kind: config\nname: c\nvalue: ${value}\n`;
 
-describe('an apply that names the texts before it', () => {
+describe('an apply that specifies the expected previous documents', () => {
   let plant: Plant;
   const put = (node: string, value: string, before: string): Promise<ResourceCommit> =>
     plant.node(node).resources.apply([{ file: 'c.yaml', text: config(value), before: { 'config/c': before } }]);
 
   beforeEach(async () => void (plant = await Plant.of({ a: {}, b: {} })));
 
-  it('is refused if the resource has another text, exists already, or is gone', async () => {
+  it('is rejected if the resource has different content, already exists, or was deleted', async () => {
     await plant.settle(put('a', 'one', ''));
     await assert.rejects(plant.settle(put('a', 'two', '')), { code: 'conflict' });
     await assert.rejects(plant.settle(put('a', 'two', config('zero'))), { code: 'conflict' });
@@ -22,7 +22,7 @@ describe('an apply that names the texts before it', () => {
     await assert.rejects(plant.settle(put('a', 'three', config('two'))), { code: 'conflict' });
   });
 
-  it('lets only one of two changes at the same time pass', async () => {
+  it('lets only one of two concurrent changes succeed', async () => {
     await plant.commit(config('one'));
     const both = await plant.settle(Promise.allSettled(['a', 'b'].map((node) => put(node, node, config('one')))));
     assert.deepEqual(both.map(({ status }) => status).toSorted(), ['fulfilled', 'rejected']);
@@ -40,7 +40,7 @@ describe('an apply that names the texts before it', () => {
     assert.deepEqual(Object.values(source?.before ?? {}), ['3']);
   });
 
-  it('goes to no node that would ignore them', async () => {
+  it('is not sent to a node that would ignore them', async () => {
     const older = plant
       .node('a')
       .rpc.instances(apply.service.name)

@@ -7,7 +7,7 @@ import { Plant } from './plant.js';
 
 const bridge = (fields: string): string => `kind: bridge\nname: up\nforwards: [/plant/**]\n${fields}\n`;
 
-describe('the test of a connection', () => {
+describe('a connection test', () => {
   let plant: Plant;
   let target: SimTarget;
   let arrivals: Arrival[];
@@ -38,7 +38,7 @@ describe('the test of a connection', () => {
     assert.deepEqual([arrivals, target.filters, await plant.settle(plant.resources.get())], [[], [], []]);
   });
 
-  it('ends at its deadline, whatever the document says', async () => {
+  it('times out at its deadline, whatever the document specifies', async () => {
     target.set('stopped');
     const [result] = await run(bridge('server: tcp://t0\nconnectTimeout: 1h'));
     assert.deepEqual([result?.isReached, result?.note], [false, 'no answer within 10000 ms']);
@@ -72,7 +72,7 @@ describe('the test of a connection', () => {
     assert.equal(target.logins.length, count);
   });
 
-  it('asks only nodes that have the method', async () => {
+  it('calls only nodes that have the method', async () => {
     const instances = plant.node('a').rpc.instances(test.service.name);
     const older = instances.map((one) => Object.assign({}, one, { service: { ...one.service, methods: {} } }));
     await assert.rejects(

@@ -34,7 +34,7 @@ describe('a document without a node', () => {
     });
   }
 
-  it('has its field authenticate in every spelling', async () => {
+  it('accepts the field `authenticate` in every spelling', async () => {
     await check('listener', "listen: 'http://0.0.0.0:1', Authenticate: directory");
     await assert.rejects(check('listener', "listen: 'http://127.0.0.1:1', Authenticate: nobody"), /authenticate/i);
     for (const kind of ['mqtt-broker', 'mqtt-gateway']) {
@@ -42,7 +42,7 @@ describe('a document without a node', () => {
     }
   });
 
-  it('may have null where earlier versions took it', async () => {
+  it('may have null where earlier versions accepted it', async () => {
     await check('stream', 'sources: [{ stream: a, topics: null }]');
     const frame = '{ max: null, length: { bytes: 2, at: null, adds: null, littleEndian: null } }';
     await check('listener', `listen: 'tcp://127.0.0.1:1', frame: ${frame}`);

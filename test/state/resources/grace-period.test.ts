@@ -130,7 +130,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       ['age: 1s', ''],
       ['eventsPerTopic: 1', ''],
     ] as const) {
-      it(`hides the records beyond ${retention}, and has them again after a restart, a failover and a rollback`, async () => {
+      it(`hides the records beyond ${retention}, and restores them after a restart, a failover and a rollback`, async () => {
         await site.fillStream(more);
         const { changes } = await site.apply(streamOf(retention, more));
         assert.equal(changes[0]?.deletes?.length, 1);
@@ -143,7 +143,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       });
     }
 
-    it('brings readings back, unless they were purged', async () => {
+    it('restores readings, unless they were purged', async () => {
       await site.fillHistory();
       await site.apply(historyOf('1d'));
       await site.restart();
@@ -157,7 +157,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
     });
 
     for (const mistake of ['deleted', 'changed']) {
-      it(`brings the state of a ${mistake} rule back, and announces its alarms again`, async () => {
+      it(`restores the state of a ${mistake} rule, and announces its alarms again`, async () => {
         await site.apply(ruleOf('id'));
         const keys = Array.from({ length: 9 }, (_, n) => `${n}`);
         for (const key of keys) await site.report(`/in/${key}`, 9);
@@ -181,7 +181,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       });
     }
 
-    it('keeps the state of a deleted rule beside that of a new one, until a purge', async () => {
+    it('retains the state of a deleted rule alongside that of a new one, until a purge', async () => {
       const { revision } = await site.apply(ruleOf('id'));
       await site.report('/in/old', 9);
       await site.commit(site.any.resources.delete(['rule/r']));
@@ -200,7 +200,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       assert.deepEqual(site.listRuleTables(), []);
     });
 
-    it('gives a new rule of the same name no state', async () => {
+    it('starts a new rule of the same name without state', async () => {
       await site.apply(ruleOf('id'));
       await site.report('/in/0', 9);
       await site.commit(site.any.resources.delete(['rule/r']));
@@ -213,7 +213,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
     });
 
     for (const more of ['', ', partitions: 2']) {
-      it(`makes a removed stream again, and acknowledges no report past it${more}`, async () => {
+      it(`recreates a removed stream, and acknowledges no report that bypasses it${more}`, async () => {
         await site.apply(streamOf('age: 1d', more));
         const { streams } = await hostOf(site.any).use(streamsFeature);
         // As if the node that removes it did not run the resource.
@@ -293,7 +293,7 @@ describe('a grace period @slow', () => {
     });
   }
 
-  it('ends with the purge of a rule that is deleted already', async () => {
+  it('ends with the purge of an already deleted rule', async () => {
     await site.apply(ruleOf('id'));
     await site.report('/in/0', 9);
     await site.commit(site.any.resources.delete(['rule/r']));
@@ -302,7 +302,7 @@ describe('a grace period @slow', () => {
     assert.deepEqual(site.listRuleTables(), []);
   });
 
-  it('does not bring erased readings back', async () => {
+  it('does not restore erased readings', async () => {
     await site.fillHistory();
     for (const device of ['m/2', 'm/3']) await site.writeReadings(device);
     await site.apply(historyOf('1d'));
@@ -315,7 +315,7 @@ describe('a grace period @slow', () => {
     );
   });
 
-  it('does not bring back what the consumers of a queue have acknowledged', async () => {
+  it('does not restore what the consumers of a queue have acknowledged', async () => {
     await site.apply(streamOf('age: 9d, bytes: 4MB, untilAcknowledged: true'));
     const { changes } = await site.apply(streamOf('age: 1d, bytes: 4MB, untilAcknowledged: true'));
     assert.deepEqual(changes[0]?.deletes, ['records older than 1d']);
@@ -352,7 +352,7 @@ describe('a grace period @slow', () => {
     );
   });
 
-  it('outlasts the merge of old commits', async () => {
+  it('outlasts the compaction of old commits', async () => {
     await site.fillStream();
     await site.apply(streamOf('events: 2'));
     for (let n = 0; n < 205; n += 1) {
@@ -363,7 +363,7 @@ describe('a grace period @slow', () => {
     assert.equal(await site.countRecords(), 30);
   });
 
-  it('keeps the queue of a bridge', async () => {
+  it('retains the queue of a bridge', async () => {
     const bridgeOf = (queue: string): string =>
       `{ kind: bridge, name: b, server: 'mqtt://a:1', forwards: [/in/*], queue: { ${queue} } }`;
     await site.apply(bridgeOf(''));
@@ -377,7 +377,7 @@ describe('a grace period @slow', () => {
     assert.equal(await site.countRecords('bridge.b'), 2);
   });
 
-  it('keeps the rows of a database', async () => {
+  it('retains the rows of a database', async () => {
     const { load } = systems.postgresql;
     const keptDays: number[] = [];
     const expire = async (beforeMs: number): Promise<void> =>
@@ -403,7 +403,7 @@ describe('a grace period @slow', () => {
 
 describe('the removal of a declared stream without replication @slow', () => {
   for (const more of ['', ', partitions: 2']) {
-    it(`ends only when another node has made the stream again${more}`, async () => {
+    it(`completes only when another node has recreated the stream${more}`, async () => {
       const names = ['a', 'b', 'c'];
       const { copies: _, ...options } = withCopies(names);
       const site = await Site.open(names, options);

@@ -41,7 +41,7 @@ tls:
 
 describe('a secret of a resource', () => {
   for (const [kind, fields, open] of planted) {
-    it(`is hidden in a ${kind}, and returns when the text is given back`, async () => {
+    it(`is hidden in a ${kind}, and is restored when the document is submitted again`, async () => {
       const stored = `kind: ${kind}\nname: x\n${fields}\n`;
       const shown = finishNow(hideSecrets(stored, (await loadDocumentKinds()).get(kind)?.fields));
       assert.doesNotMatch(shown, /S3/);
@@ -51,7 +51,7 @@ describe('a secret of a resource', () => {
     });
   }
 
-  it('stays with its item of a list, or is not restored', async () => {
+  it('stays with its list item, or is not restored', async () => {
     const list = (...items: readonly string[]): string =>
       `kind: config\nname: x\nvalue:\n${items.map((item) => `  - { ${item} }\n`).join('')}`;
     const stored = list('host: a, password: one', 'host: b, password: "t,wo"');
@@ -69,7 +69,7 @@ describe('a secret of a resource', () => {
     assert.equal(await restore('c', 'a'), list('host: c, password: !hidden', 'host: a, password: one'));
   });
 
-  it('stays when an administrator edits the account, and does not move to another one', async () => {
+  it('is preserved when an administrator edits the account, and does not move to another one', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.commit('kind: account\nname: ben\nkey: a long password, with a comma\nview: [devices]');
     const [{ text } = { text: '' }] = await plant.settle(plant.resources.get());

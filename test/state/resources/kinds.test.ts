@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { z } from 'zod';
 import { Plant } from './plant.js';
 
-describe('kinds of resources', function () {
+describe('resource kinds', function () {
   this.timeout(120_000);
 
-  it('rule: each event meets exactly one version while the rule changes', async () => {
+  it('rule: each event is processed by exactly one version while the rule changes', async () => {
     const plant = await Plant.of({ a: {}, b: {}, c: {} });
     const rule = (to: string, from = '/in'): string =>
       `{ kind: rule, name: r, nodes: [b, c], from: ${from}, to: /out/${to} }`;
@@ -45,7 +45,7 @@ describe('kinds of resources', function () {
     assert.deepEqual(topics, ['/one', '/two']);
   });
 
-  it('stream: is ready on all nodes that apply it at once as a strict one', async () => {
+  it('stream: is ready on all nodes that concurrently apply it as a strict stream', async () => {
     const plant = await Plant.of({ a: { data: 'data' }, b: { data: 'data' }, c: { data: 'data' } });
     const files = [{ file: 'f', text: '{ kind: stream, name: s, strict: true }' }];
     const nodes = plant.running.map((name) => plant.node(name));
@@ -54,14 +54,14 @@ describe('kinds of resources', function () {
     assert.deepEqual(new Set(await plant.settle(Promise.all(appending))), new Set([1, 2, 3]));
   });
 
-  it('stream: fails with advice if no node has a data folder', async () => {
+  it('stream: fails with advice if no node has a data directory', async () => {
     const plant = await Plant.of({ a: {} });
     const [report] = await plant.try('{ kind: stream, name: s }');
     assert.equal(report?.state, 'failed');
     assert.match(report.resources[0]?.reason ?? '', /--data/);
   });
 
-  it('account and role: a connected edge gains and loses its rights', async () => {
+  it('account and role: a connected edge gains and loses its permissions', async () => {
     const plant = await Plant.of({ a: { key: 'the key of the cluster' } });
     const key = '00123456789012345678';
     const edge = await plant.settle(
@@ -95,7 +95,7 @@ describe('kinds of resources', function () {
     );
   });
 
-  it('config: fails while its watcher throws, and gives it the value again', async () => {
+  it('config: fails while its watcher throws, and redelivers the value', async () => {
     const plant = await Plant.of({ a: {} });
     const taken: unknown[] = [];
     let isBroken = true;
@@ -109,7 +109,7 @@ describe('kinds of resources', function () {
     assert.deepEqual([taken, (await plant.settle(plant.resources.status()))[0]?.state], [[1], 'ready']);
   });
 
-  it('config: each watcher gets each value once, and the schema of another node refuses a wrong one', async () => {
+  it('config: each watcher gets each value once, and the schema of another node rejects an invalid one', async () => {
     const plant = await Plant.of({ a: {}, b: {} });
     const limits = (max: string): string => `kind: config\nname: limits\nvalue:\n  max: ${max}`;
     const schema = z.object({ max: z.number() });

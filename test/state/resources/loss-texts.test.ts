@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { changeToLossTexts } from '../../../src/state/resources/api/loss-texts.js';
 import { applyOfTenant } from '../../../src/state/resources/tenant-calls.js';
 
-describe('the text of a loss', () => {
+describe('the message about data loss', () => {
   it('offers a rollback only to operators', () => {
     const change = { id: 'stream/tenant--acme.s', action: 'changed', deletes: ['records'], undoUntilMs: 1 } as const;
     const { changes } = applyOfTenant.output({ revision: 2, changes: [change] }, 'acme') ?? assert.fail();

@@ -4,7 +4,7 @@ import { TenantSite } from '../../cluster/access/tenant-site.js';
 import { Plant } from './plant.js';
 
 describe('a rollback without a revision', () => {
-  it('undoes the rollback before it', async () => {
+  it('undoes the previous rollback', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.apply('{ kind: role, name: first }');
     await plant.apply('{ kind: role, name: second }');
@@ -30,7 +30,7 @@ describe('a rollback without a revision', () => {
     assert.deepEqual((await rollback(id)).changes, [{ id, action: 'deleted' }]);
   });
 
-  it('brings back no password that a person has changed', async () => {
+  it('does not restore a password that a user has changed', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.apply('{ kind: account, name: ben, password: it has leaked }');
     await plant.done(setAccountPassword(plant.node('a'), { account: 'ben', password: 'a new one', by: 'ben' }));

@@ -51,16 +51,16 @@ describe('the comments around a document', () => {
     assert.equal([...drafts.values()][0]?.resource.sourceWithVariables, text);
   });
 
-  it('do not count for the digest, so they restart nothing', async () => {
+  it('do not affect the digest, so they restart nothing', async () => {
     assert.equal((await read(`# top\n${a}# end\n`))[0]?.digest, (await read(a))[0]?.digest);
   });
 
-  it('are in the text of a rule, which the console edits', () => {
+  it('are included in the source of a rule, which the console edits', () => {
     const text = '# top\nname: r\nfrom: /a\nto: /b\n\n# end\n';
     assert.equal(textToRules(text, new Simulator({ seed: 1 }))[0]?.text, text);
   });
 
-  it('show in the difference, and move no mistake', async () => {
+  it('appear in the diff, and do not shift error positions', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.commit(a);
     const text = `# top\n${a}# end\n`;

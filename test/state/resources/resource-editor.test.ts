@@ -35,14 +35,14 @@ describe('commands for resources', function () {
     [config('good', 2), /:7:1: .*also at plant.yaml:1/],
   ];
   for (const [text, message] of mistakes) {
-    it(`commit nothing beside ${JSON.stringify(text)}`, async () => {
+    it(`commit nothing if the same apply contains ${JSON.stringify(text)}`, async () => {
       const plant = await Plant.of({ a: {} });
       await assert.rejects(plant.commit(config('good', 1), text), { code: 'invalid-options', message });
       assert.deepEqual(await texts(plant), []);
     });
   }
 
-  it('refuse a request while too many characters wait, and take it afterwards', async () => {
+  it('reject a request while too many characters are queued, and accept it afterwards', async () => {
     const plant = await Plant.of({ a: {} });
     const sources = [{ file: 'f', text: config('c', 1), files: { unused: { base64: 'A'.repeat(9_000_000) } } }];
     const { resources } = plant.node('a');
@@ -73,7 +73,7 @@ describe('commands for resources', function () {
     await assert.rejects(plant.settle(plant.resources.rollback(9)), /the history has 0 to 5/);
   });
 
-  it('lose nothing when nodes commit at the same time, and keep the history small @slow', async () => {
+  it('lose nothing when nodes commit concurrently, and keep the history small @slow', async () => {
     const plant = await Plant.of({ a: {}, b: {}, c: {} });
     const all = Array.from({ length: 240 }, (_, index) => config(`c${index}`, index));
     const commits = all.map((text, index) =>
@@ -125,7 +125,7 @@ describe('commands for resources', function () {
     assert.deepEqual(await texts(plant), [config('c', '{ pass_phrase: !hidden secret, Pass-Word: !hidden secret }')]);
   });
 
-  it('keep resources running if the registry has a newer format or damage', async () => {
+  it('keep resources running if the registry has a newer format or is corrupt', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.apply('{ kind: role, name: r }');
     for (const [head, code] of [
@@ -149,7 +149,7 @@ describe('commands for resources', function () {
     );
   });
 
-  it('give documents or faults for any text, and store what they have read @slow', async () => {
+  it('return documents or errors for any input, and store what they have parsed @slow', async () => {
     const pieces = [
       '\n',
       '\r\n',

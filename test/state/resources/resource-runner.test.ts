@@ -19,7 +19,7 @@ describe('resources on their nodes', function () {
     assert.deepEqual(calls, { a: ['start x 0123', 'replaced x', 'start x 123'], b: ['start x 0123', 'removed x'] });
   });
 
-  it('start by stage and needs, and stop in the opposite order', async () => {
+  it('start in the order of stage and `needs`, and stop in reverse order', async () => {
     const plant = await Plant.of({ a: {} });
     const calls: string[] = [];
     for (const stage of ['listener', 'work', 'settings'] as const) {
@@ -36,7 +36,7 @@ describe('resources on their nodes', function () {
     assert.equal(calls.map((call) => call.at(-1)).join(''), '12344321');
   });
 
-  it('show failing, slow and silent nodes, which delay no other and catch up', async () => {
+  it('report failing, slow and unresponsive nodes, which delay no other node and catch up', async () => {
     const plant = await Plant.of({ a: {}, b: {}, c: {}, d: {} });
     const calls: string[] = [];
     const running = { stop: (): void => undefined };
@@ -79,7 +79,7 @@ describe('resources on their nodes', function () {
     for (let count = 1; count <= 14; count += 1) await plant.until(() => tries >= count, 30_100);
   });
 
-  it('keep a starting node unready until each listener was tried, and never later', async () => {
+  it('keep a starting node unready until each listener was tried, but never make it unready later', async () => {
     const plant = new Plant(1, ['a']);
     await plant.add('a');
     const define = (name: string, kinds: Record<string, ResourceKind>): void =>
@@ -114,7 +114,7 @@ describe('resources on their nodes', function () {
     assert.equal(findOpening(startup), undefined);
   });
 
-  it('hold a listener back until the parts of the node and its needs are ready', async () => {
+  it('delay a listener until the parts of the node and its dependencies are ready', async () => {
     const plant = await Plant.of({ a: {} });
     const calls: string[] = [];
     plant.resources.define('door', recordingKind(calls, { stage: 'listener' }));
@@ -141,7 +141,7 @@ describe('resources on their nodes', function () {
     assert.deepEqual(calls, ['start free', 'start strict']);
   });
 
-  it('run from the disk without the registry, but not if the registry answers', async () => {
+  it('run from the disk without the registry, but not if the registry responds', async () => {
     const plant = await Plant.of({ a: {}, b: { data: 'data' } });
     const calls: string[] = [];
     const restartAfter = async (version: number): Promise<void> => {
@@ -163,7 +163,7 @@ describe('resources on their nodes', function () {
     await plant.until(() => calls.at(-1) === 'start x 3');
   });
 
-  it('reach a full disk when it has space again', async () => {
+  it('are written to a full disk when it has space again', async () => {
     const plant = await Plant.of({ a: {}, b: { data: 'data' } });
     const calls: string[] = [];
     const { faults } = plant.disk('b');
@@ -184,7 +184,7 @@ describe('resources on their nodes', function () {
     assert.deepEqual(calls, ['start x 2']);
   });
 
-  it('reach a full state store, so that a start without the registry brings no deleted account back', async () => {
+  it('are written to a full state store, so that a start without the registry revives no deleted account', async () => {
     const plant = await Plant.of({ a: {}, b: { data: 'data' } });
     await plant.apply('{ kind: account, name: e, key: a very long secret text }');
     await plant.pass(1000);
@@ -198,7 +198,7 @@ describe('resources on their nodes', function () {
     assert.equal(node.parts.access.accounts.has('e'), false);
   });
 
-  it('run from the disk while the only voter is away, and say that it must return', async () => {
+  it('run from the disk while the only voter is down, and report that it must return', async () => {
     const [voter, client] = [
       { data: 'data', registry: true },
       { data: 'data', registry: false },

@@ -72,7 +72,7 @@ describe('secrets of resources', function () {
     bridge('server: "tcp://app:${OTHER_SECRET_OF_THE_NODE}@t0"'),
     bridge(`server: http://t0\nheaders: { authorization: ${foreign} }`),
   ]) {
-    it(`cannot be another variable of the node: ${JSON.stringify(text)}`, async () => {
+    it(`cannot reference an unrelated variable of the node: ${JSON.stringify(text)}`, async () => {
       const plant = await Plant.of({ a: {} });
       await assert.rejects(
         commitInRealTime(plant, text),
@@ -81,7 +81,7 @@ describe('secrets of resources', function () {
     });
   }
 
-  it('stand in the address of a login, unless an older version has stored it', () => {
+  it('are substituted in the URL of a login, unless an older version has stored it', () => {
     const url = 'http://127.0.0.1:1/${BROKER_A}?k=${BROKER_B}';
     const options = { from: 'file', variables: { BROKER_A: 'a/b', BROKER_B: 'c&d' } } as const;
     assert.equal(read(httpLoginFields, { url }, options).url, 'http://127.0.0.1:1/a/b?k=c%26d');
@@ -102,14 +102,14 @@ describe('secrets of resources', function () {
     assert.equal(await show(rule('${RULE_A}', '{ env: RULE_B }')), rule('${RULE_A}', '{ env: RULE_B }'));
   });
 
-  it('make a resource fail on a node that lacks the variable', async () => {
+  it('make a resource fail on a node where the variable is missing', async () => {
     const plant = await Plant.of({ a: {} });
     const [report] = await plant.try(account('${ACCOUNT_THAT_IS_NOT_SET}'));
     assert.equal(report?.resources[0]?.reason, 'key: set the variable ACCOUNT_THAT_IS_NOT_SET on this node');
     assert.equal(plant.node('a').parts.access.keyOf('e'), undefined);
   });
 
-  it('leave a query and a config as they are, also for older nodes', async () => {
+  it('leave a query and a config unchanged, also for older nodes', async () => {
     const query = "{ kind: sql, database: 'postgres://db/a', query: 'select ${username}' }";
     for (const text of [`${broker(query)}\n`, 'kind: config\nname: c\nvalue: ${ACCOUNT_OF_TEST}\n']) {
       const { drafts } = await readSources([{ file: 'f', text }], () => '');

@@ -16,7 +16,7 @@ function documents(version: number): string {
 }
 
 describe('500 documents on ten nodes with three voters', () => {
-  it('end equal on all nodes, although one node is stopped and a voter loses its power while it applies them @slow', async function () {
+  it('converge on all nodes, although one node is stopped and a voter loses power while it applies them @slow', async function () {
     this.timeout(180_000);
     const cluster = new SimCluster(1, names);
     const values = new Map<string, Map<number, unknown>>();

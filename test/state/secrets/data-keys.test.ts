@@ -106,7 +106,7 @@ class Vault extends SimCluster {
 }
 
 describe('the data key @slow', () => {
-  it('converts plain secrets when the last node has it, and erases them from all logs', async () => {
+  it('encrypts plaintext secrets once the last node has it, and erases them from all logs', async () => {
     const vault = await Vault.of({ a: {}, b: {} });
     await vault.plant('PLANTED-0');
     await vault.plant('PLANTED-1');
@@ -136,7 +136,7 @@ describe('the data key @slow', () => {
     assert.deepEqual((await vault.settle(devices.get('boiler/b1'))).secretNames, ['password']);
   });
 
-  it('leaves streams, the settings of devices and the keys of programs as they are', async () => {
+  it('leaves streams, device settings and the registry keys of programs unchanged', async () => {
     const vault = await Vault.of({ a: { dataKey: first } });
     const { streams, devices, registry } = vault.node('a');
     await vault.settle((await vault.settle(streams.define('s', {}))).append('IN-A-STREAM'));
@@ -146,7 +146,7 @@ describe('the data key @slow', () => {
     for (const text of ['IN-A-STREAM', 'A-SETTING', 'OF-A-PROGRAM']) assert.notDeepEqual(vault.find(text), [], text);
   });
 
-  it('raises no concern on a new node that has had it from the start', async () => {
+  it('raises no warning on a new node that has had it from the start', async () => {
     const vault = new Vault(1, ['a']);
     await vault.settle(vault.begin('a', { dataKey: first }));
     const seen = new Set(vault.concerns());
@@ -158,7 +158,7 @@ describe('the data key @slow', () => {
     assert.deepEqual([[...seen], vault.find('PLANTED')], [[], []]);
   });
 
-  it('raises no concern on new nodes that start one after the other, and wait for their registry', async () => {
+  it('raises no warning on new nodes that start one after the other and wait for their registry', async () => {
     const names = ['a', 'b', 'x'];
     const vault = new Vault(1, names);
     const seen = new Set<string>();
@@ -179,7 +179,7 @@ describe('the data key @slow', () => {
     assert.deepEqual([[...seen], vault.find('PLANTED')], [[], []]);
   });
 
-  it('raises no concern on a node without a data folder, also if another node has converted before', async () => {
+  it('raises no warning on a node without a data directory, also if another node has converted before', async () => {
     const vault = await Vault.of({ a: {} });
     await vault.applyAccount('PLANTED-1');
     await vault.restart('a', { dataKey: first });
@@ -192,7 +192,7 @@ describe('the data key @slow', () => {
     assert.equal(findConcern() || (await vault.simulator.runUntil(findConcern, 40_000)), false);
   });
 
-  it('raises a concern on a node without a data folder that reads plain resources', async () => {
+  it('raises a warning on a node without a data directory that reads plaintext resources', async () => {
     const vault = await Vault.of({ a: {} });
     await vault.applyAccount('PLANTED-1');
     await vault.restart('a', { dataKey: first });
@@ -201,7 +201,7 @@ describe('the data key @slow', () => {
     await vault.until(() => ofB.list().some(({ subject }) => subject === 'secrets of node b'), 15_000);
   });
 
-  it('raises a concern on a new node that takes over devices with plain secrets', async () => {
+  it('raises a warning on a new node that takes over devices with plaintext secrets', async () => {
     const vault = await Vault.of({ a: {} });
     for (let id = 0; id < 16; id += 1) {
       await vault.settle(vault.node('a').devices.put(`boiler/b${id}`, { secrets: { password: 'PLANTED-1' } }));
@@ -212,7 +212,7 @@ describe('the data key @slow', () => {
     await vault.until(() => ofB.list().some(({ subject }) => subject === 'secrets of node b'), 15_000);
   });
 
-  it('raises a concern at once on a folder that has had no key, and names no earlier keys', async () => {
+  it('raises a warning immediately for a data directory that had no key, and mentions no earlier keys', async () => {
     const vault = await Vault.of({ a: {} });
     await vault.plant('PLANTED-1');
     await vault.settle(vault.stop('a'));
@@ -223,7 +223,7 @@ describe('the data key @slow', () => {
     assert.equal(concern?.remedy, 'wait until this is gone on all nodes');
   });
 
-  it('raises no concern while nodes restart after a complete conversion', async () => {
+  it('raises no warning while nodes restart after a complete conversion', async () => {
     const vault = await Vault.of({ a: { key: clusterKey, dataKey: first }, b: { key: clusterKey, dataKey: first } });
     await vault.plant('PLANTED-1');
     await vault.complete();
@@ -240,7 +240,7 @@ describe('the data key @slow', () => {
     assert.deepEqual([...seen], []);
   });
 
-  it('raises a concern after a complete conversion if a run without the key has left plain text', async () => {
+  it('raises a warning after a complete conversion if a run without the key has left plaintext', async () => {
     const vault = await Vault.of({ a: { dataKey: first } });
     await vault.complete();
     await vault.restart('a', {});
@@ -250,7 +250,7 @@ describe('the data key @slow', () => {
     assert.ok(concerns.some(({ subject }) => subject === 'secrets of node a'));
   });
 
-  it('calls its work a check after a complete conversion and a restart with an earlier key', async () => {
+  it('reports its work as a recheck after a complete conversion and a restart with an earlier key', async () => {
     const vault = await Vault.of({ a: { dataKey: first } });
     await vault.pass(40_000);
     await vault.restart('a', { dataKey: first, earlierDataKeys: [second] });
@@ -260,7 +260,7 @@ describe('the data key @slow', () => {
     assert.match(concerns.find(({ subject }) => subject === 'secrets of node a')?.message ?? '', /checked again$/);
   });
 
-  it('raises a concern on a new node before plain resources of the registry reach its disk', async () => {
+  it('raises a warning on a new node before plaintext resources from the registry reach its disk', async () => {
     const vault = await Vault.of({ a: {} });
     await vault.applyAccount('PLANTED-1');
     await vault.restart('a', { dataKey: first });
@@ -270,7 +270,7 @@ describe('the data key @slow', () => {
     assert.ok(listed.some(({ subject }) => subject === 'secrets of node b'));
   });
 
-  it('changes node by node, and then nothing on the disks needs the earlier key', async () => {
+  it('is rotated node by node, and then nothing on the disks needs the earlier key', async () => {
     const vault = await Vault.of({ a: { dataKey: first }, b: { dataKey: first } });
     await vault.plant('PLANTED-1');
     assert.deepEqual(vault.find('PLANTED'), []);
@@ -291,7 +291,7 @@ describe('the data key @slow', () => {
     );
   });
 
-  it('changes for stored devices that no node has used since its start', async () => {
+  it('is rotated for stored devices that no node has used since its start', async () => {
     const vault = await Vault.of({ a: { dataKey: first }, b: { dataKey: first } });
     await vault.plant('PLANTED-1');
     vault.failPower('a', 'b');
@@ -305,7 +305,7 @@ describe('the data key @slow', () => {
     assert.deepEqual(await vault.logIn('PLANTED-1'), ['admitted', 'admitted']);
   });
 
-  it('revokes no device by its conversion, and opens a value only at its place', async () => {
+  it('revokes no device during the conversion, and decrypts a value only for its own device', async () => {
     const vault = await Vault.of({ a: {} });
     await vault.plant('PLANTED-1');
     await vault.restart('a', { dataKey: first });
@@ -323,7 +323,7 @@ describe('the data key @slow', () => {
     assert.throws(() => openEntry(keys, 'boiler/b2', sealed), { code: 'damaged' });
   });
 
-  it('does not lift the limit for the size of a device', async () => {
+  it('does not lift the size limit of a device', async () => {
     const vault = await Vault.of({ a: { dataKey: first } });
     const { devices } = vault.node('a');
     const large = vault.settle(devices.put('boiler/b1', { settings: { '\0mode': 'x'.repeat(17_000) } }));
@@ -336,7 +336,7 @@ describe('the data key @slow', () => {
     ['missing', {}],
     ['wrong', { dataKey: second }],
   ] as const) {
-    it(`is named by a node on which it is ${what}, and that node changes nothing`, async () => {
+    it(`is reported by a node on which it is ${what}, and that node changes nothing`, async () => {
       const vault = await Vault.of({ a: { dataKey: first } });
       await vault.plant('PLANTED-1');
       await vault.restart('a', options);
@@ -364,7 +364,7 @@ describe('the data key @slow', () => {
     assert.deepEqual(vault.find('PLANTED'), []);
   });
 
-  it('is used while a member without a link has it too, and after that member has gone', async () => {
+  it('is used while a member without a link has it too, and after that member has left', async () => {
     const vault = await Vault.of({ a: { key: clusterKey, dataKey: first } });
     await vault.joinUnlinked({ key: clusterKey, dataKey: first });
     await vault.applyAccount('PLANTED-1');
@@ -374,7 +374,7 @@ describe('the data key @slow', () => {
     assert.deepEqual(vault.find('PLANTED'), []);
   });
 
-  it('names the missing link of a member that has it too as the remedy', async () => {
+  it('reports the missing link to a member that has it too as the problem to fix', async () => {
     const vault = await Vault.of({ a: { key: clusterKey, dataKey: first } });
     await vault.joinUnlinked({ key: clusterKey, dataKey: first });
     await vault.pass(40_000);
@@ -383,7 +383,7 @@ describe('the data key @slow', () => {
     assert.match(`${concern?.message}: ${concern?.remedy}`, / x: these nodes have no link to this one/);
   });
 
-  it('is not named in gossip that is not encrypted', async () => {
+  it('is not identified in unencrypted gossip', async () => {
     const vault = await Vault.of({ a: { dataKey: first } });
     await vault.joinUnlinked({ dataKey: first });
     assert.match(vault.concerns().join(), /because the key of x is not known/);
@@ -409,7 +409,7 @@ describe('the data key @slow', () => {
     });
   }
 
-  it('waits for a member of unknown key that never had a link only while it is there, and warns', async () => {
+  it('waits with a warning for a never-linked member whose key is unknown, but only until that member leaves', async () => {
     const vault = await Vault.of({ a: { dataKey: first } });
     await vault.joinUnlinked({});
     assert.match(vault.concerns().join(), /because the key of x is not known/);
@@ -450,7 +450,7 @@ describe('the data key @slow', () => {
     assert.deepEqual(vault.find('PLANTED'), []);
   });
 
-  it('waits an hour for a member without it that has gone', async () => {
+  it('waits an hour for a departed member that did not have it', async () => {
     const vault = await Vault.of({ a: {}, b: {} });
     await vault.plant('PLANTED-1');
     await vault.restart('a', { dataKey: first });

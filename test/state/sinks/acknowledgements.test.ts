@@ -12,11 +12,11 @@ const documents = [
   `{ kind: rule, name: hot, from: '${reports.replace('*', '{id}')}', each: id, alarm: { raise: value.properties.t > 80 } }`,
 ];
 
-describe('what a program may conclude from an acknowledgement', function () {
+describe('the guarantees of an acknowledgement', function () {
   this.timeout(180_000);
   let site: TenantSite;
 
-  it('a read on any node shows the report at once: the stream, the alarm, the latest value and the history @slow', async () => {
+  it('a read on any node shows the report immediately in the stream, alarm, latest value and history @slow', async () => {
     await start();
     const { plant } = site;
     const fromMs = plant.simulator.wallMs();

@@ -34,7 +34,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     cluster.node('c').bus.subscribe('/out', ({ value }) => void outputs.push(value));
   });
 
-  it('takes the reports of ten minutes without the program of a rule, which then gets each once and in order @slow', async () => {
+  it("buffers ten minutes of reports while a rule's program is down, then delivers each once and in order @slow", async () => {
     await startRule('a', passOn);
     cluster.kill('a', 'reset');
     const device = sendReports(1000);
@@ -50,7 +50,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual([outputs, concerns(), await lags()], [upTo(count), '', []]);
   });
 
-  it('does the same for a bridge, through the death of the leader of the backlog @slow', async () => {
+  it('does the same for a bridge, also when the leader of the backlog dies @slow', async () => {
     await cluster.settle(cluster.node('a').bridges.start('up', bridge));
     await cluster.settle(cluster.stop('a'));
     await start('a');
@@ -66,7 +66,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual(sent(), upTo(count + 1));
   });
 
-  it('lets no timer get ahead of its reports, and judges each at its own time @slow', async () => {
+  it('lets no timer overtake its reports, and evaluates each report at its own timestamp @slow', async () => {
     const each = "from: '/in/{id}', each: id, to: /out";
     const text = [
       `{ name: quiet, ${each}, alarm: { silent: 30s } }`,
@@ -87,7 +87,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual(changes.toSorted(), ['dead,quiet,true', 'x,hot,false', 'x,hot,true']);
   });
 
-  it('takes over from a sink that takes less than comes, as a rule whose actions time out, and keeps the order @slow', async () => {
+  it('takes over when a sink falls behind, such as a rule whose actions time out, and keeps the order @slow', async () => {
     const taken: unknown[] = [];
     const startMs = cluster.simulator.now();
     let isSlow = true;
@@ -128,7 +128,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     );
   });
 
-  it('does not begin for a full queue that refuses, which holds the devices back and is named @slow', async () => {
+  it('does not start for a full queue that refuses, which applies backpressure to devices and is reported @slow', async () => {
     target.set('killed');
     const queue = { messages: 1, whenFull: 'refuse' };
     await cluster.settle(cluster.node('a').bridges.start('up', { ...bridge, queue }));
@@ -146,7 +146,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual([await keys(), await lags()], [[], ['bridge up 1']]);
   });
 
-  it('holds back only the devices of its topics at its limit, names the cause, and still takes outputs @slow', async () => {
+  it('at its limit, blocks only the devices of its topics, reports the cause, and still accepts outputs @slow', async () => {
     await startRule('a', passOn);
     await startRule('b', '{ name: feed, from: /feed, to: /in/x }');
     cluster.kill('a', 'reset');
@@ -165,7 +165,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual(outputs, [0, 'x'.repeat(60_000), 2, 3]);
   });
 
-  it('is given up with its stream, and with its rule after the grace period @slow', async () => {
+  it('is discarded with its stream, and with its rule after the grace period @slow', async () => {
     const text = 'kind: rule\nname: r\nnodes: [a]\nfrom: /in/**\nto: /out\n';
     const { resources, streams } = cluster.node('b');
     const { revision } = await cluster.settle(resources.apply([{ file: 'f', text }]));
@@ -188,7 +188,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual([await cluster.settle(streams.list()), concerns()], [[], '']);
   });
 
-  it('goes on when its key in the registry is lost @slow', async () => {
+  it('continues when its registry key is lost @slow', async () => {
     await startRule('a', passOn);
     cluster.kill('a', 'reset');
     assert.equal((await keep('b', 0)).kind, 'kept');
@@ -199,7 +199,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual(outputs, [0]);
   });
 
-  it('ends although more reports come during each answer of the sink than its first batch has @slow', async () => {
+  it('drains although more reports arrive during each response of the sink than its first batch holds @slow', async () => {
     const taken: unknown[] = [];
     let isStuck = true;
     await claim((event) => {
@@ -219,7 +219,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual([...new Set(taken)], upTo(outcomes.length + 1));
   });
 
-  it('gives a sink at most 500 events in one turn, and none behind one that it has refused @slow', async () => {
+  it('delivers at most 500 events per event loop turn, and none after one that the sink has rejected @slow', async () => {
     const taken: unknown[] = [];
     const refused = new Set<unknown>();
     let [isStuck, turnCount, turnCountMax] = [true, 0, 0];
@@ -239,7 +239,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual([turnCountMax, refused.size, taken], [500, 1, upTo(3000)]);
   });
 
-  it('does not count a report again that the rule had stored more than ten minutes before its backlog ended @slow', async () => {
+  it('does not recount a report that the rule had stored more than ten minutes before its backlog ended @slow', async () => {
     const text = "{ name: r, from: '/in/{id}', each: id, select: '[value, previous]', to: /out }";
     const send = async (value: number): Promise<void> => {
       assert.equal((await cluster.settle(sinksOf('b').keep('/in/x', value, { id: `m${value}` }))).kind, 'kept');
@@ -262,7 +262,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     ]);
   });
 
-  it('begins and ends in time for all rules of a program at once @slow', async () => {
+  it('starts and ends in time for all rules of a program concurrently @slow', async () => {
     const text = upTo(40)
       .map((n) => `{ name: r${n}, from: /in/**, to: /out }`)
       .join('\n---\n');
@@ -275,7 +275,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual([await keys(), outputs.length], [[], 80]);
   });
 
-  it('counts as lost when its rule is paused @slow', async () => {
+  it('is counted as lost when its rule is paused @slow', async () => {
     await startRule('a', passOn);
     cluster.kill('a', 'reset');
     assert.equal((await keep('b', 0)).kind, 'kept');

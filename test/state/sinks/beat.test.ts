@@ -38,8 +38,8 @@ function createSender(busyShare: number): (storingMs: (index: number) => number)
   };
 }
 
-describe('the beat of reports', () => {
-  it('holds nothing of a sender that waits for the answers to each batch', async () => {
+describe('the batching interval (beat) of reports', () => {
+  it('does not delay a sender that waits for the responses to each batch', async () => {
     const { cluster, sent, begin } = open();
     for (let batch = 1; batch <= 3; batch += 1) {
       const ends = [begin('first'), begin('second')];
@@ -49,7 +49,7 @@ describe('the beat of reports', () => {
     }
   });
 
-  it('holds reports that overlap for one beat at most, and ends when they do', async () => {
+  it('delays overlapping reports for at most one beat, and stops batching when they complete', async () => {
     const { cluster, sent, begin } = open();
     const ends: (() => void)[] = [];
     for (const name of ['a', 'b', 'c']) {
@@ -65,7 +65,7 @@ describe('the beat of reports', () => {
     assert.equal(sent.at(-1), 'd');
   });
 
-  it('begins behind an event that has been open for 99 ms, but not for 200 ms', async () => {
+  it('starts batching after an event that has been in flight for 99 ms, but not for 200 ms', async () => {
     for (const firstMs of [0, 50, 99, 150]) {
       for (const [openMs, isHeld] of [
         [99, true],
@@ -82,7 +82,7 @@ describe('the beat of reports', () => {
     }
   });
 
-  it('grows to the time in which a busy node stores a batch, and shrinks with it', async () => {
+  it('grows to the time that a busy node needs to store a batch, and shrinks with it', async () => {
     const sendFor = createSender(1);
     assert.equal(await sendFor(() => 10), beatMs);
     assert.equal(await sendFor(() => 100), 4 * beatMs);
@@ -94,11 +94,11 @@ describe('the beat of reports', () => {
     assert.equal(await createSender(1)((index) => (index % 2 === 0 ? 10 : 1500)), beatMs);
   });
 
-  it('does not grow while the node mostly waits', async () => {
+  it('does not grow while the node is mostly idle', async () => {
     assert.equal(await createSender(0.1)(() => 300), beatMs);
   });
 
-  it('lets a large batch go at the end of its turn', async () => {
+  it('flushes a large batch at the end of the event loop turn', async () => {
     const { cluster, sent, begin } = open();
     begin('open');
     await cluster.pass(0.01);

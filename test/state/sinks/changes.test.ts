@@ -18,7 +18,7 @@ const ruleOn = (nodes: string): string => `kind: rule\nname: pass\nnodes: [${nod
 const bridgeOn = (nodes: string): string =>
   `kind: bridge\nname: up\nnodes: [${nodes}]\nserver: tcp://cloud\nforwards: [/in/**]\n`;
 
-describe('sinks that change or fail', function () {
+describe('the handling of sinks that change or fail', function () {
   this.timeout(180_000);
   let cluster: SimCluster;
   let arrivals: Arrival[];
@@ -34,7 +34,7 @@ describe('sinks that change or fail', function () {
     ['rule/pass', ruleOn('a')],
     ['bridge/up', bridgeOn('a')],
   ] as const) {
-    it(`forgets the resource ${id} that is deleted, also while its node is dead @slow`, async () => {
+    it(`forgets the deleted resource ${id}, also while its node is dead @slow`, async () => {
       for (const isDead of [false, true]) {
         await apply(text);
         assert.equal(sinksOf('c').isNeeded('/in/x'), true);
@@ -47,7 +47,7 @@ describe('sinks that change or fail', function () {
     });
   }
 
-  it('counts a rule while it moves to a node that is slow to start it @slow', async () => {
+  it('still counts a rule as a sink while it moves to a node that is slow to start it @slow', async () => {
     await apply(ruleOn('a'));
     const outputs: unknown[] = [];
     cluster.node('b').bus.subscribe('/out', ({ value }) => void outputs.push(value));
@@ -70,7 +70,7 @@ describe('sinks that change or fail', function () {
     );
   });
 
-  it('ends the wait for the rule of a node that is declared lost', async () => {
+  it('stops waiting for the rule of a node that is declared lost', async () => {
     await startRule('a', '{ name: pass, from: /in/**, to: /out }');
     cluster.kill('a', 'reset');
     await cluster.pass(3000);
@@ -79,7 +79,7 @@ describe('sinks that change or fail', function () {
     assert.equal((await cluster.settle(waiting)).kind, 'kept');
   });
 
-  it('forgets a listed stream that does not exist, when it is removed once more @slow', async () => {
+  it('forgets a listed stream that does not exist when it is removed again @slow', async () => {
     const claim = sinksOf('a').claim({ kind: 'stream', name: 'gone', patterns: ['/in/**'] });
     await cluster.settle(claim.known());
     claim.release();
@@ -88,7 +88,7 @@ describe('sinks that change or fail', function () {
     assert.equal((await keep('b', 1, 300)).kind, 'kept');
   });
 
-  it('passes over a member of a rule that runs without replication @slow', async () => {
+  it('skips a member of a rule that runs without replication @slow', async () => {
     await cluster.settle(cluster.stop('a'));
     const { copies: _copies, ...plain } = withCopies(names);
     await cluster.settle(cluster.start('a', plain));
@@ -141,7 +141,7 @@ describe('sinks that change or fail', function () {
   });
 
   for (const nodes of ['a', 'a, b, c']) {
-    it(`begins a rule on ${nodes} without the state of a deleted one @slow`, async () => {
+    it(`starts a rule on ${nodes} without the state of a deleted one @slow`, async () => {
       await apply(alarmOn(nodes));
       assert.equal((await keep('b', 9)).kind, 'kept');
       await cluster.settle(cluster.node('b').resources.delete(['rule/hot']));
@@ -160,7 +160,7 @@ describe('sinks that change or fail', function () {
 
   const alarm = "{ name: hot, from: '/in/{id}', each: id, alarm: { raise: value > 5 } }";
 
-  it('keeps the copies of a version while a node still runs it @slow', async () => {
+  it('keeps the replicas of a version while a node still runs it @slow', async () => {
     await startRule('a', alarm);
     assert.equal((await keep('c', 9)).kind, 'kept');
     await startRule('b', '{ name: hot, from: "/in/{id}", to: /out }');
@@ -170,7 +170,7 @@ describe('sinks that change or fail', function () {
   });
 
   for (const fields of ['ack: received', 'ackTimeout: 1s', 'ack: delivered\nackTimeout: 1s']) {
-    it(`waits until the queue has the output of the step bridge, with ${fields.replace('\n', ', ')} @slow`, async () => {
+    it(`waits until the output of a bridge step is queued, with ${fields.replace('\n', ', ')} @slow`, async () => {
       await apply(
         `kind: bridge\nname: up\nserver: tcp://cloud\nforwards: [/other/**]\nqueue: { copies: 1 }\n${fields}\n`,
       );
@@ -216,12 +216,12 @@ describe('sinks that change or fail', function () {
     assert.equal(sinksOf('b').isNeeded('/in/x'), false);
   });
 
-  it('refuses a report for which the condition of a bridge fails @slow', async () => {
+  it('rejects a report for which the condition of a bridge throws @slow', async () => {
     await apply(bridgeOn('a').replace('[/in/**]', "[{ from: /in/**, where: 'value.level > 1' }]"));
     assert.deepEqual([(await keep('b', { level: 2 })).kind, (await keep('b', 'text')).kind], ['kept', 'refused']);
   });
 
-  it('repeats the step bridge while the node of the bridge is dead, and sends once @slow', async () => {
+  it('retries a `bridge` step while the node of the bridge is dead, and sends once @slow', async () => {
     await apply(bridgeOn('a').replace('/in/**', '/other/**'));
     await startRule('b', '{ name: pass, from: /in/**, steps: [{ bridge: up, retry: { attempts: 3 } }] }');
     cluster.kill('a', 'reset');
@@ -235,7 +235,7 @@ describe('sinks that change or fail', function () {
     );
   });
 
-  it('repeats the steps stream and bridge while they are full @slow', async () => {
+  it('retries `stream` and `bridge` steps while their targets are full @slow', async () => {
     const { streams } = cluster.node('a');
     await cluster.settle(streams.define('s', { whenFull: 'refuse', retention: { events: 1 } }));
     const fields = { server: 'tcp://nowhere', queue: { messages: 1, whenFull: 'refuse' }, forwards: ['/other/**'] };
@@ -251,7 +251,7 @@ describe('sinks that change or fail', function () {
     assert.equal((await cluster.settle((await cluster.settle(streams.open('s'))).info())).next, 3);
   });
 
-  it('lets the server of a bridge keep a message until a stream has it, through the death of its leader @slow', async () => {
+  it('leaves a message on the server of a bridge until a stream has stored it, also when its leader dies @slow', async () => {
     const stream = await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
     const { home: leader } = await cluster.settle(stream.info());
     const other = must(

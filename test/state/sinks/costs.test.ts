@@ -53,7 +53,7 @@ function count(cluster: SimCluster): readonly [writes: number, syncs: number] {
 describe('acknowledged reports on three nodes, with a rule and a stream', function () {
   this.timeout(120_000);
 
-  it('share their writes and syncs at 1,000 a second, and do not wait for others when they come alone @slow', async () => {
+  it('share writes and syncs at 1,000 per second, and are not delayed when they arrive alone @slow', async () => {
     const cluster = await startPlant();
     // The first report of each slot is stored.
     await cluster.settle(Promise.all(Array.from({ length: 500 }, (_, device) => report(cluster, device))));
@@ -126,7 +126,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
     assert.ok(meanMs < beatMs / 2, `${meanMs} simulated ms for a lone report`);
   });
 
-  it('let a storm of outputs share writes and syncs, also without reports @slow', async () => {
+  it('let a burst of outputs share writes and syncs, also without reports @slow', async () => {
     const cluster = await startPlant();
     const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
     const [, before] = count(cluster);

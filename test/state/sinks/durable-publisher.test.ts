@@ -20,7 +20,7 @@ describe('state/sinks', () => {
     await start(...names);
   });
 
-  it('stores a report once, whichever node gets it again, and shows other subscribers no mark', async () => {
+  it('stores a report once, whichever node receives the duplicate, and shows other subscribers no extra header', async () => {
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
     const headers: unknown[] = [];
     await cluster.settle(
@@ -37,7 +37,7 @@ describe('state/sinks', () => {
     assert.deepEqual(headers, [{}, {}, {}, {}, {}]);
   });
 
-  it('refuses for good what is no data, and what a handler throws for, but not what a full queue drops @slow', async () => {
+  it('permanently rejects invalid data and what a handler throws for, but not what a full queue drops @slow', async () => {
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
     assert.equal(await keep('b', { no: () => 'data' }), 'refused');
     const { bus } = cluster.node('c');
@@ -51,7 +51,7 @@ describe('state/sinks', () => {
     assert.equal(await keep('b', 3, { level: 'handled' }), 'retry');
   });
 
-  it('counts a report once in a rule with state, also after the death of any node @slow', async () => {
+  it('counts a report once in a stateful rule, also after any node dies @slow', async () => {
     const rule = '{ name: n, from: /in/**, window: { count: 3 }, aggregate: { total: { sum: value } }, to: /out }';
     await cluster.settle(cluster.node('b').streams.define('s', { topics: ['/out'] }));
     await cluster.settle(Promise.all(names.map((name) => startRule(name, rule))));
@@ -71,7 +71,7 @@ describe('state/sinks', () => {
     );
   });
 
-  it('gives a report up after 20 s without its sink @slow', async () => {
+  it('times out a report after 20 s without its sink @slow', async () => {
     await claimWithoutBacklog('a');
     cluster.kill('a', 'reset');
     const startMs = cluster.simulator.now();
@@ -79,7 +79,7 @@ describe('state/sinks', () => {
     assert.equal(Math.round((cluster.simulator.now() - startMs) / 1000), 20);
   });
 
-  it('waits for the rule of a dead node and names it, until that node has run for a minute without it @slow', async () => {
+  it('waits for the rule of a dead node and reports it, until that node has run for a minute without it @slow', async () => {
     await claimWithoutBacklog('a');
     cluster.kill('a', 'reset');
     assert.equal(await keep('b', 1), 'retry');
@@ -97,7 +97,7 @@ describe('state/sinks', () => {
     assert.deepEqual(concerns(), []);
   });
 
-  it('does not advise to remove a stream that waits for one of its replicas @slow', async () => {
+  it('does not advise removing a stream that waits for one of its replicas @slow', async () => {
     await cluster.settle(cluster.node('b').streams.define('s', { topics: ['/in/**'] }));
     cluster.kill('c', 'reset');
     assert.equal(await keep('a', 1), 'kept');
@@ -118,7 +118,7 @@ describe('state/sinks', () => {
     ['stream s', 'b'],
     ['rule n', 'b'],
   ] as const) {
-    it(`says on ${node} that ${subject} is slow while disks hang, until a report passes @slow`, async () => {
+    it(`warns on ${node} that ${subject} is slow while disks hang, until a report succeeds @slow`, async () => {
       const rule = '{ name: n, from: /in/**, window: { count: 3 }, aggregate: { total: { sum: value } }, to: /out }';
       await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
       await cluster.settle(Promise.all(names.map((name) => startRule(name, rule))));
@@ -134,7 +134,7 @@ describe('state/sinks', () => {
     });
   }
 
-  it('does not wait for a paused rule, an ended rule or a removed stream @slow', async () => {
+  it('does not wait for a paused rule, a stopped rule or a removed stream @slow', async () => {
     const started = await cluster.settle(startRule('a', passOn));
     started.runner.pause('pass', true);
     assert.equal(await keep('b', 1), 'kept');
@@ -146,7 +146,7 @@ describe('state/sinks', () => {
     assert.equal(durablePublisherOf(cluster.node('b'))?.isNeeded('/in/x'), false);
   });
 
-  it('goes on with a full queue of a bridge whose server is away, and waits for a stream that refuses @slow', async () => {
+  it('continues despite the full queue of a bridge whose server is down, and waits for a stream that refuses @slow', async () => {
     const fields = { server: 'tcp://nowhere', queue: { messages: 2 }, forwards: ['/in/**'] };
     await cluster.settle(Promise.all(names.map((name) => cluster.node(name).bridges.start('up', fields))));
     for (let value = 0; value < 6; value += 1) assert.equal(await keep('b', value), 'kept');
@@ -166,7 +166,7 @@ describe('state/sinks', () => {
     assert.equal(await keep('a', 1), 'retry');
   });
 
-  it('asks for a report again that has missed a stream which began while its node was cut off @slow', async () => {
+  it('requests a retry of a report that missed a stream which was defined while its node was cut off @slow', async () => {
     cluster.network.faults.isolate('c');
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
     const durablePublisher = must(durablePublisherOf(cluster.node('c')), 'a durable publisher');
@@ -221,8 +221,8 @@ describe('state/sinks', () => {
   }
 });
 
-describe('the scenario reports', () => {
-  it('loses no acknowledged report and no alarm over a kill, a pause and a cut @slow', async () => {
+describe('the scenario `reports`', () => {
+  it('loses no acknowledged report and no alarm across a kill, a pause and a partition @slow', async () => {
     assert.deepEqual((await reportsScenario.run(5)).faults, []);
   });
 });

@@ -8,7 +8,7 @@ import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { makeFolder } from '../../io/storage/real-folder.js';
 import { joinTimeoutMs } from '../../patient-join.js';
 
-describe('a new node that meets the option copies after its ports have opened', function () {
+describe('a new node that learns of the option `copies` after its ports have opened', function () {
   this.timeout(120_000);
   const nodes: ClusterNode[] = [];
   let disk: ReturnType<typeof makeFolder>;
@@ -27,7 +27,7 @@ describe('a new node that meets the option copies after its ports have opened', 
     disk.remove();
   });
 
-  it('tells its MQTT clients why it disconnects them, and takes no more @slow', async () => {
+  it('disconnects its MQTT clients with a reason, and accepts no new ones @slow', async () => {
     const node = await start('b', { seeds: [] });
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0', devices: true });
     await broker.start();

@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 describe('the sinks of a node that starts before it knows of a registry', () => {
-  it('do not give up watching the lost nodes', async () => {
+  it('keep watching the list of lost nodes', async () => {
     const voters = ['a', 'b', 'c'];
     const cluster = new SimCluster(1, ['d', ...voters]);
     const warnings: string[] = [];

@@ -42,13 +42,13 @@ describe('the linger of reports', () => {
     );
   });
 
-  it('does not hold reports that are too rare to share a batch', () => {
+  it('does not delay reports that are too infrequent to share a batch', () => {
     const { clock, runFleet } = createNode();
     clock.run(1000);
     assert.equal(runFleet(10_000, 250), 0);
   });
 
-  it('holds a sender again only after it has been quiet', () => {
+  it('delays a sender again only after it has been idle', () => {
     const { send, runFleet } = createNode();
     const lingers = [210, 30, 700, 700, 800, 0].map((pauseMs) => {
       const result = send('gateway');
@@ -58,14 +58,14 @@ describe('the linger of reports', () => {
     assert.deepEqual(lingers, [true, false, false, false, false, true]);
   });
 
-  it('keeps a short burst together, and lets a long one go at once', () => {
+  it('batches a short burst, and flushes a long one immediately', () => {
     const { send, state } = createNode();
     const before = state.batches;
     const held = Array.from({ length: 100 }, () => send('gateway')).filter(Boolean);
     assert.deepEqual([held.length, state.batches - before], [16, 1]);
   });
 
-  it('sends its batch early only for a sender that has a report in it', () => {
+  it('flushes its batch early only for a sender that has a report in it', () => {
     const { linger, send, state } = createNode();
     const before = state.batches;
     send('valve');
@@ -75,7 +75,7 @@ describe('the linger of reports', () => {
     assert.equal(state.batches, before + 1);
   });
 
-  it('leaves the reports to the beat while each sender ends the batch early', () => {
+  it('falls back to the beat while every sender flushes the batch early', () => {
     const { clock, linger, send, state, runFleet } = createNode();
     const before = state.batches;
     for (let at = 0; at < 500; at += 1) {

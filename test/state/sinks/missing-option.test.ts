@@ -12,7 +12,7 @@ import { settleLoading } from '../../settle-loading.js';
 const names = ['a', 'b', 'c'];
 const alone: NodeOptions = { copies: 1, registry: true };
 
-describe('a cluster that grows', () => {
+describe('a growing cluster', () => {
   let cluster: SimCluster;
 
   async function restart(name: string, options: NodeOptions = {}): Promise<void> {
@@ -29,7 +29,7 @@ describe('a cluster that grows', () => {
 
   beforeEach(() => void (cluster = new SimCluster(1, names)));
 
-  it('has no broker on a new node that lacks its option copies, also after a restart alone', async () => {
+  it('runs no broker on a new node that is missing the option `copies`, also after it restarts alone', async () => {
     await restart('a', alone);
     await restart('b');
     await cluster.settle(cluster.stop('a'));
@@ -68,14 +68,14 @@ describe('a cluster that grows', () => {
     assert.deepEqual(listFindings(), ['replicas stopped']);
   });
 
-  it('counts a folder as new after a join that has failed', async () => {
+  it('treats a data directory as new after a failed join', async () => {
     await assert.rejects(restart('b', { joinRequired: true, joinTimeoutMs: 1000 }));
     await restart('a', alone);
     await restart('b');
     assert.throws(() => checkMayAcknowledge(cluster.node('b')), /takes no clients/);
   });
 
-  it('only gives a notice to a node without a data folder', async () => {
+  it('only raises a notice on a node without a data directory', async () => {
     await restart('a', alone);
     await cluster.settle(cluster.start('b'));
     checkMayAcknowledge(cluster.node('b'));
@@ -95,7 +95,7 @@ describe('a cluster that grows', () => {
     );
   });
 
-  it('moves its only voter to the address that the new list has @slow', async () => {
+  it('moves its only voter to the address in the new voter list @slow', async () => {
     await restart('a', { ...alone, port: 7800 });
     await cluster.settle(cluster.node('a').registry.put('/color', 'red'));
     for (const name of names) await restart(name, withCopies(names));

@@ -57,7 +57,7 @@ describe('sinks that a new registry does not know', function () {
     });
   }
 
-  it('are given up by one command each or all at once, also for a node that returns later @slow', async () => {
+  it('are dropped by one command each or all together, also for a node that returns later @slow', async () => {
     wipe(...names);
     await start('v', 'a', 'b');
     await cluster.pass(70_000);
@@ -72,7 +72,7 @@ describe('sinks that a new registry does not know', function () {
     assert.deepEqual([await keep('/in/x', 1, 'c'), concerns('a'), concerns('c')], ['kept', '', '']);
   });
 
-  it('are not those that were deleted while a node was away @slow', async () => {
+  it('do not include those that were deleted while a node was down @slow', async () => {
     cluster.kill('c', 'reset');
     await cluster.settle(cluster.node('b').resources.delete(['rule/hot']));
     await start('c');
@@ -99,7 +99,7 @@ describe('sinks that a new registry does not know', function () {
     },
   };
   for (const [when, restart] of Object.entries(returns)) {
-    it(`are not those that the old registry had deleted, if a node that missed it starts ${when} @slow`, async () => {
+    it(`do not include those that the old registry had deleted, if a node that missed it starts ${when} @slow`, async () => {
       cluster.failPower('c');
       await cluster.settle(cluster.node('b').resources.delete(['rule/hot', 'bridge/up']));
       await cluster.pass(3000);
@@ -110,7 +110,7 @@ describe('sinks that a new registry does not know', function () {
     });
   }
 
-  it('are not those that a program has started again and ended @slow', async () => {
+  it('do not include those that a program has restarted and then stopped @slow', async () => {
     wipe();
     await start('v');
     await cluster.pass(20_000);

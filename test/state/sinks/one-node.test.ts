@@ -116,7 +116,7 @@ describe('one node with copies: 1', function () {
     });
   }
 
-  it('acknowledges nothing while its disk hangs, and goes on afterwards @slow', async () => {
+  it('acknowledges nothing while its disk hangs, and resumes afterwards @slow', async () => {
     await begin(1);
     const client = await report('a', 1);
     await cluster.until(() => client.openCount === 0);
@@ -128,7 +128,7 @@ describe('one node with copies: 1', function () {
     await cluster.until(() => client.openCount === 0);
   });
 
-  it('has no warning, and names its one disk as a single point of failure @slow', async () => {
+  it('raises no warning, and reports its only disk as a single point of failure @slow', async () => {
     await begin(1);
     await cluster.settle(new SimTarget(cluster, 'cloud', []).listen());
     await report('a', 1);

@@ -49,7 +49,7 @@ async function interruptRemoval(): Promise<void> {
   nodes.registry.reconnect('a');
 }
 
-describe('the entry of a stream among the sinks', () => {
+describe('the entry of a stream in the sink list', () => {
   afterEach(() => {
     mock.restoreAll();
     nodes.killAll();
@@ -61,7 +61,7 @@ describe('the entry of a stream among the sinks', () => {
     ['that is strict', {}],
   ] as const) {
     for (const afterMs of [1, 3, 6, 10, 20]) {
-      it(`${kind} is there exactly if the stream is, after a crash ${afterMs} ms into its removal @slow`, async () => {
+      it(`${kind} exists if and only if the stream does, after a crash ${afterMs} ms into its removal @slow`, async () => {
         await begin(settings);
         void Promise.allSettled([nodes.cluster.node('a').streams.remove('jobs')]);
         await nodes.cluster.pass(afterMs);
@@ -74,14 +74,14 @@ describe('the entry of a stream among the sinks', () => {
     }
   }
 
-  it('ends while the leader stays dead, if another node has heard of the removal', async () => {
+  it('is deleted while the leader stays dead, if another node has learned of the removal', async () => {
     await begin({ copies: 2, strict: false });
     await interruptRemoval();
     await nodes.cluster.pass(3000);
     assert.equal(await keep('b'), 'kept');
   });
 
-  it('ends when the leader of a stream without copies is back', async () => {
+  it('is deleted when the leader of an unreplicated stream returns', async () => {
     await begin({ copies: 1 });
     await interruptRemoval();
     await nodes.start('a');
@@ -89,7 +89,7 @@ describe('the entry of a stream among the sinks', () => {
     assert.equal(await keep('b'), 'kept');
   });
 
-  it('stays for a new stream of that name whose leader is away', async () => {
+  it('remains for a new stream of that name whose leader is down', async () => {
     await begin({ copies: 1 });
     await interruptRemoval();
     await nodes.define('b', { copies: 1, topics });
@@ -99,7 +99,7 @@ describe('the entry of a stream among the sinks', () => {
     assert.equal(await keep('c'), 'retry');
   });
 
-  it('ends when a leader without replication is back from a removal that nobody saw', async () => {
+  it('is deleted when a leader without replication returns after a removal that no other node saw', async () => {
     await beginWithPlainLeader();
     nodes.cluster.network.faults.partition(['a'], ['b', 'c']);
     await interruptRemoval();
@@ -110,7 +110,7 @@ describe('the entry of a stream among the sinks', () => {
     assert.equal(await keep('b'), 'kept');
   });
 
-  it('ends with a warning when a leader without replication has an empty data folder, until it has its own again', async () => {
+  it('is deleted with a warning while a leader without replication has an empty data directory instead of its own', async () => {
     await beginWithPlainLeader();
     const countWarnings = watchWarnings();
     const disk = nodes.cluster.disk('a');
@@ -129,7 +129,7 @@ describe('the entry of a stream among the sinks', () => {
     assert.deepEqual([countWarnings(), isNeeded('b')], [1, false]);
   });
 
-  it('ends without a warning when such a leader removes a replicated stream', async () => {
+  it('is deleted without a warning when such a leader removes a replicated stream', async () => {
     await beginWithPlainLeader({ copies: 2 });
     const countWarnings = watchWarnings();
     await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
@@ -152,7 +152,7 @@ describe('the entry of a stream among the sinks', () => {
     assert.ok(!revisions.has(undefined) && revisions.size <= 3, [...revisions].join());
   });
 
-  it('gets the topics of the stream that keeps the name, after another one has given way', async () => {
+  it('gets the topics of the stream that wins a name conflict', async () => {
     nodes = new ReplicaCluster(names, { copies: 3 });
     await nodes.start(...names);
     nodes.cluster.network.faults.partition(['a', 'c'], ['b']);

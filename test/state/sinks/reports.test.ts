@@ -29,7 +29,7 @@ function startGateways(options: NodeOptions = withCopies(names)): Promise<SimBro
 describe('acknowledged reports', function () {
   this.timeout(180_000);
 
-  it('keep their order at QoS 2 while a stream refuses them for long @slow', async () => {
+  it('keep their order at QoS 2 while a stream rejects them for a long time @slow', async () => {
     const brokers = new SimBrokers(1, names, { slots: 2 }, withCopies(names));
     const { cluster } = await brokers.startAll();
     const { streams, bus } = cluster.node('a');
@@ -54,7 +54,7 @@ describe('acknowledged reports', function () {
     assert.deepEqual([await cluster.settle(read()), heardCount], [['0', '1', '2'], 3]);
   });
 
-  it('are stored once at QoS 2 behind the gateway, also with a packet identifier that comes again @slow', async () => {
+  it('are stored once at QoS 2 behind the gateway, also with a reused packet identifier @slow', async () => {
     const brokers = await startGateways();
     const { cluster } = brokers;
     const stream = await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/device/*/*/message/**'] }));
@@ -82,7 +82,7 @@ describe('acknowledged reports', function () {
     }
   });
 
-  it('are the last values of their device after the death of its node @slow', async () => {
+  it('remain the latest values of their device after its node dies @slow', async () => {
     const { cluster } = await startGateways();
     const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
     client.connect('b');
@@ -97,7 +97,7 @@ describe('acknowledged reports', function () {
     assert.deepEqual((await cluster.settle(cluster.node('a').devices.read('meter/m'))).properties, { level: 2 });
   });
 
-  it('wait only for the first cut of the node that keeps their backup @slow', async () => {
+  it('wait only during the first partition of the node that stores their backup @slow', async () => {
     const { cluster } = await startGateways();
     const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
     client.connect('b');
@@ -150,7 +150,7 @@ describe('acknowledged reports', function () {
     assert.deepEqual([client.state, client.acknowledged.size], ['away', 1]);
   });
 
-  it('do not bring the values of a removed device back from a former backup @slow', async () => {
+  it('do not restore the values of a removed device from a former backup @slow', async () => {
     const { cluster } = await startGateways();
     const { devices } = cluster.node('a');
     const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
@@ -169,7 +169,7 @@ describe('acknowledged reports', function () {
     assert.deepEqual((await cluster.settle(devices.read('meter/m'))).properties, {});
   });
 
-  it('are stored once at QoS 2 only on connections that began after all brokers had replication @slow', async () => {
+  it('are stored once at QoS 2 only on connections that were opened after all brokers had replication @slow', async () => {
     const { copies: _copies, ...plain } = withCopies(names);
     const brokers = await startGateways(plain);
     const { cluster } = brokers;

@@ -8,7 +8,7 @@ function toEntry(index: number): SinkEntry {
 }
 
 describe('the index of sinks', () => {
-  it('gives a topic only its partition, and lets the bus pass the others only while that one is listed', () => {
+  it('matches a topic only to its partition, and lets the bus skip the others only while that one is listed', () => {
     const index = new SinkIndex();
     const [first, last] = [toEntry(0), toEntry(3)];
     const none = { sinks: [], groups: [], subscriptions: [] };

@@ -45,7 +45,7 @@ describe('the list of sinks', () => {
     assert.deepEqual([listCount, list.isFresh], [1, true]);
   });
 
-  it('has the patterns of the newest entry of a sink, and those before it when that goes', () => {
+  it('has the patterns of the newest entry of a sink, and falls back to the previous entry when it is deleted', () => {
     watch.next(commit('r', 'a', '/old/*'));
     watch.next(commit('r', 'b', '/new/*'));
     assert.deepEqual([namesOn('/old/x'), namesOn('/new/x')], [[], ['r']]);
@@ -66,7 +66,7 @@ describe('the list of sinks', () => {
     assert.deepEqual([namesOn('/in'), listCount], [['s'], 3]);
   });
 
-  it('does not go back to a reading that its watch has overtaken', async () => {
+  it('ignores a stale read that its watch has overtaken', async () => {
     slow = clock.runAsync(10).then(() => undefined);
     const reading = list.read();
     watch.next(commit('r', 'a', '/in'));

@@ -23,8 +23,8 @@ function byPromise(
   return (delivery, isFirst, { resolve, reject }) => send(delivery, isFirst)?.then(resolve, reject) !== undefined;
 }
 
-describe('the queue to a sink', () => {
-  it('repeats many events seldom while all are refused, and brings them in order when there is capacity', async () => {
+describe('the queue of a sink', () => {
+  it('backs off while all events are rejected, and delivers them in order when there is capacity', async () => {
     const clock = new Simulator({ seed: 1 });
     const full = new ClusterError('disk-full', 'the stream is full');
     const ids = Array.from({ length: 2500 }, (_, index) => String(index));
@@ -54,7 +54,7 @@ describe('the queue to a sink', () => {
     assert.deepEqual(taken, ids);
   });
 
-  it('does not take a sink for stuck because it was away when earlier events were given up', async () => {
+  it('does not consider a sink stuck because it was down when earlier events timed out', async () => {
     const clock = new Simulator({ seed: 1 });
     let [isAway, stuckCount] = [true, 0];
     const queue = new SinkQueue({
@@ -75,7 +75,7 @@ describe('the queue to a sink', () => {
     assert.equal(stuckCount, 0);
   });
 
-  it('holds the senders of its tenant back while the rules lack steps, but not when the rule is stuck afterwards', async () => {
+  it('applies backpressure to its tenant while the rules are busy, but not when the rule is stuck afterwards', async () => {
     const clock = new Simulator({ seed: 1 });
     let [error, holdCount] = [new ClusterError('overloaded', 'the rules of the tenant are busy'), 0];
     const queue = new SinkQueue({
@@ -100,7 +100,7 @@ describe('the queue to a sink', () => {
     assert.equal(holdCount, 0);
   });
 
-  it('refuses events at once when too many wait for its tenant, unless few of them wait for this sink', async () => {
+  it('rejects events immediately when too many are queued for its tenant, unless few of them are for this sink', async () => {
     const clock = new Simulator({ seed: 1 });
     const ofTenant = { count: 0 };
     let [sentCount, sentMax] = [0, 0];
@@ -133,7 +133,7 @@ describe('the queue to a sink', () => {
     assert.ok(sentMax < 1100, `${sentMax} repetitions in one turn`);
   });
 
-  it('does not widen its window for repetitions that have no answer yet', async () => {
+  it('does not widen its window for retries that have no response yet', async () => {
     const clock = new Simulator({ seed: 1 });
     const busy = new ClusterError('overloaded', 'the rule is busy');
     let repeatedCount = 0;
@@ -155,7 +155,7 @@ describe('the queue to a sink', () => {
     assert.ok(repeatedCount <= 40, `${repeatedCount} repetitions`);
   });
 
-  it('repeats only a few refused events with a window, and more when they are taken', async () => {
+  it('retries only a small window of rejected events, and more when they are accepted', async () => {
     const clock = new Simulator({ seed: 1 });
     const busy = new ClusterError('overloaded', 'the rule is busy');
     const ids = Array.from({ length: 1000 }, (_, index) => String(index));
@@ -185,7 +185,7 @@ describe('the queue to a sink', () => {
     assert.deepEqual(taken, ids);
   });
 
-  it('brings the events behind one that is always refused, and repeats none while its last attempts wait for their turn', async () => {
+  it('delivers the events after one that is always rejected, and retries none while its last attempts are queued', async () => {
     const clock = new Simulator({ seed: 1 });
     const busy = new ClusterError('overloaded', 'the rule is busy');
     const turns: (() => void)[] = [];
@@ -214,7 +214,7 @@ describe('the queue to a sink', () => {
     assert.equal(takenCount, 99);
   });
 
-  it('ends each event at its own deadline, also behind one that has none', async () => {
+  it('times out each event at its own deadline, also behind one that has none', async () => {
     const clock = new Simulator({ seed: 1 });
     const queue = new SinkQueue({
       id: 'rule r',

@@ -10,7 +10,7 @@ async function begin(copies?: 2 | 3): Promise<void> {
   await nodes.start(...names);
 }
 
-describe('the copies of a stream', () => {
+describe('the replicas of a stream', () => {
   afterEach(() => nodes.killAll());
 
   it('change while it runs, and it keeps its id, records and consumers', async () => {
@@ -57,7 +57,7 @@ describe('the copies of a stream', () => {
     assert.deepEqual((await nodes.info('a')).copyNodes, ['a', 'c']);
   });
 
-  it('come without a failed append', async () => {
+  it('are added without a failed append', async () => {
     await begin();
     await nodes.define('a', {});
     const pauseMs = await nodes.measurePause('a', () => nodes.define('b', { copies: 3, strict: true }), 500);
@@ -80,7 +80,7 @@ describe('the copies of a stream', () => {
     }
   });
 
-  it('stay as they are if a definition leaves them out', async () => {
+  it('stay unchanged if a definition omits them', async () => {
     await begin();
     await nodes.define('a', { copies: 3, strict: true });
     await nodes.define('b', {});
@@ -88,7 +88,7 @@ describe('the copies of a stream', () => {
     assert.deepEqual((await nodes.info('c')).definition, { retention: { events: 5 }, copies: 3, strict: true });
   });
 
-  it('stay strict when a copy that missed the change has taken over @slow', async () => {
+  it('stay strict when a follower that missed the change has taken over @slow', async () => {
     await begin();
     await nodes.define('a', { copies: 3 });
     await nodes.append('a', 'one');
@@ -105,7 +105,7 @@ describe('the copies of a stream', () => {
     assert.equal((await nodes.info('c')).definition.strict, true);
   });
 
-  it('do not keep another stream from collecting it through a takeover', async () => {
+  it('let another stream use it as a source across a failover', async () => {
     await begin();
     await nodes.define('a', { copies: 3 });
     await nodes.cluster.settle(nodes.cluster.node('c').streams.define('all', { sources: [{ stream: 'jobs' }] }));
@@ -116,7 +116,7 @@ describe('the copies of a stream', () => {
     assert.deepEqual(await nodes.read('c', 'all'), ['one', 'two']);
   });
 
-  it('let it live at an edge, whose hub gets each record once through a takeover', async () => {
+  it('let it run on an edge, whose hub gets each record once across a failover', async () => {
     const key = 'the secret key of the edge';
     nodes = new ReplicaCluster([...names, 'hub'], { label: 'site', edge: { name: 'site', hub: ['hub:7700'], key } });
     const hub = { data: 'data', label: 'hub', seeds: [], accounts: { site: key } };
@@ -134,7 +134,7 @@ describe('the copies of a stream', () => {
   });
 
   describe('with the option copies of the nodes', () => {
-    it('are that many and strict, also for a program without a data folder', async () => {
+    it('match that number and are strict, also for a program without a data directory', async () => {
       await begin(3);
       await nodes.cluster.settle(nodes.cluster.start('program'));
       await nodes.cluster.pass(500);
@@ -143,7 +143,7 @@ describe('the copies of a stream', () => {
       assert.equal((await nodes.append('program', 'one')).copies, 3);
     });
 
-    it('stay at the value of the stream @slow', async () => {
+    it("follow the stream's own value if it has one @slow", async () => {
       await begin(3);
       await nodes.define('a', { copies: 1 });
       await nodes.append('a', 'one');
@@ -151,7 +151,7 @@ describe('the copies of a stream', () => {
       assert.deepEqual(nodes.holders(), ['a']);
     });
 
-    it('come to a large stream while it gives receipts, and it becomes strict afterwards @slow', async () => {
+    it('are added to a large stream while it acknowledges appends, and it becomes strict afterwards @slow', async () => {
       await begin();
       await nodes.define('a', {});
       for (let count = 0; count < 4; count += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
@@ -167,7 +167,7 @@ describe('the copies of a stream', () => {
       assert.deepEqual((await nodes.info('b')).definition, { copies: 3, strict: true });
     });
 
-    it('come when the last node has been restarted with it @slow', async () => {
+    it('are added when the last node has been restarted with the option @slow', async () => {
       await begin();
       await nodes.define('a', {});
       await nodes.append('a', 'one');

@@ -28,7 +28,7 @@ function goesFirst(own: Candidate, all: readonly Candidate[]): boolean {
 }
 
 describe('three replicas with the same records', () => {
-  it('choose exactly one leader, whichever of them are damaged or have an earlier release', () => {
+  it('choose exactly one leader, whichever of them are corrupt or run an earlier release', () => {
     const kinds = [{}, { isDamaged: false }, { isDamaged: true }];
     for (let mix = 0; mix < 27; mix += 1) {
       const all = ['a', 'b', 'c'].map((node, index) => ({
@@ -42,7 +42,7 @@ describe('three replicas with the same records', () => {
   });
 });
 
-describe('the copies of a stream at node a1, whose host is a', () => {
+describe('the followers of a stream led by node a1 on host a', () => {
   function choose(
     nodes: readonly string[],
     active: readonly string[],
@@ -65,7 +65,7 @@ describe('the copies of a stream at node a1, whose host is a', () => {
       .toSorted();
   }
 
-  it('get a host each', () => {
+  it('are placed on separate hosts', () => {
     assert.deepEqual(choose(['a2', 'a3', 'a4', 'b1', 'b2', 'b3', 'c1'], []), ['b', 'c']);
   });
 
@@ -73,7 +73,7 @@ describe('the copies of a stream at node a1, whose host is a', () => {
     assert.deepEqual(choose(['a2', 'a3', 'b1'], []), ['a', 'b']);
   });
 
-  it('get a zone each, also if they have a host each already', () => {
+  it('are placed in separate zones, also if they are already on separate hosts', () => {
     const zones = { a1: 'x', b1: 'x', c1: 'y', d1: 'z', e1: 'x' };
     for (const active of [[], ['b1'], ['b1', 'e1'], ['e1', 'c1']]) {
       assert.deepEqual(choose(['b1', 'c1', 'd1', 'e1', 'f1'], active, zones), ['c', 'd']);
@@ -84,7 +84,7 @@ describe('the copies of a stream at node a1, whose host is a', () => {
     assert.deepEqual(choose(['a2', 'b1', 'c1'], ['a2', 'b1'], { a1: 'x', a2: 'x', b1: 'x', c1: 'y' }), ['b', 'c']);
   });
 
-  it('leave a shared host when another one comes', () => {
+  it('leave a shared host when another host joins', () => {
     assert.deepEqual(choose(['a2', 'b1', 'c1'], ['a2', 'b1']), ['b', 'c']);
   });
 });

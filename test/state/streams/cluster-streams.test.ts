@@ -15,7 +15,7 @@ async function readAll(streams: Streams, name: string, onGap?: (gap: StreamGap) 
 }
 
 describe('streams of a cluster', () => {
-  it('live on the node that defined them first, and every node uses them', async () => {
+  it('are led by the node that defined them first, and are usable from every node', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     await cluster.settle(Promise.all([cluster.start('a', data), cluster.start('b', data), cluster.start('c')]), 60_000);
     await cluster.pass(2000);
@@ -46,7 +46,7 @@ describe('streams of a cluster', () => {
     for (const name of ['c', 'b', 'a']) await cluster.settle(cluster.stop(name), 60_000);
   });
 
-  it('are unavailable while their leader is away, and show a gap afterwards', async () => {
+  it('are unavailable while their leader is down, and show a gap afterwards', async () => {
     const cluster = new SimCluster(2, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a', data), cluster.start('b', data)]), 60_000);
     await cluster.pass(2000);
@@ -102,7 +102,7 @@ describe('streams of a cluster', () => {
     for (const name of ['c', 'a']) await cluster.settle(cluster.stop(name), 60_000);
   });
 
-  it('publish an event at its time, also after a power failure', async () => {
+  it('publish a scheduled event on time, also after a power failure', async () => {
     const cluster = new SimCluster(4, ['a']);
     const got: unknown[] = [];
     const listen = (): void => void cluster.node('a').bus.subscribe('/t', ({ value }) => void got.push(value));
@@ -123,7 +123,7 @@ describe('streams of a cluster', () => {
     await cluster.settle(cluster.stop('a'), 60_000);
   });
 
-  it('refuse a later event during the stop, and set no timer again', async () => {
+  it('reject a scheduled event during shutdown, and set no new timer', async () => {
     const cluster = new SimCluster(4, ['a']);
     const errors: string[] = [];
     const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };

@@ -18,7 +18,7 @@ async function stopAll(cluster: SimCluster): Promise<void> {
 }
 
 describe('a consumer', () => {
-  it('goes on when its leader comes back, also on a node without a data folder', async () => {
+  it('resumes when its leader comes back, also on a node without a data directory', async () => {
     const [cluster, jobs] = await startLeader(41);
     const handled: unknown[] = [];
     jobs.consumer('worker').handle(({ value }) => void handled.push(value));
@@ -37,7 +37,7 @@ describe('a consumer', () => {
     await stopAll(cluster);
   });
 
-  it('gets what comes after records that a power failure took @slow', async () => {
+  it('receives the records that follow those lost in a power failure @slow', async () => {
     for (const seed of [42, 43, 44, 45]) {
       const [cluster, jobs] = await startLeader(seed, 'never');
       const handled: unknown[] = [];
@@ -56,7 +56,7 @@ describe('a consumer', () => {
     }
   });
 
-  it('keeps a new position, whatever programs say of events that they had before', async () => {
+  it('keeps a reset position, despite late acknowledgements of earlier deliveries', async () => {
     const [cluster, jobs] = await startLeader(46);
     await cluster.settle(Promise.all([1, 2, 3, 4].map((value) => jobs.append(value, { key: `${value}` }))), 10_000);
     const ends: (() => void)[] = [];
@@ -76,7 +76,7 @@ describe('a consumer', () => {
     await stopAll(cluster);
   });
 
-  it('does not lose what comes after an acknowledgement beyond the end', async () => {
+  it('loses no later records after an acknowledgement beyond the end of the stream', async () => {
     const [cluster, jobs] = await startLeader(47);
     await cluster.settle(jobs.append(1), 10_000);
     const worker = jobs.consumer('worker');
@@ -89,7 +89,7 @@ describe('a consumer', () => {
     await stopAll(cluster);
   });
 
-  it('refuses a delay that is no time, and takes one with a unit', async () => {
+  it('rejects a delay that is not a duration, and accepts one with a unit', async () => {
     const [cluster, jobs] = await startLeader(48);
     await cluster.settle(jobs.append(1), 10_000);
     const events = jobs.consumer('worker')[Symbol.asyncIterator]();

@@ -100,8 +100,8 @@ function damage(node: string, text: string): void {
 describe('the replicas of a replicated stream', () => {
   afterEach(() => stop(...cluster.running));
 
-  describe('with damage', () => {
-    it('repair each other when a reader comes, and keep the repair', async () => {
+  describe('with corrupt records', () => {
+    it('repair each other on a read, and persist the repair', async () => {
       await begin({ copies: 2 });
       damage('a', 'order 2');
       damage('a', 'order 3');
@@ -132,7 +132,7 @@ describe('the replicas of a replicated stream', () => {
       assert.match(concerns('a')[0]?.message ?? '', /^Records 2 to 2 are damaged on node a/);
     });
 
-    it('let a consumer wait for an intact replica that is away', async () => {
+    it('make a consumer wait for an intact replica that is down', async () => {
       await begin({ copies: 2 });
       damage('a', 'order 2');
       await stop('b');
@@ -147,7 +147,7 @@ describe('the replicas of a replicated stream', () => {
     });
 
     for (const survivor of ['a', 'c']) {
-      it(`delete an old copy only when ${survivor} has everything that it has`, async () => {
+      it(`delete an old replica only when ${survivor} has all of its records`, async () => {
         await begin({ strict: true });
         await start('c');
         damage('a', 'order 2');
@@ -185,14 +185,14 @@ describe('the replicas of a replicated stream', () => {
         await start(damaged, 'c');
       }
 
-      it(`wait for ${intact} when the files of ${damaged} have lost their ends, with strict: ${strict}`, async () => {
+      it(`wait for ${intact} when the files of ${damaged} are truncated, with strict: ${strict}`, async () => {
         await startDamaged();
         await start(intact);
         await cluster.pass(15_000);
         assert.deepEqual(await read('c'), orders);
       });
 
-      it(`add what only ${intact} has when ${damaged} went on without it, with strict: ${strict} @slow`, async () => {
+      it(`add the records that only ${intact} has when ${damaged} continued without it, with strict: ${strict} @slow`, async () => {
         await startDamaged();
         await cluster.pass(15_000);
         await start(intact);
@@ -204,7 +204,7 @@ describe('the replicas of a replicated stream', () => {
 
   for (const strict of [false, true]) {
     for (const end of ['stop', 'power failure']) {
-      it(`keep what a restored copy lacks that took over after a ${end} of the leader, with strict: ${strict} @slow`, async () => {
+      it(`keep records missing on a restored follower that took over after a ${end} of the leader, with strict: ${strict} @slow`, async () => {
         await begin({ copies: 2, strict }, orders.slice(0, 3));
         const backup = cluster.disk('b').backUp();
         for (const order of orders.slice(3)) await append('a', order);
@@ -242,7 +242,7 @@ describe('the replicas of a replicated stream', () => {
       replaceRegistry();
     }
 
-    it('enter a strict stream again when both are there @slow', async () => {
+    it('re-register a strict stream when both are up @slow', async () => {
       await restartWithout([]);
       await start('b', 'c');
       await cluster.pass(15_000);
@@ -263,7 +263,7 @@ describe('the replicas of a replicated stream', () => {
       assert.deepEqual(await read('b'), [...orders, 'later']);
     });
 
-    it('enter a strict stream again that is running', async () => {
+    it('re-register a running strict stream', async () => {
       await begin({ strict: true });
       await cluster.settle(cluster.node('a').registry.delete('/streams/jobs'));
       await cluster.pass(12_000);
@@ -273,7 +273,7 @@ describe('the replicas of a replicated stream', () => {
       assert.equal((await append('b', 'later')).sequence, 6);
     });
 
-    it('go on with one replica after the command that the concern names', async () => {
+    it('resume with one replica after the command that the warning suggests', async () => {
       await restartWithout(['a']);
       await start('a', 'b');
       const [, path = '', value = ''] = /registry put (\S+) '(.*)'$/.exec(concerns('b')[0]?.remedy ?? '') ?? [];
@@ -282,7 +282,7 @@ describe('the replicas of a replicated stream', () => {
       assert.deepEqual([await read('a'), concerns('b')], [orders, []]);
     });
 
-    it('remove a strict stream that cannot go on @slow', async () => {
+    it('remove a strict stream that cannot resume @slow', async () => {
       await restartWithout(['a']);
       await start('a', 'b');
       await cluster.settle(cluster.node('b').streams.remove('jobs'));
@@ -291,7 +291,7 @@ describe('the replicas of a replicated stream', () => {
       assert.equal((await append('b', 'new')).sequence, 1);
     });
 
-    it('keep the records of a strict stream that an empty node has begun anew @slow', async () => {
+    it('keep the records of a strict stream that an empty node has recreated @slow', async () => {
       await restartWithout([]);
       await start('c');
       await define('c', { strict: true });
@@ -301,7 +301,7 @@ describe('the replicas of a replicated stream', () => {
     });
   });
 
-  it('do not remove a strict stream whose leader is only away @slow', async () => {
+  it('do not remove a strict stream whose leader is only temporarily down @slow', async () => {
     await begin({ strict: true });
     cluster.failPower('a', 'b');
     await start('b');
@@ -310,7 +310,7 @@ describe('the replicas of a replicated stream', () => {
     assert.deepEqual(await read('b'), orders);
   });
 
-  it('keep sequences and positions when a node with a new disk has begun the stream anew', async () => {
+  it('keep sequences and positions when a node with a new disk has recreated the stream', async () => {
     await begin({ copies: 2 });
     await use('a', (stream) => stream.consumer('billing').acknowledge(5));
     cluster.failPower('a', 'b');
@@ -326,7 +326,7 @@ describe('the replicas of a replicated stream', () => {
     assert.deepEqual(new Set(handled), new Set(['meanwhile']));
   });
 
-  it('let all nodes define a strict stream at once', async () => {
+  it('let all nodes define a strict stream concurrently', async () => {
     await begin({ strict: true }, []);
     await start('c');
     const defining = cluster.running.map(async (name) => {
@@ -335,7 +335,7 @@ describe('the replicas of a replicated stream', () => {
     assert.deepEqual(new Set(await cluster.settle(Promise.all(defining))), new Set([1, 2, 3]));
   });
 
-  it('keep at the copy what the leader deleted for its full disk while the copy was away @slow', async () => {
+  it('keep on the follower what the leader deleted for its full disk while the follower was down @slow', async () => {
     const large = Array.from({ length: 12 }, () => new Uint8Array(8000));
     await begin({ copies: 2, retention: { bytes: 200_000 } }, large);
     const { faults } = cluster.disk('a');
@@ -354,7 +354,7 @@ describe('the replicas of a replicated stream', () => {
 
   for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }]) {
     for (const strict of [false, true]) {
-      it(`leave a leader whose disk has ${JSON.stringify(fault)}, with strict: ${strict}`, async () => {
+      it(`fail over from a leader whose disk has ${JSON.stringify(fault)}, with strict: ${strict}`, async () => {
         await begin({ copies: 2, strict });
         if (strict) await start('c');
         Object.assign(cluster.disk('a').faults, fault);
@@ -383,7 +383,7 @@ describe('the replicas of a replicated stream', () => {
   });
 
   for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }, { syncFailPercent: 100 }]) {
-    it(`leave a strict leader whose disk has ${JSON.stringify(fault)} before its first receipt @slow`, async () => {
+    it(`fail over from a strict leader whose disk has ${JSON.stringify(fault)} before its first receipt @slow`, async () => {
       await begin({ strict: true });
       await start('c');
       await harmNewLeader({ strict: true }, () => Object.assign(cluster.disk('a').faults, fault));
@@ -418,7 +418,7 @@ describe('the replicas of a replicated stream', () => {
   });
 
   for (const retention of [{ events: 2 }, { untilAcknowledged: true }]) {
-    it(`delete at a new copy what ${JSON.stringify(retention)} names, and report no loss @slow`, async () => {
+    it(`apply the retention ${JSON.stringify(retention)} on a new replica, and report no loss @slow`, async () => {
       await begin({ copies: 2, retention });
       await use('a', (stream) => stream.consumer('billing').acknowledge(3));
       await cluster.pass(10_000);

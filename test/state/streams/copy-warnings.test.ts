@@ -19,15 +19,15 @@ async function start(seed: number) {
   return { cluster, warnings, lacks };
 }
 
-describe('the warning that a stream lacks a copy', () => {
-  it('does not come when the other nodes hear of a new stream a moment late @slow', async () => {
+describe('the warning that a stream is missing a replica', () => {
+  it('is not logged when the other nodes learn of a new stream slightly late @slow', async () => {
     const { cluster, warnings } = await start(1);
     await cluster.settle(Promise.all(names.map((name) => runSimHistory(cluster.node(name)))));
     await cluster.pass(12_000);
     assert.deepEqual(warnings, []);
   });
 
-  it('does not name a node whose service came late, if it has its copy while the third node is away', async () => {
+  it('does not name a node whose service started late, if it has its replica while the third node is down', async () => {
     const { cluster, lacks } = await start(1);
     await cluster.settle(cluster.node('a').streams.define('jobs', {}));
     await cluster.settle(cluster.stop('c'));
@@ -44,7 +44,7 @@ describe('the warning that a stream lacks a copy', () => {
     assert.deepEqual(lacks(), []);
   });
 
-  it('comes at once for a complete copy, with its node and the reason', async () => {
+  it('is logged immediately for an in-sync replica, with its node and the reason', async () => {
     const { cluster, warnings, lacks } = await start(1);
     await cluster.settle(cluster.node('a').streams.define('jobs', {}));
     await cluster.pass(1000);
@@ -55,7 +55,7 @@ describe('the warning that a stream lacks a copy', () => {
     assert.match(String(warnings.find(({ copy }) => copy === 'c')?.['error']), /node c/);
   });
 
-  it('comes later for a copy that has failed before it was complete, if the stream still lacks it @slow', async () => {
+  it('is logged later for a replica that failed before it caught up, if it is still missing @slow', async () => {
     const { cluster, lacks } = await start(1);
     await cluster.pass(1000);
     cluster.kill('c', 'silent');

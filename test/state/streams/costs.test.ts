@@ -71,7 +71,7 @@ describe('a stream that records 500 reports a second', () => {
     assert.ok(waits.length === 10 && Math.max(...waits) < writeTickMs / 2, waits.join());
   });
 
-  it('shows a gap for the reports that waited when the power failed', async () => {
+  it('shows a gap for the reports that were buffered when the power failed', async () => {
     const { cluster, measure } = await start(['a']);
     const { bus } = cluster.node('a');
     await measure((_, topic) => bus.publish(topic, cluster.simulator.wallMs()));
@@ -91,7 +91,7 @@ describe('a stream that records 500 reports a second', () => {
   });
 
   for (const names of [['a'], ['a', 'b', 'c']]) {
-    it(`stores what waits for the tick when its leader stops, on ${names.join(', ')} @slow`, async () => {
+    it(`flushes the buffered records when its leader stops, on ${names.join(', ')} @slow`, async () => {
       const { cluster, measure } = await start(names);
       const leader = cluster.node('a');
       await measure((_, topic) => leader.bus.publish(topic, 20));
@@ -109,7 +109,7 @@ describe('a stream that records 500 reports a second', () => {
     });
   }
 
-  it('needs one sync on each of three replicas for a beat, and each report travels to the leader once @slow', async () => {
+  it('needs one sync per beat on each of three replicas, and sends each report to the leader once @slow', async () => {
     const { cluster, measure, timeOf, countReports, keep } = await start(['a', 'b', 'c']);
     const countEvents = (): number =>
       cluster
@@ -125,7 +125,7 @@ describe('a stream that records 500 reports a second', () => {
     assert.ok((await timeOf(keep('b', '/report/lone'))) < joinMs);
   });
 
-  it('leaves their events to another subscription of its leader @slow', async () => {
+  it('still delivers the reports to other subscriptions on its leader @slow', async () => {
     const { cluster, countReports, keep } = await start(['a', 'b', 'c']);
     for (const pattern of ['/report/*', '/report/**', '/report/d1']) {
       const topics: string[] = [];

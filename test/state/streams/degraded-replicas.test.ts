@@ -46,7 +46,7 @@ describe('a strict stream with a degraded replica', () => {
   afterEach(() => nodes.killAll());
 
   for (const [slow, role] of Object.entries({ a: 'home', c: 'copy' })) {
-    it(`does not wait for the slow disk of its ${role}, and counts it again when it is well`, async () => {
+    it(`does not wait for the slow disk of its ${role}, and counts it again when it recovers`, async () => {
       await begin(three);
       await slowDown(slow);
       assert.ok((await write(3000)) < 30);
@@ -59,7 +59,7 @@ describe('a strict stream with a degraded replica', () => {
       assert.equal((await nodes.read('b')).includes('gap'), false);
     });
 
-    it(`waits only for the first cut of a ${role} that flaps`, async () => {
+    it(`waits only during the first partition of a flapping ${role}`, async () => {
       await begin(three);
       const { cluster } = nodes;
       const flap = async (): Promise<void> => {
@@ -73,7 +73,7 @@ describe('a strict stream with a degraded replica', () => {
   }
 
   for (const lost of ['a', 'b']) {
-    it(`keeps each record, and goes on with the slow disk, if ${lost} loses its disk too`, async () => {
+    it(`keeps each record, and continues with the slow disk, if ${lost} loses its disk too`, async () => {
       await begin(three);
       await slowDown('c');
       await nodes.append('a', 'last');
@@ -83,7 +83,7 @@ describe('a strict stream with a degraded replica', () => {
     });
   }
 
-  it('is not taken over by the replica that only follows', async () => {
+  it('is not taken over by the out-of-sync replica', async () => {
     await begin(three);
     await slowDown('c');
     nodes.cluster.kill('c', 'reset');
@@ -98,14 +98,14 @@ describe('a strict stream with a degraded replica', () => {
     await expectBothRecords();
   });
 
-  it('stays on a slow leader while the registry could not enter a successor', async () => {
+  it('stays on a slow leader while the registry could not record a successor', async () => {
     await begin(three);
     for (const name of three) nodes.registry.cutOff(name);
     await slowDown('a');
     assert.equal((await nodes.info('b')).home, 'a');
   });
 
-  describe('whose leader falls silent', () => {
+  describe('whose leader becomes unresponsive', () => {
     /** Without the registry, a cannot hand over. */
     async function degradeLeader(records: boolean): Promise<void> {
       await begin(three, 3, records);
@@ -126,7 +126,7 @@ describe('a strict stream with a degraded replica', () => {
       assert.deepEqual(await findReplicas(), ['b', 'c']);
     });
 
-    it('does not send a record without an id again, and lets the next one pass', async () => {
+    it('does not resend a record without an id, and accepts the next one', async () => {
       await degradeLeader(false);
       nodes.cluster.network.faults.isolate('a');
       const startMs = nodes.cluster.simulator.now();
@@ -138,18 +138,18 @@ describe('a strict stream with a degraded replica', () => {
       assert.ok(nodes.cluster.simulator.now() - startMs < 3000);
     });
 
-    it('is taken over if the links miss the good seconds, in which gossip keeps the leader a member', async () => {
+    it('is taken over if the links stay down in the short uptimes in which gossip keeps the leader a member', async () => {
       await begin(three, 3, false);
       assert.ok((await write(8000, () => flapLeader(4000, 1900, 700))) < 8500);
     });
 
-    it('stays if it would lose events of its topics', async () => {
+    it('keeps its leader if a failover would lose events of its topics', async () => {
       await degradeLeader(true);
       await flapLeader(2900, 1000);
       assert.equal((await nodes.info('b')).home, 'a');
     });
 
-    it('stays with a leader that is only blocked again and again', async () => {
+    it('keeps a leader whose event loop is only blocked repeatedly', async () => {
       await begin(three, 3, false);
       const { loop } = nodes.cluster.network.machine('a');
       for (let turn = 0; turn < 3; turn += 1) await write(5500, () => loop.stall(4500, 'timer'));

@@ -6,7 +6,7 @@ import { CopiedStreams } from '../../../src/state/streams/copies/copied-streams.
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
-describe('a stream whose leader has an earlier release', () => {
+describe('a stream whose leader runs an earlier release', () => {
   let nodes: ReplicaCluster;
   let lines: string[];
 
@@ -28,7 +28,7 @@ describe('a stream whose leader has an earlier release', () => {
     nodes.killAll();
   });
 
-  it('keeps an old copy without a warning, and deletes it after the update @slow', async () => {
+  it('keeps an old replica without a warning, and deletes it after the upgrade @slow', async () => {
     await nodes.start('c');
     nodes.cluster.kill('b', 'reset');
     await nodes.cluster.pass(12_000);
@@ -43,7 +43,7 @@ describe('a stream whose leader has an earlier release', () => {
     assert.deepEqual(nodes.holders(), ['a', 'c']);
   });
 
-  it('warns that a copy with lost files waits for the update, and fills it then @slow', async () => {
+  it('warns that a replica with lost files waits for the upgrade, and then resyncs it @slow', async () => {
     pretendOnlyBIsUpdated();
     nodes.cluster.disk('b').remove(/jobs.*\.segment$/);
     await nodes.cluster.pass(20_000);

@@ -14,7 +14,7 @@ const setups: Record<string, readonly [NodeOptions, StreamSettings]> = {
   'under the option copies': [withCopies(names), {}],
 };
 
-describe('a stream that three nodes define at once', () => {
+describe('a stream that three nodes define concurrently', () => {
   for (const [title, [options, settings]] of Object.entries(setups)) {
     for (const [seed, when] of ['as they start', 'later'].entries()) {
       it(`has one leader, which stores and records what follows, ${title}, ${when}`, async () => {

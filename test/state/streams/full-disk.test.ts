@@ -17,7 +17,7 @@ async function readAll(cluster: SimCluster, node: string, name: string): Promise
 }
 
 describe('a stream on a disk with faults', () => {
-  it('shows a gap for what a full disk refused, and does not keep its node from starting', async () => {
+  it('shows a gap for what a full disk rejected, and does not prevent its node from starting', async () => {
     const cluster = new SimCluster(51, ['a']);
     await cluster.settle(cluster.start('a', data), 60_000);
     const definition = { topics: ['/t'], whenFull: 'refuse' } as const;
@@ -44,7 +44,7 @@ describe('a stream on a disk with faults', () => {
     await cluster.settle(cluster.stop('a'), 60_000);
   });
 
-  it('deletes nothing for a full disk with replication, also with one copy of its own @slow', async () => {
+  it('deletes nothing for a full disk with replication, also if the stream itself has `copies: 1` @slow', async () => {
     const cluster = new SimCluster(54, ['a']);
     const { streams } = await cluster.settle(cluster.start('a', withCopies(['a'])));
     const stream = await cluster.settle(streams.define('log', { copies: 1, retention: { bytes: '2MB' } }));
@@ -56,7 +56,7 @@ describe('a stream on a disk with faults', () => {
     assert.equal((await readAll(cluster, 'a', 'log'))[0].length, 20);
   });
 
-  it('does not take an id for stored whose record the disk refused', async () => {
+  it('does not treat an id as stored if the disk rejected its record', async () => {
     const cluster = new SimCluster(52, ['a']);
     await cluster.settle(cluster.start('a', data), 60_000);
     const stream = await cluster.settle(cluster.node('a').streams.define('log'), 10_000);
@@ -74,7 +74,7 @@ describe('a stream on a disk with faults', () => {
     await cluster.settle(cluster.stop('a'), 60_000);
   });
 
-  it('gets from an edge what the disk of the hub refused first', async () => {
+  it('gets from an edge what the disk of the hub rejected at first', async () => {
     const cluster = new SimCluster(53, ['hub', 'edge']);
     await cluster.settle(cluster.start('hub', { ...data, accounts }), 60_000);
     const sources = [{ edge: '*', stream: 'readings' }];

@@ -38,11 +38,11 @@ function hasLost(node: string): boolean {
     .some(({ kind }) => kind === 'lost');
 }
 
-describe('a replicated stream and drop-oldest', () => {
+describe('a replicated stream with drop-oldest', () => {
   afterEach(() => nodes.killAll());
 
   for (const freeShare of [0.04, 0]) {
-    it(`loses nothing to a new copy after its leader had ${freeShare} of its disk free @slow`, async () => {
+    it(`loses nothing on a new replica after its leader had ${freeShare} of its disk free @slow`, async () => {
       await begin(['a', 'b']);
       fill('a', freeShare);
       await nodes.cluster.pass(20_000);
@@ -56,7 +56,7 @@ describe('a replicated stream and drop-oldest', () => {
     });
   }
 
-  it('loses nothing when a copy takes over that was nearly full @slow', async () => {
+  it('loses nothing when a follower that was nearly full takes over @slow', async () => {
     await begin(['a', 'b']);
     fill('b', 0.04);
     await nodes.cluster.pass(20_000);
@@ -65,7 +65,7 @@ describe('a replicated stream and drop-oldest', () => {
     await assertWhole('b');
   });
 
-  it('moves to the one of two copies that has space @slow', async () => {
+  it('moves its leader to the one of two followers that has space @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3 });
     for (const name of ['a', 'b']) fill(name, 0.045);
     await nodes.cluster.pass(20_000);
@@ -73,7 +73,7 @@ describe('a replicated stream and drop-oldest', () => {
     await assertWhole('c');
   });
 
-  it('keeps its records while the copy that has space restarts @slow', async () => {
+  it('keeps its records while the follower that has space restarts @slow', async () => {
     await begin(['a', 'b']);
     await nodes.stop('b');
     fill('a', 0.04);
@@ -81,7 +81,7 @@ describe('a replicated stream and drop-oldest', () => {
     await assertWhole('a');
   });
 
-  it('drops when the disk is full and the copy is away @slow', async () => {
+  it('drops records when the disk is full and the follower is down @slow', async () => {
     await begin(['a', 'b']);
     await nodes.stop('b');
     fill('a', 0.01);
@@ -89,7 +89,7 @@ describe('a replicated stream and drop-oldest', () => {
     assert.deepEqual([hasLost('a'), (await nodes.append('a', 'later')).copies], [true, 1]);
   });
 
-  it('drops on both replicas when neither has space, and stays at its leader @slow', async () => {
+  it('drops records on both replicas when neither has space, and keeps its leader @slow', async () => {
     await begin(['a', 'b']);
     for (const name of ['a', 'b']) fill(name, 0.04);
     for (let round = 0; round < 6; round += 1) {

@@ -13,8 +13,8 @@ function fill(nodes: ReplicaCluster, name: string): void {
   state.bytesMax = 400_000;
 }
 
-describe('a strict stream and a full state store', () => {
-  it('gets a new leader and a new copy when its leader dies', async () => {
+describe('a strict stream with a full state store', () => {
+  it('gets a new leader and a new follower when its leader dies', async () => {
     const nodes = new ReplicaCluster(['a', 'b', 'c']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2, strict: true });
@@ -27,7 +27,7 @@ describe('a strict stream and a full state store', () => {
     nodes.killAll();
   });
 
-  it('gets a consumer that the store of its leader has taken', async () => {
+  it('replicates a consumer that the store of its leader has accepted', async () => {
     const nodes = new ReplicaCluster(['a', 'b']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2, strict: true });
@@ -46,7 +46,7 @@ describe('a strict stream and a full state store', () => {
 });
 
 describe('a full state store', () => {
-  it('notes the removal of a stream for a replica that is away', async () => {
+  it('records the removal of a stream for a replica that is down', async () => {
     const nodes = new ReplicaCluster(['a', 'b']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2 });

@@ -35,10 +35,10 @@ async function fillStream(count: number, length: number) {
   return { cluster, stream };
 }
 
-describe('records whose values take far more memory than their bytes', () => {
+describe('records whose decoded values take far more memory than their bytes', () => {
   afterEach(() => mock.restoreAll());
 
-  it('keep their sequences and times when their batch is cut', () => {
+  it('keep their sequences and timestamps when their batch is split', () => {
     const property = fc.property(fc.array(fc.integer({ min: -9, max: 90 }), { minLength: 1 }), (sizes) => {
       const batch = toBatch(sizes);
       const parts = cutBatch(batch, 100);
@@ -56,11 +56,11 @@ describe('records whose values take far more memory than their bytes', () => {
     fc.assert(property, { seed: 1 });
   });
 
-  it('are found behind more marks of removed records than the stack has space for', () => {
+  it('are found after enough tombstones to overflow the stack', () => {
     assert.equal(listRecords(toBatch([...Array.from({ length: 50_000 }, () => -1), 1]))[0]?.[0], 50_007);
   });
 
-  it('are decoded for a reader when it comes near them', async () => {
+  it('are decoded lazily as a reader approaches them', async () => {
     const { cluster, stream } = await fillStream(4, 20_000);
     const decode = mock.method(LayoutDecoder.prototype, 'decode');
     const events = stream.read()[Symbol.asyncIterator]();
@@ -69,7 +69,7 @@ describe('records whose values take far more memory than their bytes', () => {
     await events.return?.();
   });
 
-  it('are decoded in slices for a consumer, and keep their place among small ones', async () => {
+  it('are decoded in slices for a consumer, and keep their order among small ones', async () => {
     const { cluster } = await startSmallHeaps(2 ** 28, ['a'], { data: 'data' });
     const stream = await cluster.settle(cluster.node('a').streams.define('mixed', {}));
     const values = [1, Array.from({ length: 9000 }, (_, at) => at + 0.5), 2];
@@ -81,7 +81,7 @@ describe('records whose values take far more memory than their bytes', () => {
     assert.deepEqual([got, decode.mock.calls.map(({ result }) => result)], [values, [1, 2]]);
   });
 
-  it('wait as bytes while those of the running handlers take an eighth of the heap @slow', async () => {
+  it('stay encoded while the values of the running handlers take an eighth of the heap @slow', async () => {
     const { cluster, stream } = await fillStream(5, 100_000);
     const [sequences, ends]: [number[], (() => void)[]] = [[], []];
     stream.consumer('all', { from: 'start' }).handle(({ sequence }) => {

@@ -90,7 +90,7 @@ describe('the hidden records of a replicated stream @slow', () => {
     ['age: 1s', 'copies: 3, strict: true'],
     ['eventsPerTopic: 1, events: 4', 'copies: 3'],
   ] as const) {
-    it(`return after each node has missed some in a rolling restart, with ${retention}, ${given}`, async () => {
+    it(`are restored after each node has missed some in a rolling restart, with ${retention}, ${given}`, async () => {
       await begin(['a', 'b', 'c'], given);
       await apply(retention);
       for (const name of ['a', 'b', 'c']) {
@@ -130,7 +130,7 @@ describe('the hidden records of a replicated stream @slow', () => {
     assert.ok(names.usedBytes < 600_000);
   });
 
-  it('are not sent to a follower whose disk is low', async () => {
+  it('are not sent to a follower that is low on disk space', async () => {
     await begin(['a', 'b'], 'copies: 2');
     const ballast = await site.cluster.settle(site.cluster.node('a').streams.define('ballast', { copies: 2 }));
     for (let n = 0; n < 40; n += 1) await site.cluster.settle(ballast.append(new Uint8Array(500_000)));
@@ -159,7 +159,7 @@ describe('the hidden records of a replicated stream @slow', () => {
     await assertRestored();
   });
 
-  it('are repaired from another replica when the leader sends damaged ones', async () => {
+  it('are repaired from another replica when the leader sends corrupt ones', async () => {
     await begin(['a', 'b'], 'copies: 3');
     await apply('events: 4');
     const [leader, follower] = await findRoles();

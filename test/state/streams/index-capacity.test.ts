@@ -54,7 +54,7 @@ describe('a stream with more topics or ids than the heap has capacity for', () =
     }
   });
 
-  it('keeps the earlier records of a forgotten topic that gets a new one', async () => {
+  it('keeps the earlier records of an evicted topic that gets a new one', async () => {
     const { append, read } = await start({ retention: { eventsPerTopic: 2 } });
     await append([{ topic: '/old' }, ...flood, { topic: '/old' }]);
     assert.equal((await read())[0], 1);
@@ -62,14 +62,14 @@ describe('a stream with more topics or ids than the heap has capacity for', () =
     assert.equal((await read())[0], 2);
   });
 
-  it('limits the index of a copy too', async () => {
+  it('also limits the index of a follower', async () => {
     const { append, concerns } = await start({ copies: 2, retention: { eventsPerTopic: 1 } }, ['a', 'b']);
     await append(flood);
     assert.deepEqual(concerns('b'), ['the index of topics of stream s']);
   });
 
   for (const copies of [1, 2] as const) {
-    it(`answers expect exactly and in order, with copies: ${copies}`, async () => {
+    it(`evaluates the expect option exactly and in order, with copies: ${copies}`, async () => {
       const { append, concerns } = await start({ copies }, ['a', 'b'].slice(0, copies));
       await append(flood.map(({ topic }) => ({ topic, expect: 0 })));
       assert.deepEqual(concerns(), ['the index for expect of stream s']);
@@ -85,7 +85,7 @@ describe('a stream with more topics or ids than the heap has capacity for', () =
     });
   }
 
-  it('forgets its own oldest ids, and none of a smaller stream', async () => {
+  it('evicts its own oldest ids, and none of a smaller stream', async () => {
     const { cluster, append, concerns } = await start({});
     await cluster.settle(cluster.node('a').streams.define('small', {}));
     const long = times(10, (index) => ({ id: `${'x'.repeat(8000)}${index}` }));
@@ -110,7 +110,7 @@ describe('a stream that fails to open after it has read its index', () => {
   afterEach(() => mock.restoreAll());
 
   for (const copies of [1, 2] as const) {
-    it(`gives the capacity of the index back, with copies: ${copies}`, async () => {
+    it(`releases the capacity of the index, with copies: ${copies}`, async () => {
       const { cluster } = await start({}, ['a', 'b'].slice(0, copies));
       const release = mock.method(StreamLeader.prototype, 'release');
       const step = mock.method(StreamLeader.prototype, 'useLives');

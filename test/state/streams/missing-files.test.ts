@@ -28,7 +28,7 @@ describe('a stream whose files are deleted under a running node', () => {
     for (const strict of [true, false]) {
       const slow = strict ? '' : ' @slow';
 
-      it(`leaves a leader that has lost ${what}, and fills it again, with strict: ${strict}${slow}`, async () => {
+      it(`fails over from a leader that has lost ${what}, and resyncs it, with strict: ${strict}${slow}`, async () => {
         await begin({ strict });
         nodes.cluster.disk('a').remove(pattern);
         const pauseMs = await nodes.measurePause('b', () => undefined, 3000);
@@ -40,7 +40,7 @@ describe('a stream whose files are deleted under a running node', () => {
         assert.ok(hasRecord('a', 'the first') && hasRecord('a', 'the last'));
       });
 
-      it(`fills an idle copy again that has lost ${what}, with strict: ${strict} @slow`, async () => {
+      it(`resyncs an idle follower that has lost ${what}, with strict: ${strict} @slow`, async () => {
         await begin({ strict });
         nodes.cluster.disk('b').remove(pattern);
         await nodes.cluster.pass(20_000);
@@ -50,7 +50,7 @@ describe('a stream whose files are deleted under a running node', () => {
     }
   }
 
-  it('gives a reader every record before the leader has noticed anything', async () => {
+  it('serves every record to a reader before the leader has noticed anything', async () => {
     await begin({ strict: true });
     await nodes.cluster.pass(1500);
     nodes.cluster.disk('a').remove(removals['its files']);
@@ -84,7 +84,7 @@ describe('a stream whose files are deleted under a running node', () => {
   });
 
   for (const strict of [true, false]) {
-    it(`shows a gap and gives no sequence twice if all replicas lose their files, with strict: ${strict} @slow`, async () => {
+    it(`shows a gap and reuses no sequence if all replicas lose their files, with strict: ${strict} @slow`, async () => {
       await begin({ strict });
       await nodes.cluster.pass(2000);
       for (const name of names) nodes.cluster.disk(name).remove(removals['its files']);
@@ -94,7 +94,7 @@ describe('a stream whose files are deleted under a running node', () => {
     });
   }
 
-  it('reports the loss if it has no copy, and keeps later records', async () => {
+  it('reports the loss if it has no follower, and keeps later records', async () => {
     await begin({ copies: 1 });
     nodes.cluster.disk('a').remove(/./);
     assert.deepEqual(await nodes.read('a'), ['gap']);
@@ -139,7 +139,7 @@ function removeOldest(node: string): void {
   assert.ok(!hasRecord(node, 'the first'));
 }
 
-describe('a stream whose oldest file is deleted while its node does not run', () => {
+describe('a stream whose oldest file is deleted while its node is down', () => {
   afterEach(() => nodes.killAll());
 
   for (const [hit, how] of [
@@ -147,7 +147,7 @@ describe('a stream whose oldest file is deleted while its node does not run', ()
     [['a'], 'kill'],
     [['a', 'b'], 'stop of all'],
   ] as const) {
-    it(`is filled again on ${hit.join(' and ')} after a ${how} @slow`, async () => {
+    it(`is resynced on ${hit.join(' and ')} after a ${how} @slow`, async () => {
       await beginWithFiles({ strict: true });
       const away = how === 'stop of all' ? names : hit;
       if (how === 'kill') nodes.cluster.kill('a', 'reset');
@@ -165,7 +165,7 @@ describe('a stream whose oldest file is deleted while its node does not run', ()
   }
 
   for (const copies of [1, 3] as const) {
-    it(`shows a gap and goes on if no replica has it, with ${copies} of them @slow`, async () => {
+    it(`shows a gap and continues if no replica has the file, with ${copies} replicas @slow`, async () => {
       await beginWithFiles({ copies, strict: copies > 1 });
       await nodes.stop(...names);
       for (const node of names.slice(0, copies)) removeOldest(node);
@@ -209,7 +209,7 @@ describe('a stream whose file is replaced under a running node', () => {
     'one of the same size': (bytes: Uint8Array) => new Uint8Array(bytes.length),
   };
   for (const [what, change] of Object.entries(changes)) {
-    it(`is filled again if an old file has become ${what} @slow`, async () => {
+    it(`is resynced if an old file has become ${what} @slow`, async () => {
       await beginWithFiles({ strict: true });
       const [path = ''] = segmentsOf('b');
       replace('b', path, change(bytesOf('b', path)));

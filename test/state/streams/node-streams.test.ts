@@ -30,7 +30,7 @@ const lonelyTable: SharedTable = {
   },
 };
 
-describe('streams of one node', () => {
+describe('a stream on a single node', () => {
   const disk = makeFolder();
   const codec = createMsgpackCodec();
   const clock = new NodeClock();
@@ -83,7 +83,7 @@ describe('streams of one node', () => {
     return events;
   }
 
-  it('records what is published, and reads the past before what comes', async () => {
+  it('records what is published, and reads stored records before live ones', async () => {
     const stream = await streams.define('readings', { topics: ['/device/**'] });
     await bus.publishConfirmed('/device/b1/report', { temperature: 20 }, { level: 'handled' });
     await bus.publishConfirmed('/other', 1, { level: 'written' });
@@ -122,7 +122,7 @@ describe('streams of one node', () => {
     assert.deepEqual(got, values);
   });
 
-  it('stores an id once, and refuses what another writer did not know', async () => {
+  it('stores an id once, and rejects an append whose writer has missed a newer record', async () => {
     const stream = await streams.define('orders');
     assert.deepEqual(await stream.append('first', { id: 'one' }), { sequence: 1, repeated: false });
     assert.deepEqual(await stream.append('first', { id: 'one' }), { sequence: 1, repeated: true });
@@ -134,7 +134,7 @@ describe('streams of one node', () => {
     );
   });
 
-  it('goes on after a restart, with a gap for the time in which nothing was recorded', async () => {
+  it('resumes after a restart, with a gap for the time in which nothing was recorded', async () => {
     await stop();
     await start();
     const gaps: StreamGap[] = [];
@@ -174,7 +174,7 @@ describe('streams of one node', () => {
     await assert.rejects(streams.open('nothing'), { code: 'not-found' });
   });
 
-  it('shares the work of a consumer, keeps its position, and buries what fails too often', async () => {
+  it('shares the work of a consumer, keeps its position, and dead-letters what fails too often', async () => {
     const stream = await streams.define('jobs');
     await Promise.all([1, 2, 3, 4].map((job) => stream.append(job, { key: `${job}` })));
     const consumer = stream.consumer('worker', { attemptsMax: 2, retryMs: 1 });

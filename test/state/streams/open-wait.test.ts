@@ -23,7 +23,7 @@ describe('streams.open with wait', () => {
     });
   }
 
-  it('rejects with not-found when the time is over', async () => {
+  it('rejects with not-found when the wait times out', async () => {
     const startMs = sim.simulator.now();
     await assert.rejects(sim.settle(streams.open('orders', { waitMs: 20_000 })), {
       code: 'not-found',
@@ -32,7 +32,7 @@ describe('streams.open with wait', () => {
     assert.equal(Math.round((sim.simulator.now() - startMs) / 1000), 20);
   });
 
-  it('ends with its signal, and with the node', async () => {
+  it('is aborted by its signal, and when the node stops', async () => {
     const abort = new AbortController();
     const cancelled = assert.rejects(streams.open('orders', { wait: '1h', signal: abort.signal }), {
       code: 'cancelled',
@@ -44,7 +44,7 @@ describe('streams.open with wait', () => {
     await sim.settle(Promise.all([sim.stop('billing'), stopped]));
   });
 
-  it('refuses a negative time', async () => {
+  it('rejects a negative duration', async () => {
     await assert.rejects(sim.settle(streams.open('orders', { waitMs: -1 })), { code: 'invalid-options' });
   });
 });

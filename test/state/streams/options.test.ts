@@ -3,7 +3,7 @@ import { toRules, toSettings } from '../../../src/state/streams/consumers/consum
 import { checkDefinition } from '../../../src/state/streams/definition.js';
 
 describe('the options of streams', () => {
-  it('are stored as one text, whatever their units and their order', () => {
+  it('are stored as one canonical string, whatever their units and their order', () => {
     const stored =
       '{"topics":["/a","/b"],"retention":{"ageMs":2592000000,"bytes":1073741824},"copies":2,"strict":true}';
     for (const retention of [

@@ -60,7 +60,7 @@ describe('the origins of a stream', () => {
     assert.equal(Math.min(...readFrom), 2001);
   });
 
-  it('find an origin whose position was never stored, before and behind what is listed', async () => {
+  it('find an origin whose position was never stored, before and after the listed records', async () => {
     await transfer(south, 3, false);
     await transfer(north, 2000, true);
     await transfer(unknown, 5, false);
@@ -68,14 +68,14 @@ describe('the origins of a stream', () => {
     assert.deepEqual(await Promise.all([south, north, unknown].map((one) => origins.next(one))), [4, 2001, 6]);
   });
 
-  it('find an origin whose row a damaged store has lost', async () => {
+  it('find an origin whose row a corrupt store has lost', async () => {
     await transfer(north, 2000, true);
     folder.state.table('origins').delete(north);
     open(1);
     assert.equal(await origins.next(north), 2001);
   });
 
-  it('read the old records once for each damage of the store, not at every start', async () => {
+  it('read the old records once per corruption of the store, not at every start', async () => {
     open(7);
     await transfer(north, 2000, true);
     open(7);

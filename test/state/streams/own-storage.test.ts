@@ -19,7 +19,7 @@ function withPublicMembers(log: Log): Log {
   });
 }
 
-describe('a stream on logs that a program implements', () => {
+describe('a stream on custom log storage', () => {
   const nodes: ClusterNode[] = [];
   let folder: string;
 
@@ -43,7 +43,7 @@ describe('a stream on logs that a program implements', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('is replicated, although they have only the public members', async () => {
+  it('is replicated, although the logs implement only the public interface', async () => {
     const leader = await start({ name: 'a', storage: await openStorage('a') });
     await start({ name: 'b', storage: await openStorage('b'), seeds: [leader.address] });
     const stream = await leader.streams.define('orders', { copies: 2 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { toMonotonicMs } from '../../../../src/base/clock.js';
 import { chooseAvoided, Degradation } from '../../../../src/state/placement/machine/degradation.js';
 
-describe('the judgment of a node about itself', () => {
+describe('the self-assessment of a node', () => {
   let own: Degradation;
   let now = 0;
   let slowSyncs = 0;
@@ -30,14 +30,14 @@ describe('the judgment of a node about itself', () => {
     pass(5000);
   });
 
-  it('takes twice as long to recover after each relapse, up to ten minutes, and forgets that after a good time', () => {
+  it('takes twice as long to recover after each relapse, up to ten minutes, and resets after a healthy period', () => {
     const times = Array.from({ length: 8 }, () => measureRecovery() / 1000);
     assert.deepEqual(times, [10, 20, 40, 80, 160, 320, 600, 600]);
     pass(600_000);
     assert.equal(measureRecovery(), 10_000);
   });
 
-  it('calls its disk slow only if that of most others is three times as fast', () => {
+  it('considers its disk slow only if the disks of most peers are three times as fast', () => {
     for (const [peers, cause] of [
       [[0, 101], undefined],
       [[0, 0, 200, 200], undefined],
@@ -49,19 +49,19 @@ describe('the judgment of a node about itself', () => {
     }
   });
 
-  it('blames its own network only if two or more peers are silent, and no other is heard', () => {
+  it('blames its own network only if two or more peers are silent, and no peer is reachable', () => {
     assert.equal(pass(1000, [5000]), undefined);
     assert.equal(pass(1000, [5000, 5000, 100]), undefined);
     assert.equal(pass(1000, [5000, 5000]), 'cut-off');
   });
 
-  it('stays cut off when its links have ended', () => {
+  it('stays cut off when its links have closed', () => {
     pass(1000, [5000, 5000]);
     assert.equal(pass(60_000, []), 'cut-off');
     assert.equal(pass(10_000), undefined);
   });
 
-  it('does not take its own pause for the silence of its peers', () => {
+  it('does not mistake its own pause for the silence of its peers', () => {
     now += 5000;
     assert.equal(pass(500, [5000, 5000]), undefined);
   });

@@ -5,7 +5,7 @@ import { endsPartial } from '../../../../src/state/placement/machine/partial-ter
 import { PlacementNet } from './placement-net.js';
 
 describe('placement of keys', () => {
-  it('gives each slot one owner and one copy', () => {
+  it('assigns each slot one owner and one follower', () => {
     const net = new PlacementNet(1);
     for (const name of ['a', 'b', 'c']) net.start(name);
     assert.ok(
@@ -30,7 +30,7 @@ describe('placement of keys', () => {
     assert.equal(slot.contents, contents);
   });
 
-  it('asks for many slots in small steps that follow each other at once', () => {
+  it('requests many slots in small batches that follow each other immediately', () => {
     const net = new PlacementNet(1, 300);
     const [a, b] = [net.start('a'), net.start('b')];
     const asked = new Map<number, number>();
@@ -51,7 +51,7 @@ describe('placement of keys', () => {
     assert.ok(Math.max(...times) - Math.min(...times) < 10);
   });
 
-  it('takes its slots in steps too if it is alone @slow', () => {
+  it('also acquires its slots in batches if it is alone @slow', () => {
     const net = new PlacementNet(1, 1024);
     const { context } = net.start('a').role;
     const byTime = new Map<number, number>();
@@ -67,7 +67,7 @@ describe('placement of keys', () => {
     assert.ok(Math.max(...byTime.keys()) - Math.min(...byTime.keys()) < 10);
   });
 
-  it('ends the mark of a slot that began empty when its time is over', () => {
+  it('clears the mark of a slot that restarted empty when the mark expires', () => {
     const net = new PlacementNet(1, 1);
     const all = ['a', 'b', 'c'].map((name) => net.start(name));
     assert.ok(net.until(() => net.isCalm));

@@ -11,8 +11,8 @@ import {
 } from '../../../../src/state/placement/machine/placement-wire.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
-describe('the messages of placement', () => {
-  it('are read as they were written; a cut item gives only whole messages, and a damaged one never throws', () => {
+describe('placement messages', () => {
+  it('round-trip; a truncated item yields only whole messages, and a corrupt one never throws', () => {
     const { random } = new Simulator({ seed: 1 });
     for (let round = 0; round < 500; round += 1) {
       const messages = drawMessages(random);

@@ -21,13 +21,13 @@ describe('the records of a slot', () => {
     assert.deepEqual(show(join(5, left, right, next(join(3, left, right), 4, { k: undefined }))), {});
   });
 
-  it('are not taken for known after they were joined with older ones', () => {
+  it('are not covered by their earlier history after a merge with older records', () => {
     const later = next(new SlotContents(), 5, { b: 1 });
     const joined = join(6, next(new SlotContents(), 1, { a: 1 }), later);
     assert.deepEqual([later.history.covers(joined.history), joined.history.covers(later.history)], [false, true]);
   });
 
-  it('are not lost when the history has forgotten their term', () => {
+  it('are not lost when their term has dropped out of the history', () => {
     const old = next(new SlotContents(), 1, { old: 1 });
     let contents = new SlotContents();
     for (let counter = 2; counter < 50; counter += 1) contents = next(contents, counter, { k: counter });
@@ -36,7 +36,7 @@ describe('the records of a slot', () => {
     assert.deepEqual(show(join(50, contents, old)), { k: [49], old: [1] });
   });
 
-  it('give back the memory of old values, and never change bytes that were read @slow', () => {
+  it('release the memory of old values, and never mutate bytes that were read @slow', () => {
     const own = new RecordMemory();
     const contents = new SlotContents(new Map(), noHistory.with(term(1), 0));
     for (let index = 0; index < 10_000; index += 1) {

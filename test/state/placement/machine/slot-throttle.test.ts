@@ -13,14 +13,14 @@ function createTick(throttle: SlotThrottle): (pauseMs: number, waiting?: number)
   };
 }
 
-describe('the throttle of the slots of a large strict role', () => {
-  it('stays low for the time of a lease, grows while ticks come in time, and falls when they are late', () => {
+describe('the slot throttle of a large strict role', () => {
+  it('stays low for one lease period, grows while ticks are on time, and falls when they are late', () => {
     const tick = createTick(new SlotThrottle());
     for (let count = 0; count < 16; count += 1) assert.equal(tick(100), 32);
     assert.deepEqual([tick(100), tick(100), tick(100), tick(200), tick(200), tick(200)], [48, 72, 108, 54, 32, 32]);
   });
 
-  it('begins low again after all slots have had their turn', () => {
+  it('resets after all slots have been processed', () => {
     const tick = createTick(new SlotThrottle());
     for (let count = 0; count < 20; count += 1) tick(100);
     assert.deepEqual([tick(100, 100), tick(100)], [100, 32]);

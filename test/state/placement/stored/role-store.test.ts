@@ -12,7 +12,7 @@ import { StoredFormat } from '../../../../src/state/placement/stored/stored-form
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('the store of a role', () => {
-  it('stops comparing the keys of a large new copy, and still stores all of them', async () => {
+  it('stops comparing the keys of a large new replica, and still stores all of them', async () => {
     const [clock, memory, old, length] = [
       new Simulator({ seed: 1 }),
       new RecordMemory(),

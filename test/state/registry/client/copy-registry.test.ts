@@ -19,7 +19,7 @@ describe('copying a registry', () => {
     };
   }
 
-  it('follows changes until the end, leaves locks out, and keeps tokens growing', async () => {
+  it('follows changes until it is stopped, skips locks, and keeps tokens increasing', async () => {
     const { source, target, run, keys, options } = setUp();
     await run(Promise.all(Array.from({ length: 250 }, (_, index) => source.put(`/k/${index}`, `${index}`))));
     const end = new AbortController();

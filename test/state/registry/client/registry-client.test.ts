@@ -15,7 +15,7 @@ describe('registry/client/registry-client', () => {
     memory = new MemoryRegistry(simulator);
   });
 
-  it('refuses wrong paths, values and options', async () => {
+  it('rejects invalid paths, values and options', async () => {
     const client = memory.client('a');
     for (const path of ['', '/', 'a', '/a/', '/a//b', '/a/../b', '/a\n', '/\uD800']) {
       await assert.rejects(client.put(path, ''), { code: 'invalid-value' }, path);
@@ -28,7 +28,7 @@ describe('registry/client/registry-client', () => {
     await assert.rejects(client.lock('job', { signal: new AbortController() } as never), { code: 'invalid-options' });
   });
 
-  it('leaves no holder behind when a request for a lock arrives after it was given up', async () => {
+  it('leaves no holder behind when a lock request arrives after it was abandoned', async () => {
     const options = testClientOptions('a', simulator, 10_000);
     const backend = memory.connect(options);
     const late: RegistryCommit[] = [];
@@ -71,7 +71,7 @@ describe('registry/client/registry-client', () => {
     await assert.rejects(settle(client.lock('job', { waitMs: 2000 })), /within 2000 ms$/);
   });
 
-  it('finishes a release after a short outage, and keeps a waiter over a long one', async () => {
+  it('finishes a release after a short outage, and keeps a waiter through a long one', async () => {
     const [a, b] = [memory.client('a'), memory.client('b')];
     const held = await settle(a.lock('job'));
     const waiting = b.lock('job');
@@ -84,7 +84,7 @@ describe('registry/client/registry-client', () => {
     assert.ok((await simulator.settle(waiting, 1000)).token > held.token);
   });
 
-  it('keeps a lock without a limit, and lists its holder and its waiters below its name', async () => {
+  it('holds a lock without a time limit, and lists its holder and its waiters below its name', async () => {
     const [a, b] = [memory.client('a'), memory.client('b')];
     const count = async (): Promise<number> => (await settle(b.list('/locks/job'))).entries.length;
     assert.equal(await count(), 0);
@@ -96,7 +96,7 @@ describe('registry/client/registry-client', () => {
     assert.ok((await settle(waiting)).token > held.token);
   });
 
-  it('has tokens that a fence accepts until it has seen a higher one', async () => {
+  it('issues tokens that a fence accepts until it has seen a higher one', async () => {
     const [client, fence] = [memory.client('a'), new TokenFence()];
     const old = await settle(client.lock('job'));
     fence.check(old.token);
@@ -106,7 +106,7 @@ describe('registry/client/registry-client', () => {
     assert.throws(() => fence.check(old.token), { code: 'conflict' });
   });
 
-  it('ends locks, waits and calls when it closes', async () => {
+  it('aborts locks, waits and calls when it closes', async () => {
     const client = memory.client('a');
     const held = await settle(client.lock('job'));
     const waiting = assert.rejects(client.lock('job'), { code: 'stopped' });

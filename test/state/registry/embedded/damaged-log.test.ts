@@ -25,7 +25,7 @@ describe('registry/embedded: the log of a running voter', () => {
     ['in an entry', 1e9, 900],
     ['before its last snapshot, where a start reads too', 1000, 900],
   ] as const) {
-    it(`is written again within an hour if it is damaged ${place}`, async () => {
+    it(`is rewritten within an hour if it is corrupt ${place}`, async () => {
       const lab = await startOnlyVoter(snapshotBytes);
       assert.ok(lab.damage('v0', at));
       await passHour(lab, 'v0');
@@ -36,7 +36,7 @@ describe('registry/embedded: the log of a running voter', () => {
     });
   }
 
-  it('stays as it is without damage', async () => {
+  it('is left unchanged if it is not corrupt', async () => {
     const lab = await startOnlyVoter(1000);
     const { names } = lab.network.machine('v0').disk;
     const listFiles = (): string[] => names.filePaths.filter((path) => path.includes('registry'));

@@ -25,7 +25,7 @@ describe('registry/embedded: files of format 1', function formats() {
     rmSync(data, { recursive: true });
   });
 
-  it('opens a snapshot and the entries behind it, on another port', async () => {
+  it('opens a snapshot and the entries after it, on another port', async () => {
     await node.start();
     assert.deepEqual((await node.registry.list('/config')).entries, [
       { path: '/config/a', value: 'in the snapshot', revision: 1, created: 1 },
@@ -33,7 +33,7 @@ describe('registry/embedded: files of format 1', function formats() {
     ]);
   });
 
-  it('takes a commit beyond the last entry for damage, and not for a broken invariant', async () => {
+  it('treats a commit index beyond the last entry as corruption, not as a broken invariant', async () => {
     const folder = await openFolderAt(data, { clock: new NodeClock(), logger: silentLogger, metrics: noMetrics });
     const log = await folder.logs.open('registry-0', { durability: 'synced' });
     log.append(commitRecord(1000));

@@ -28,7 +28,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
   });
 
   for (const voters of [1, 3]) {
-    it(`names the full disks of ${voters} voters, and goes on when they have space`, async () => {
+    it(`reports the full disks of ${voters} voters, and resumes when they have space`, async () => {
       const { lab, client, fill } = await startLab(voters);
       const setDisks = (totalBytes: number): void => {
         for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.totalBytes = totalBytes;
@@ -62,7 +62,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
   });
 
   for (const voters of [1, 3]) {
-    it(`goes on without a restart when the failed disks of ${voters} voters work again`, async () => {
+    it(`resumes without a restart when the failed disks of ${voters} voters work again`, async () => {
       const { lab, client, fill } = await startLab(voters);
       const setDisks = (syncFailPercent: number): void => {
         for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.syncFailPercent = syncFailPercent;
@@ -104,7 +104,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
   });
 
   for (const seed of [1, 2, 3]) {
-    it(`elects a leader although each call to the disks takes up to two seconds (seed ${seed})`, async () => {
+    it(`elects a leader although each disk operation takes up to two seconds (seed ${seed})`, async () => {
       const lab = new RegistryLab(seed, 3);
       await lab.settle(Promise.all(lab.firstVoters.map((name) => lab.start(name))));
       for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.delayMaxMs = 2000;
@@ -112,7 +112,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     });
   }
 
-  it('collects no writes without limit at a leader whose disk hangs, and takes it back later @slow', async () => {
+  it('bounds the pending writes of a leader whose disk hangs, and lets it rejoin later @slow', async () => {
     const { lab, client, leader } = await startLab(3);
     const { machine } = must(lab.leader, 'a leader');
     const { faults } = lab.network.machine(leader).disk;
@@ -127,7 +127,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     await lab.settle(client.put('/k', 'last'));
   });
 
-  it('begins no second registry when the first voter of a grown registry is damaged', async () => {
+  it('does not bootstrap a second registry when the first voter of a grown registry is corrupt', async () => {
     const { lab, fill } = await startLab(1);
     for (const name of ['v1', 'v2']) {
       await lab.settle(lab.start(name));
@@ -160,7 +160,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     }
   });
 
-  it('keeps a write when the power of all voters fails directly after its answer @slow', async () => {
+  it('keeps a write when all voters lose power right after acknowledging it @slow', async () => {
     for (let seed = 1; seed <= 12; seed += 1) {
       const { lab, client } = await startLab(seed % 2 === 0 ? 1 : 3, seed);
       for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.delayMaxMs = 40;
@@ -171,7 +171,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     }
   });
 
-  it('never takes damage for a torn end: the only voter has everything, or refuses to start @slow', async () => {
+  it('never mistakes corruption for a torn write: the only voter has everything, or refuses to start @slow', async () => {
     let refusals = 0;
     for (let at = 0; ; at += 29) {
       const { lab, fill } = await startLab(1);
@@ -189,7 +189,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     assert.ok(refusals > 20, `${refusals} refusals`);
   });
 
-  it('continues with what is readable on request, with higher tokens', async () => {
+  it('continues with the readable data on request, with higher tokens', async () => {
     const { lab, client, fill } = await startLab(1, 1, 1e9);
     await fill(40);
     const old = await lab.settle(client.lock('job'));
@@ -203,7 +203,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     assert.ok(length > 0 && length < 40 && next.token > old.token && !old.isHeld, `${length} keys`);
   });
 
-  it('gives a damaged voter no vote until it has joined as a new one', async () => {
+  it('does not let a corrupt voter vote until it has rejoined as a new one', async () => {
     const { lab, fill } = await startLab(3);
     lab.kill('v2', 'process');
     await fill(5);
@@ -217,7 +217,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     assert.deepEqual([lab.leader?.machine.log.voters.length, lab.servers.get('v0')?.voter?.state.store.keys], [3, 5]);
   });
 
-  it('runs a repeated write once, also at a leader that has it only in a snapshot', async () => {
+  it('applies a retried write once, also at a leader that has it only in a snapshot', async () => {
     const { lab, client } = await startLab(1, 1, 1);
     lab.network.faults.cut('v0', 'c');
     const writing = client.put('/k', 'once', { ifRevision: 0 });
@@ -230,7 +230,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     assert.equal(await lab.settle(writing), 1);
   });
 
-  it('refuses a holder that was paused beyond its session', async () => {
+  it('rejects a lock holder that was paused beyond its session', async () => {
     const { lab, client } = await startLab(3);
     const old = await lab.settle(client.lock('job'));
     lab.network.machine('c').loop.pause(15_000);

@@ -22,7 +22,7 @@ function waitUntilLost({ registry }: ClusterNode): Promise<void> {
 describe('registry/embedded: whole nodes', function nodes() {
   this.timeout(120_000);
 
-  it('gives the lock of a silent node to the next one after about 10 seconds', async () => {
+  it('grants the lock of an unresponsive node to the next waiter after about 10 seconds', async () => {
     const cluster = new SimCluster(1, ['voter', 'holder']);
     const voter = await cluster.settle(cluster.start('voter', { registry: true }));
     const holder = await cluster.settle(cluster.start('holder'));
@@ -64,7 +64,7 @@ describe('registry/embedded: whole nodes', function nodes() {
   });
 
   for (const survivor of ['v0', 'v2']) {
-    it(`fails calls after an election timeout without a majority, then at once (${survivor} survives) @slow`, async () => {
+    it(`fails calls without a majority after an election timeout, then immediately (${survivor} survives) @slow`, async () => {
       const { cluster, names, options } = await startVoters(3);
       const { simulator } = cluster;
       const { registry, bus } = await cluster.settle(cluster.start('client'));
@@ -84,7 +84,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     });
   }
 
-  it('names slow voters as a cause when all run and none leads @slow', async () => {
+  it('reports slow voters as a possible cause when all are running and there is no leader @slow', async () => {
     const { cluster, names } = await startVoters(3);
     const { registry } = await cluster.settle(cluster.start('client'));
     await cluster.settle(registry.put('/k', 'old'));
@@ -93,7 +93,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     await assert.rejects(cluster.settle(registry.get('/k')), /quorum-lost.*are down.*too slow.*CPU.*disks/);
   });
 
-  it('reports its states, lists itself again after a loss, or stops if onLost says so', async () => {
+  it('reports its states, re-registers after a lost session, or stops if onLost says so', async () => {
     const { cluster, options } = await startVoters(1);
     const metrics = new ProcessMetrics();
     const waiting = await cluster.settle(
@@ -150,7 +150,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     await cluster.settle(stopping);
   });
 
-  it('fails a write at its deadline if the voters answer but cannot elect, and later at once', async () => {
+  it('fails a write at its deadline if the voters respond but cannot elect, and later writes immediately', async () => {
     const { cluster, names, voters } = await startVoters(3);
     // A member would relay the links between the voters.
     const { registry } = await cluster.settle(cluster.start('client', { seeds: [], registry: { voters } }));
@@ -168,7 +168,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.equal(await measureFailure(), 0);
   });
 
-  it('removes a voter while another one pauses, and names a voter that stays silent', async () => {
+  it('removes a voter while another one is paused, and reports a voter that stays unresponsive', async () => {
     const { cluster, names, voters, guest } = await startVoters(5);
     const operator = guest.createBackend(voters, 10_000);
     const states = await cluster.settle(Promise.all(voters.map((address) => askStatus(guest, address))));
@@ -187,7 +187,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     });
   });
 
-  it('removes its leader, although the next leader has not heard from a slow voter yet', async () => {
+  it('removes its leader, although the next leader has no response from a slow voter yet', async () => {
     const { cluster, names, voters, guest } = await startVoters(3);
     const operator = guest.createBackend(voters, 10_000);
     const states = await cluster.settle(Promise.all(voters.map((address) => askStatus(guest, address))));
@@ -209,7 +209,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.deepEqual(lines, []);
   });
 
-  it('is ready after its removal from the voters, although a voter that was removed earlier still names it', async () => {
+  it('is ready after its removal from the voters, although a previously removed voter still lists it', async () => {
     const { cluster, voters, options, guest } = await startVoters(3);
     const operator = guest.createBackend(voters, 20_000);
     for (const address of voters.slice(1)) await cluster.settle(operator.changeVoters('remove', address));
@@ -235,7 +235,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     await cluster.until(() => findOpening(startup) === undefined);
   });
 
-  it('moves to another voter with a large state, and refuses changes that cannot work @slow', async () => {
+  it('moves to another voter with a large state, and rejects impossible changes @slow', async () => {
     const { cluster, voters, guest } = await startVoters(1);
     const operator = guest.createBackend(voters, 20_000);
     const change = (kind: 'add' | 'remove', name: string) =>
@@ -258,7 +258,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.equal((await cluster.settle(registry.children('/k'))).length, 10);
   });
 
-  it('ends a watch from a compacted revision, and gives other watches a new snapshot @slow', async () => {
+  it('fails a watch from a compacted revision, and sends other watches a new snapshot @slow', async () => {
     const { cluster } = await startVoters(1);
     const writer = cluster.node('v0').registry;
     const { registry } = await cluster.settle(cluster.start('client'));
@@ -290,7 +290,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.ok(!(status instanceof ClusterError) && status.role === 'leader');
   });
 
-  it('lets a guest wait for a busy node as long as it wants, but not for a closed port', async () => {
+  it('lets a guest wait for a busy node for its full timeout, but not for a closed port', async () => {
     const { cluster, guest } = await startVoters(1);
     const ask = async (address: string, timeoutMs: number): Promise<[answers: boolean, seconds: number]> => {
       const before = guest.clock.now();
@@ -303,7 +303,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.deepEqual(await ask('v0:7700', 10_000), [true, 7]);
   });
 
-  it('refuses wrong options', async () => {
+  it('rejects invalid options', async () => {
     for (const registry of [
       'yes',
       null,

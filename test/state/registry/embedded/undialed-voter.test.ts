@@ -37,7 +37,7 @@ describe('a voter that nobody can dial @slow', function undialed() {
       ['b', 'a'],
     ] as const) {
       const how = seed % 2 === 1 ? 'stops' : 'is killed';
-      it(`keeps the majority when ${next} ${how}, and leaves the lead to ${rest} (seed ${seed})`, async () => {
+      it(`keeps the majority when ${next} ${how}, and leaves the leadership to ${rest} (seed ${seed})`, async () => {
         const cluster = await startMoved(seed);
         if (how === 'stops') await cluster.settle(cluster.stop(next));
         else cluster.kill(next, 'reset');
@@ -49,7 +49,7 @@ describe('a voter that nobody can dial @slow', function undialed() {
     }
   }
 
-  it('is named by the status, and the drain of another voter waits, until it can be dialed', async () => {
+  it('is reported in the status, and blocks the drain of another voter, until it can be dialed', async () => {
     const cluster = await startMoved(1);
     assert.match(await readVoterConcerns(cluster), /^voter c:7700: .*its address does not lead to it[^:]*$/);
     await assert.rejects(drain(cluster, 'a'), /lose its majority, as the voter c:7700 does not answer/);

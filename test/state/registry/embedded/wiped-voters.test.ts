@@ -26,8 +26,8 @@ async function startNamedVoters() {
   return { cluster, options };
 }
 
-describe('registry/embedded: voters that are named by host names', () => {
-  it('are not ready after a lost disk until they vote, so the next one may go then @slow', async () => {
+describe('registry/embedded: voters that are addressed by host name', () => {
+  it('are not ready after a disk loss until they can vote, so that the next one can then safely stop @slow', async () => {
     const { cluster, options } = await startNamedVoters();
     cluster.kill('v2', 'reset');
     cluster.disk('v2').erase();
@@ -82,14 +82,14 @@ async function wipeOfNine(count: number) {
 
 describe('registry/embedded: nine voters', () => {
   for (const count of [1, 4]) {
-    it(`take back ${count} of them with an empty disk`, async () => {
+    it(`readmit ${count} of them with an empty disk`, async () => {
       const { lab } = await wipeOfNine(count);
       await lab.until(() => lab.isSettled && lab.leader?.status.voters.length === 9);
       assert.deepEqual([lab.leader?.state.store.keys, lab.faults], [1, []]);
     });
   }
 
-  it('take one back although the leader dies after the removal of its old id', async () => {
+  it('readmit one although the leader dies after the removal of its old id', async () => {
     const { lab, leader, wiped } = await wipeOfNine(1);
     const others = [...lab.servers.values()].flatMap(({ voter }) => voter ?? []);
     const isRemoved = (): boolean => others.filter(({ machine }) => machine.log.voters.length === 8).length > 4;
@@ -103,7 +103,7 @@ describe('registry/embedded: nine voters', () => {
     assert.equal(server.awaitsVote([lab.firstVoters]), false);
   });
 
-  it('take one back after the death of the leader, although another one gets the free place first', async () => {
+  it('readmit one after the leader dies, although another one takes the free seat first', async () => {
     const { lab, leader, wiped } = await wipeOfNine(2);
     const others = [...lab.servers.values()].flatMap(({ voter }) => voter ?? []);
     const isRemoved = (): boolean => others.filter(({ machine }) => machine.log.voters.length === 8).length > 4;
@@ -119,7 +119,7 @@ describe('registry/embedded: nine voters', () => {
   });
 
   for (const disk of ['its old', 'an empty']) {
-    it(`do not take back one that an operator has removed, and that has ${disk} disk`, async () => {
+    it(`do not readmit one that an operator has removed, and that has ${disk} disk`, async () => {
       const { lab, leader } = await wipeOfNine(0);
       const removed = must(
         lab.firstVoters.find((name) => name !== leader.status.node),
@@ -134,7 +134,7 @@ describe('registry/embedded: nine voters', () => {
     });
   }
 
-  it('keep a wiped node unready until it is one of them again @slow', async () => {
+  it('keep a wiped node unready until it is a voter again @slow', async () => {
     const { cluster, voters, guest } = await startVoters(5);
     const operator = guest.createBackend(voters, 20_000);
     for (const name of ['v5', 'v6', 'v7', 'v8']) {

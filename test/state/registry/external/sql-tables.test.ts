@@ -6,7 +6,7 @@ describe('the tables of an SQL registry', () => {
   const filled: SqlQuery = () => Promise.resolve({ rows: [[1]], count: 1 });
   const empty: SqlQuery = () => Promise.resolve({ rows: [], count: 0 });
 
-  it('count as gone only by a question that began after they were seen', async () => {
+  it('are considered dropped only by a query that started after they were seen', async () => {
     const tables = new SqlTables('shop', await loadPostgresql());
     const other = tables.prepare(filled);
     let count = 0;

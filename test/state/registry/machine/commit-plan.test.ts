@@ -19,8 +19,8 @@ const commit = fc.record({
   writes: fc.uniqueArray(write, { selector: ({ path }) => path, maxLength: 3 }),
 });
 
-describe('a plan of commits', () => {
-  it('gives the results of the embedded store, and a valid order of changes to znodes', () => {
+describe('a commit plan', () => {
+  it('produces the same results as the embedded store, and a valid order of changes to znodes', () => {
     const property = fc.property(fc.array(fc.array(commit)), (batches) => {
       const [store, mirror, znodes] = [new KeyStore(), new ZnodeMirror(), new Set(['/'])];
       store.openSession('open', 1000);

@@ -40,7 +40,7 @@ function run(state: ReplicatedState, command: Command, from: Partial<CommandOrig
 }
 
 describe('protocol/registry/replicated-state', () => {
-  it('lists what a plain map has, through messages and a snapshot', () => {
+  it('lists the same entries as a plain map, through messages and a snapshot', () => {
     const property = fc.property(fc.array(writes, { minLength: 1, maxLength: 40, size: 'max' }), paths, (all, root) => {
       const state = new ReplicatedState();
       const model = new Map<string, string>();
@@ -75,7 +75,7 @@ describe('protocol/registry/replicated-state', () => {
     fc.assert(property, { ...seeded, numRuns: 5000 });
   });
 
-  it('does not run a command again after its result, or its client, was forgotten', () => {
+  it('does not rerun a command after its result or its client was evicted', () => {
     const state = new ReplicatedState();
     assert.deepEqual([run(state, toCommand(put, 1)), run(state, toCommand(put, 1))], [1, 1]);
     assert.deepEqual([run(state, toCommand(put, 2), { lowestId: 2 }), run(state, toCommand(put, 1))], [2, 'forgotten']);
@@ -86,7 +86,7 @@ describe('protocol/registry/replicated-state', () => {
     assert.equal(run(state, toCommand(put, 2)), 'forgotten');
   });
 
-  it('takes only deletions and ephemeral keys when it is full @slow', () => {
+  it('accepts only deletions and ephemeral keys when it is full @slow', () => {
     const state = new ReplicatedState();
     const value = '温'.repeat(349_525);
     for (let id = 0; id < 128; id += 1) run(state, toCommand({ ...put, path: `/${id}`, value }, id));

@@ -121,7 +121,7 @@ for (const [setup, options] of Object.entries<NodeOptions>({
   'without copies @slow': {},
   'with copies': { copies: 3 },
 })) {
-  describe(`the whole life of a tenant on three nodes ${setup}`, function life() {
+  describe(`the lifecycle of a tenant on three nodes ${setup}`, function life() {
     this.timeout(120_000);
     let site: TenantSite;
     let [ofAcme, ofNeighbour]: TenantReport['has'][] = [];
@@ -155,7 +155,7 @@ for (const [setup, options] of Object.entries<NodeOptions>({
       [ofAcme, ofNeighbour] = [(await findInfo(site, 'acme')).has, (await findInfo(site, 'acme-2')).has];
     });
 
-    it('shows all that it has, and changes nothing without a confirmation', async () => {
+    it('lists all its data, and changes nothing without a confirmation', async () => {
       const report: TenantReport = JSON.parse(await site.read('root', 'tenants/remove', { name: 'acme' }));
       assert.equal(report.state, 'active');
       const expected = {
@@ -180,7 +180,7 @@ for (const [setup, options] of Object.entries<NodeOptions>({
       assert.deepEqual(await readAll('admin@acme'), lists);
     });
 
-    it('lets a suspended tenant do nothing, also after its file is applied and a node restarts, and resumes it as it was', async () => {
+    it('blocks a suspended tenant, also after its file is applied and a node restarts, and resumes it unchanged', async () => {
       const { plant, node } = site;
       const countRecords = async (): Promise<unknown> =>
         (await plant.settle((await plant.settle(node.streams.open('tenant--acme.reports'))).info())).next;
@@ -221,7 +221,7 @@ for (const [setup, options] of Object.entries<NodeOptions>({
       assert.match(await site.read('admin@acme', 'rollouts/status?name=old'), /"state":"running".*"failed":0/);
     });
 
-    it('holds the name while a node is offline, and goes on after a restart', async () => {
+    it('reserves the name while a node is offline, and continues the removal after a restart', async () => {
       const { plant } = site;
       await site.read('root', 'tenants/suspend', { name: 'acme' });
       plant.kill('c', 'reset');
@@ -246,7 +246,7 @@ for (const [setup, options] of Object.entries<NodeOptions>({
       await awaitRemoval(site, 'acme');
     });
 
-    it('leaves nothing of it, and all of the others', async () => {
+    it('removes all data of the tenant, and none of the other tenants', async () => {
       // Placement keeps the answer of a call for up to two minutes, in case the call is repeated.
       await site.plant.pass(125_000);
       assert.deepEqual(await findRemains(site), []);
@@ -258,7 +258,7 @@ for (const [setup, options] of Object.entries<NodeOptions>({
       assert.equal((await site.plant.settle(site.node.devices.get('tenant--acme/b.1'))).registered, true);
     });
 
-    it('gives a new tenant of that name nothing', async () => {
+    it('passes no data on to a new tenant of the same name', async () => {
       await site.plant.apply(...documentsOf('acme'));
       for (const list of ['usage', 'audit']) {
         assert.deepEqual(JSON.parse(await site.read('admin@acme', `tenants/${list}`)).rows, []);
@@ -302,7 +302,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     await site.plant.done(site.plant.resources.delete(ids));
   });
 
-  it('stays, refuses a new tenant, and comes back after a restore', async () => {
+  it('is retained, blocks a new tenant of that name, and comes back after a restore', async () => {
     assert.deepEqual(await findInfo(site, 'acme'), {
       name: 'acme',
       state: 'deleted',
@@ -320,7 +320,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     assert.equal((await site.apply('root', ...documentsOf('acme'))).status, 409);
   });
 
-  it('comes back with a rollback, and refuses a new tenant after a rollback has deleted it', async () => {
+  it('comes back with a rollback, and blocks a new tenant after a rollback has deleted it', async () => {
     const { plant } = site;
     await plant.done(plant.resources.rollback());
     assert.deepEqual(await listMarkers(), []);
@@ -337,7 +337,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     assert.deepEqual(told.toSorted(), ['acme', 'early']);
   });
 
-  it('is marked for more tenants than one commit of the registry takes @slow', async () => {
+  it('is marked for more tenants than fit into one registry commit @slow', async () => {
     const { plant } = site;
     const names = Array.from({ length: 130 }, (_, at) => `t${at}`);
     await plant.commit(...names.map((name) => `{ kind: tenant, name: ${name} }`));
@@ -345,7 +345,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     assert.deepEqual(await listMarkers(), ['acme', ...names].toSorted());
   });
 
-  it('may be on a node that is offline, which refuses only the names of deleted tenants @slow', async () => {
+  it('may be on an offline node, which blocks only the names of deleted tenants @slow', async () => {
     const { plant } = site;
     await plant.apply('{ kind: tenant, name: empty }');
     await plant.done(plant.resources.delete(['tenant/empty']));
@@ -357,7 +357,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     assert.equal((await site.apply('root', '{ kind: tenant, name: other }')).status, 200);
   });
 
-  it('is restored beside a node of an earlier release @slow', async () => {
+  it('is restored while a node runs an earlier release @slow', async () => {
     await addOlderNode();
     await site.read('root', 'tenants/restore', { name: 'acme' });
     assert.deepEqual(await listMarkers(), []);
@@ -376,7 +376,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     await site.plant.apply(...documentsOf('acme'));
   });
 
-  it('is not removed beside a node of an earlier release, which also keeps a tenant from being suspended @slow', async () => {
+  it('is not removed while a node runs an earlier release, which also prevents suspending a tenant @slow', async () => {
     await addOlderNode();
     for (const [action, name] of [
       ['remove', 'acme'],
@@ -389,7 +389,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     }
   });
 
-  it('is out of reach of tenants, of wrong names, and of a yes that is no flag @slow', async () => {
+  it('is protected from tenants, invalid names, and a `yes` that is not a boolean @slow', async () => {
     for (const action of ['suspend', 'resume', 'restore', 'remove']) {
       assert.equal((await site.ask('admin@zeta', `tenants/${action}`, { name: 'zeta' })).status, 403);
       assert.equal((await site.ask('root', `tenants/${action}`, { name: 'acm' })).status, 404);

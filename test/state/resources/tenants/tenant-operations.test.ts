@@ -78,7 +78,7 @@ describe('the commands of the guide to tenants', () => {
     assert.deepEqual(readUsage(await type(january), ','), ['acme 2026-01-01 1 2', 'zeta 2026-01-01 1 2']);
   });
 
-  it('suspend a tenant, list it so, and give its clients their sessions back', async () => {
+  it('suspend a tenant, list it as suspended, and restore the sessions of its clients on resume', async () => {
     const [suspend, list, resume] = readLines('suspend', 3);
     const client = await site.connect('admin@acme', 'reader', stored);
     await type(suspend);
@@ -91,7 +91,7 @@ describe('the commands of the guide to tenants', () => {
     assert.deepEqual([answer.reasonCode, answer.sessionPresent], [0, true]);
   });
 
-  it('fetch the last usage, count what a tenant has, and remove it only with --yes', async () => {
+  it('fetch the latest usage, count the data of a tenant, and remove it only with --yes', async () => {
     const [usage, count, remove] = readLines('remove', 3);
     assert.deepEqual(readUsage(await type(usage), ','), ['acme 2026-01-01 1 2']);
     assert.match(await type(count), /^tenant acme: active\n.* 1 {2}devices$/ms);

@@ -18,8 +18,8 @@ const withoutPart: Readonly<Record<string, string>> = {
   operations: 'it stores nothing',
 };
 
-describe('the parts of the features in the removal of a tenant', () => {
-  it('are declared by each feature that has no reason to go without', () => {
+describe('the per-feature parts of a tenant removal', () => {
+  it('are declared by every feature that is not explicitly exempt', () => {
     const lacking = features.filter(
       ({ extensions = [] }) => !extensions.some(({ point }) => point === tenantParts.name),
     );
@@ -29,7 +29,7 @@ describe('the parts of the features in the removal of a tenant', () => {
     );
   });
 
-  it('are needed as soon as a feature gives a name to a tenant or takes its calls', () => {
+  it('are required for any feature that creates names for a tenant or accepts its calls', () => {
     for (const name of Object.keys(withoutPart)) {
       const folder = existsSync(`src/state/${name}`) ? `src/state/${name}` : `src/features/${name}`;
       const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'));
@@ -40,7 +40,7 @@ describe('the parts of the features in the removal of a tenant', () => {
     }
   });
 
-  it('know each role of the rules, because only files that name theirs by `RoleName` join placement', () => {
+  it('cover every placement role of the rules, because only files that use `RoleName` join placement', () => {
     const folder = 'src/features/rules';
     const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'));
     const texts = files.map((file) => [file, readFileSync(`${folder}/${file}`, 'utf8')] as const);

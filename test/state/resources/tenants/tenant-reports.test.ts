@@ -28,7 +28,7 @@ describe('the usage of a tenant on three nodes', () => {
     await site.plant.pass(6000);
   });
 
-  it('agrees with what the clients have counted, across a graceful restart, and names the node that is away', async () => {
+  it('matches what the clients have counted, across a graceful restart, and reports the node that is down', async () => {
     const counted = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0, connections: 1 };
     const reader = await site.connect(acme, 'reader');
     await subscribe(reader, 'room/#');
@@ -68,7 +68,7 @@ describe('the usage of a tenant on three nodes', () => {
     );
   });
 
-  it('keeps all but the last minute over a kill, and names a node that is declared lost', async () => {
+  it('loses at most the last minute when a node is killed, and reports a node that is declared lost', async () => {
     await publish(await site.connect(acme, 'late', {}, 'b:1883'), 'unread', 'x');
     const { messagesIn } = await readToday();
     await site.plant.pass(61_000);
@@ -88,7 +88,7 @@ describe('what a tenant reads about itself', () => {
     site = await TenantSite.start({}, ['b']);
   });
 
-  it('has each device and stored byte once, and the time of its connections', async () => {
+  it('counts each device and stored byte once, and includes its connection time', async () => {
     await site.read(acme, 'devices/put', { device: 'boiler/b1', entry: {} });
     await site.loading(site.node.files.put('tenant--acme.f.bin', new Uint8Array(100_000)));
     await publish(await site.connect(acme, 'one', {}, 'b:1883'), 'room', 'x'.repeat(20_000), true);
@@ -121,7 +121,7 @@ describe('what a tenant reads about itself', () => {
     );
   });
 
-  it('has its quotas with their use', async () => {
+  it('lists its quotas with their usage', async () => {
     await site.plant.apply(
       '{ kind: tenant, name: acme, registeredDevicesMax: 9, quotas: { connectionsMax: 5, messageMax: 1KiB } }',
     );
@@ -166,7 +166,7 @@ describe('what a tenant reads about itself', () => {
     assert.equal((await site.ask('pia@acme', 'tenants/audit')).status, 403);
   });
 
-  it('is nothing of another tenant, and wrong names and days are refused @slow', async () => {
+  it('includes nothing of another tenant, and invalid names and days are rejected @slow', async () => {
     for (const list of ['usage', 'quotas', 'audit']) {
       assert.equal((await site.ask(acme, `tenants/${list}?name=zeta`)).status, 403);
       assert.equal((await site.relay(acme, `resources/${list}Here`, { name: 'zeta' })).status, 403);
@@ -199,7 +199,7 @@ describe('the command tenant usage', () => {
 });
 
 describe('the command tenant quotas', () => {
-  it('gives each size its unit', async () => {
+  it('prints each size with its unit', async () => {
     const { terminal, guest, run } = makeCommandLine();
     const methods = { searchTenants: { kind: 'call', idempotent: true, raw: false } } as const;
     const service = { name: 'scalebus.resources', version: '1.0.0', methods, hash: 7 };

@@ -40,7 +40,7 @@ describe('the WebSocket clients of a suspended tenant', () => {
 
   after(() => node.stop());
 
-  it('are closed and refused until it is resumed, and those of another tenant go on', async () => {
+  it('are closed and rejected until it is resumed, and those of another tenant are unaffected', async () => {
     const tenants = node.rpc.client(resourceContract);
     const subscription = { type: 'subscribe', id: 1, topic: '/a' };
     const [own, other] = [await greet('admin@acme'), await greet('admin@zeta')];

@@ -34,7 +34,7 @@ function assertNear(percent: number, expected: number): void {
   assert.ok(Math.abs(percent - expected) < 1, `${percent} % in place of ${expected} %`);
 }
 
-describe('the capacity for the indexes of streams', () => {
+describe('the memory budget for stream indexes', () => {
   for (const [title, nameOf, keptPercent] of [
     ['counts the streams of a tenant as one', (name: string) => `tenant--acme.${name}`, 15],
     ['counts each tenant alone', (name: string) => `tenant--${name}.s`, 100 / 3 / 5],
@@ -51,7 +51,7 @@ describe('the capacity for the indexes of streams', () => {
     });
   }
 
-  it('shrinks to 70 % of what the process leaves, but not below a sixteenth, and grows again', () => {
+  it('shrinks to 70 % of what the process leaves free, but not below a sixteenth, and grows again', () => {
     const { open, rest } = createCapacity();
     const index = open('s');
     for (const [restPercent, expected] of [

@@ -90,7 +90,7 @@ describe('a consumer whose topics change', () => {
     assert.equal(seen.join(' '), 'a2 b2 b1 a2 b2');
   });
 
-  it('keeps the attempts and the pause of an unfinished event', async () => {
+  it('keeps the attempt count and the backoff of an unfinished event', async () => {
     await start();
     const retry = { backoff: '1m' } as const;
     const stop = orders.consumer('billing', { topics: '/a', retry }).handle(() => assert.fail());
@@ -126,7 +126,7 @@ describe('a consumer whose topics change', () => {
     [['/b'], ['a1', 'b1']],
     [['/**'], ['a1', 'b1', 'c1']],
   ] as const) {
-    it(`gives a program without topics the first ones and the current ones, ${second.join()}`, async () => {
+    it(`uses the original and the current topics for a program that specifies none, ${second.join()}`, async () => {
       await start();
       for (const topics of [['/a'], second]) await (await work({ topics }))();
       await work({});
@@ -136,7 +136,7 @@ describe('a consumer whose topics change', () => {
   }
 
   for (const topics of [['/a', '/b'], ['/*']]) {
-    it(`with from new gets the events of ${topics.join()} since the deploy, and no old ones`, async () => {
+    it(`with from: new gets the events of ${topics.join()} since the deploy, and no old ones`, async () => {
       await start();
       const stopOld = await work({ topics: '/a', from: 'new' });
       await append('b1', 'a1');
@@ -152,7 +152,7 @@ describe('a consumer whose topics change', () => {
     });
   }
 
-  it('with from new goes on where it stopped with topics that it had before', async () => {
+  it('with from: new resumes where it stopped for topics that it had before', async () => {
     await start();
     for (const topics of ['/a', '/**']) await (await work({ topics, from: 'new' }))();
     const stop = await work({ topics: '/a', from: 'new' });
@@ -163,7 +163,7 @@ describe('a consumer whose topics change', () => {
     assert.equal(seen.join(' '), 'a1 b1');
   });
 
-  it('keeps the topics of its first program for one that names none', async () => {
+  it('keeps the topics of its first program for one that specifies none', async () => {
     await start();
     await (
       await work({ topics: '/a' })

@@ -33,10 +33,10 @@ function read(stream: EventStream): Promise<StreamEvent[]> {
   return cluster.settle(reading());
 }
 
-describe('a handler of a consumer that stops', () => {
+describe('a consumer handler that stops', () => {
   for (const node of ['home', 'other']) {
     for (const attempts of [1, 10]) {
-      it(`uses up none of ${attempts} attempts of the events that come while it finishes on ${node}`, async () => {
+      it(`uses up none of ${attempts} attempts of the events that arrive while it finishes on ${node}`, async () => {
         await begin();
         const consumer = (await open(node)).consumer('worker', { retry: { attempts } });
         const seen: unknown[] = [];
@@ -55,7 +55,7 @@ describe('a handler of a consumer that stops', () => {
   }
 
   for (const stopsNode of [false, true]) {
-    it(`uses up no attempt of an event that is on its way to it${stopsNode ? ', if its node stops too' : ''}`, async () => {
+    it(`uses up no attempt of an event that is in flight to it${stopsNode ? ', if its node stops too' : ''}`, async () => {
       await begin();
       const seen: string[] = [];
       const consumer = (await open('other')).consumer('worker', { retry: { attempts: 1 } });
@@ -75,7 +75,7 @@ describe('a handler of a consumer that stops', () => {
     });
   }
 
-  it('leaves new events to the other members at once', async () => {
+  it('leaves new events to the other members immediately', async () => {
     await begin();
     const consumer = jobs.consumer('worker', { retry: { attempts: 1 } });
     let hasBegun = false;
@@ -101,8 +101,8 @@ describe('a handler of a consumer that stops', () => {
   });
 });
 
-describe('a handler of a consumer', () => {
-  it('works on 64 keys at once, and on events without a key one after the other', async () => {
+describe('a consumer handler', () => {
+  it('processes 64 keys concurrently, and events without a key sequentially', async () => {
     await begin();
     await cluster.settle(Promise.all([jobs.append('plain'), jobs.append('plain')]));
     await append(...Array.from({ length: 70 }, (_, index) => `${index}`));
@@ -153,7 +153,7 @@ describe('a handler of a consumer', () => {
     assert.deepEqual(seen, [...Array.from({ length: 10 }, () => 'bad'), 'next', 'bad']);
   });
 
-  it('with a new name goes on at the position of the old one', async () => {
+  it('with a new name resumes at the position of the old one', async () => {
     await begin();
     await append('a', 'b');
     const old = jobs.consumer('worker');
@@ -167,7 +167,7 @@ describe('a handler of a consumer', () => {
     assert.deepEqual([seen, consumers.map(({ name }) => name)], [['b'], ['worker-2']]);
   });
 
-  it('begins at from only the first time, and at the oldest record without it', async () => {
+  it('starts at `from` only the first time, and at the oldest record by default', async () => {
     await begin();
     await append('old');
     const seen: unknown[] = [];

@@ -61,7 +61,7 @@ describe('a consumer', () => {
     ['a', 1, 200, [1, 1]],
   ] as const) {
     const where = node === 'a' ? 'its leader' : 'its worker';
-    it(`with ${attempts} attempts gives up only the event that kills ${where} after ${killMs} ms`, async () => {
+    it(`with ${attempts} attempts dead-letters only the event that kills ${where} after ${killMs} ms`, async () => {
       const causes: unknown[] = [];
       const warn = (text: string, fields?: LogFields): void => {
         if (text.includes('dead-letter')) causes.push(fields?.['cause']);
@@ -110,7 +110,7 @@ describe('a consumer', () => {
     }
   }
 
-  it('uses no attempt while it waits for an event that is alone, and waits for 30 seconds at most', async () => {
+  it('uses no attempt while it waits for an event that runs in isolation, and waits at most 30 seconds', async () => {
     await cluster.settle(cluster.start('a', data));
     const orders = await cluster.settle(cluster.node('a').streams.define('orders'));
     await cluster.settle(orders.append('slow', { topic: '/slow' }));
@@ -147,7 +147,7 @@ describe('a consumer', () => {
     assert.deepEqual(seen, ['quick']);
   });
 
-  it('gets one event that must be alone right after another', async () => {
+  it('gets events that must run in isolation back to back', async () => {
     await cluster.settle(cluster.start('a', data));
     const orders = await cluster.settle(cluster.node('a').streams.define('orders'));
     for (const key of ['1', '2', '3']) await cluster.settle(orders.append(key, { key }));
@@ -161,7 +161,7 @@ describe('a consumer', () => {
     assert.deepEqual(seen, ['1', '2', '3']);
   });
 
-  it('is a concern while its dead-letter stream is away', async () => {
+  it('raises a warning while its dead-letter stream is unavailable', async () => {
     for (const name of ['a', 'b']) await cluster.settle(cluster.start(name, data));
     await cluster.settle(cluster.node('b').streams.define('failed'));
     const orders = await cluster.settle(cluster.node('a').streams.define('orders'));
@@ -177,7 +177,7 @@ describe('a consumer', () => {
     assert.deepEqual(await cluster.settle(read(await open('a', 'failed'))), ['bad']);
   });
 
-  it('keeps the pause of `later` through an update, a restart and a takeover', async () => {
+  it('keeps the delay of `later` across an update, a restart and a failover', async () => {
     await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withCopies(names)))));
     await cluster.pass(3000);
     await cluster.settle(cluster.node('a').streams.define('orders'));

@@ -32,7 +32,7 @@ class Effects implements ConsumerEffects {
 }
 
 describe('ConsumerMachine', () => {
-  it('delivers to members in turn, as many as they asked for', () => {
+  it('delivers to members round-robin, as many events as they requested', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
     assert.equal(machine.wanted, 0);
@@ -64,7 +64,7 @@ describe('ConsumerMachine', () => {
     assert.deepEqual(out.take(), ['1#2 to 2', 'forget 1', '2#1 to 2']);
   });
 
-  it('counts an attempt once, although it was given back and delivered again', () => {
+  it('counts an attempt once, although the event was returned and redelivered', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
     machine.addCredit(1, 2);
@@ -103,7 +103,7 @@ describe('ConsumerMachine', () => {
     assert.deepEqual(out.take(), ['forget 1', '2#1 to 1']);
   });
 
-  it('repeats what nobody acknowledges, with growing pauses, and then buries it', () => {
+  it('redelivers an unacknowledged event with growing backoff, and then dead-letters it', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
     machine.addCredit(1, 100);
@@ -129,7 +129,7 @@ describe('ConsumerMachine', () => {
     assert.deepEqual([machine.position, machine.deadLettered, machine.redelivered], [2, 1, 2]);
   });
 
-  it('gives the events of a member that left to others at once', () => {
+  it('reassigns the events of a departed member immediately', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
     machine.addCredit(1, 2);
@@ -147,7 +147,7 @@ describe('ConsumerMachine', () => {
     assert.equal(machine.position, 2);
   });
 
-  it('goes on from its stored state', () => {
+  it('resumes from its stored state', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
     machine.addCredit(1, 10);

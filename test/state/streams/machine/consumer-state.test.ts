@@ -11,13 +11,13 @@ describe('the stored state of a consumer', () => {
   const note = { sequence: 5, attempt: 2, crashes: 1, restMs: 3000 };
   const bytes = notesToBytes([note], 10_000);
 
-  it('has the bytes that earlier releases read and write', () => {
+  it('has the encoding that earlier releases read and write', () => {
     const stored = Uint8Array.of(1, 9, 1, 5, 2);
     assert.deepEqual([...consumerStateToBytes({ position: 9, open })], [...stored]);
     assert.deepEqual(bytesToConsumerState(stored), { position: 9, open });
   });
 
-  it('shortens a pause by the time that has passed, and never lengthens it', () => {
+  it('shortens a backoff by the elapsed time, and never lengthens it', () => {
     const rests = [0, 11_000, 99_000].map((wallMs) => bytesToNotes(bytes, open, wallMs)[0]?.restMs);
     assert.deepEqual(rests, [3000, 2000, 0]);
   });

@@ -36,7 +36,7 @@ const records: fc.Arbitrary<readonly NewRecord[]> = fc.array(
 );
 
 describe('packed records', () => {
-  it('are read as they were given', () => {
+  it('round-trip unchanged', () => {
     const isSame = (given: readonly NewRecord[]): void => {
       const found = findPackedRecords(packRecords(given)) ?? [];
       assert.deepEqual(
@@ -60,7 +60,7 @@ describe('packed records', () => {
     fc.assert(fc.property(records, isRefused), fuzzRuns());
   });
 
-  it('give no record without a topic or with a head that cannot be read, and no more bytes than they have, if some bytes are wrong', () => {
+  it('yield no record without a topic or a readable header, and no extra bytes, if some bytes are corrupt', () => {
     const isSound = (bytes: Uint8Array): boolean => {
       const found = findPackedRecords(bytes) ?? [];
       const valueBytes = found.reduce((sum, { value }) => sum + value.length, 0);

@@ -27,8 +27,8 @@ function measureGap(names: readonly (string | undefined)[], nodes: readonly stri
   return Math.max(...counts) - Math.min(...counts);
 }
 
-describe('the moves of partitions', () => {
-  it('end with an even spread, wherever they begin', () => {
+describe('partition moves', () => {
+  it('end with an even distribution, from any initial state', () => {
     for (let seed = 1; seed <= 200; seed += 1) {
       const random = new SeededRandom(seed);
       const nodes = 'abcdefgh'.split('').slice(0, 3 + random.below(6));
@@ -69,7 +69,7 @@ describe('the moves of partitions', () => {
     );
   });
 
-  it('give nothing to a node that is left out, and no leader to a follower that is not electable', () => {
+  it('assign nothing to an excluded node, and no leadership to a follower that is not electable', () => {
     const all = Array.from({ length: 4 }, () => ({ leader: 'a', followers: ['b', 'c'], electable: ['c'] }));
     assert.equal(findPartitionMove(all, ['a', 'b'], []), undefined);
     assert.deepEqual(findPartitionMove(all, ['a', 'b', 'c'], []), { index: 0, to: 'c' });

@@ -31,8 +31,8 @@ function toBytes(head: RecordHead): Uint8Array {
   return writer.take();
 }
 
-describe('the head of a record', () => {
-  it('reads what it wrote, one head after the other', () => {
+describe('the header of a record', () => {
+  it('round-trips, also for consecutive headers', () => {
     const reader = new RecordHeadReader();
     fc.assert(
       fc.property(heads, (head) => {
@@ -44,7 +44,7 @@ describe('the head of a record', () => {
     );
   });
 
-  it('is undefined for any part of a head, and for any other bytes that are too short', () => {
+  it('is undefined for a truncated header, and for any other bytes that are too short', () => {
     fc.assert(
       fc.property(heads, fc.nat(), (head, cut) => {
         const bytes = toBytes(head);

@@ -6,7 +6,7 @@ function term(number: number, first: number, leader: string, copy?: string): Ter
   return { id: `${leader}${number}`.padEnd(32, '-'), number, first, home: leader, ...(copy !== undefined && { copy }) };
 }
 
-describe('the history in the note of a removal', () => {
+describe('the term history in the tombstone of a removed stream', () => {
   const shared = term(1, 1, 'b', 'a');
   const history = termsToHistory([shared, term(2, 5, 'a')], 'a');
 
@@ -15,7 +15,7 @@ describe('the history in the note of a removal', () => {
     assert.equal(hasUnseenRecords({ terms: [shared, term(2, 5, 'b')], next: 5 }, history), false);
   });
 
-  it('does not cover waiting records that the next term has confirmed, even before they are marked', () => {
+  it('does not cover pending records that the next term has confirmed, even before they are marked', () => {
     assert.equal(hasUnseenRecords({ terms: [shared, term(2, 7, 'b')], next: 7 }, history), true);
   });
 
@@ -31,7 +31,7 @@ describe('the history in the note of a removal', () => {
     assert.equal(hasUnseenRecords(own, termsToHistory(own.terms, 'a')), true);
   });
 
-  it('says nothing of terms before its oldest one', () => {
+  it('is inconclusive for terms before its oldest one', () => {
     const later = Array.from({ length: 64 }, (_, index) => term(index + 2, 5, 'a'));
     assert.equal(hasUnseenRecords({ terms: [shared], next: 5 }, termsToHistory([shared, ...later], 'a')), undefined);
   });

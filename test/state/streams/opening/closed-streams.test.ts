@@ -8,7 +8,7 @@ const noFiles = { lacksOpenFiles: true };
 const full = { totalBytes: 0 };
 const healed = soundDisk();
 
-describe('a stream that is changed while its disk refuses', () => {
+describe('a stream that is changed while its disk fails', () => {
   // The later times lie around the first read of the log after it was opened.
   for (const [title, before, change, fault, timesMs] of [
     ['gets topics', {}, { topics: ['/a'] }, noFiles, [0]],
@@ -17,7 +17,7 @@ describe('a stream that is changed while its disk refuses', () => {
     ['gets copies on a full disk', {}, { copies: 2 }, full, [2]],
   ] satisfies [string, StreamDefinition, StreamDefinition, object, number[]][]) {
     for (const afterMs of timesMs) {
-      it(`goes on by itself afterwards if it ${title}, and the fault begins after ${afterMs} ms`, async () => {
+      it(`recovers automatically afterwards if it ${title}, and the fault begins after ${afterMs} ms`, async () => {
         const cluster = new SimCluster(1, ['a', 'b']);
         await cluster.startAll({ data: 'data' });
         const node = cluster.node('a');

@@ -130,7 +130,7 @@ describe('the partitions of a replicated stream', () => {
     for (const names of listReplicas()) assert.deepEqual(names.map(zoneOf).toSorted(), ['x', 'y']);
   });
 
-  it('are evened out once after a rolling restart, and keep the order of appends @slow', async () => {
+  it('are rebalanced once after a rolling restart, and keep the order of appends @slow', async () => {
     nodes = new ReplicaCluster(three, { copies: 3 });
     const { cluster } = nodes;
     await nodes.start(...three);
@@ -155,7 +155,7 @@ describe('the partitions of a replicated stream', () => {
     assert.deepEqual(await readAll(), sent);
   });
 
-  it('leave a degraded node, and return when it is well @slow', async () => {
+  it('leave a degraded node, and return when it recovers @slow', async () => {
     nodes = new ReplicaCluster(three, { copies: 3 });
     const { cluster } = nodes;
     await nodes.start(...three);

@@ -48,8 +48,8 @@ describe('a commit to etcd', () => {
   }
 });
 
-describe('the renewal of a lease of etcd', () => {
-  it('waits by the time of that lease, also after the lock of a login has got another one', async () => {
+describe('the renewal of an etcd lease', () => {
+  it('is scheduled by the TTL of that lease, also after the lock of a login was granted another one', async () => {
     const grants = [8, 600].map((seconds) => ({ ID: String(seconds), TTL: String(seconds) }));
     const server = createServer(({ url = '' }, response) => {
       response.end(JSON.stringify(url.endsWith('grant') ? grants.shift() : {}));

@@ -7,7 +7,7 @@ import { ZnodeStore } from '../../../../../src/state/registry/external/zookeeper
 import type { Znode, ZookeeperClient } from '../../../../../src/state/registry/external/zookeeper/zookeeper-client.js';
 
 describe('the znodes of the registry', () => {
-  it('takes a follower that is behind for no loss, but a leader that is', async () => {
+  it('treat a lagging leader as data loss, but not a lagging follower', async () => {
     const transactions: Record<'leader' | 'follower', number | undefined> = { leader: 3, follower: 3 };
     const client = {
       // The only call of a reader is the barrier.

@@ -7,8 +7,8 @@ import {
   writePacket,
 } from '../../../../../src/state/registry/external/zookeeper/zookeeper-wire.js';
 
-describe('packets of ZooKeeper', () => {
-  it('are read as they were written, in pieces of any size', () => {
+describe('ZooKeeper packets', () => {
+  it('round-trip in chunks of any size', () => {
     const property = fc.property(
       fc.array(fc.array(fc.string({ unit: 'grapheme' }))),
       fc.integer({ min: 1, max: 50 }),
@@ -23,12 +23,12 @@ describe('packets of ZooKeeper', () => {
     fc.assert(property, { seed: 1 });
   });
 
-  it('are refused if they announce more than they have, or come from another kind of server', () => {
+  it('are rejected if they declare more data than they contain, or come from another kind of server', () => {
     assert.throws(() => new PacketSplitter().add(writePacket([0x7fff_ffff, 'a'])).map(readTexts), RangeError);
     assert.throws(() => new PacketSplitter().add(Buffer.from('HTTP/1.1 400')), /not a ZooKeeper/);
   });
 
-  it('name the cause of a failed transaction', () => {
+  it('report the cause of a failed transaction', () => {
     const answer = writePacket([...[0, -103, -2].flatMap((code) => [-1, false, code, code]), -1, true, -1]);
     assert.deepEqual(new PacketSplitter().add(answer).map(readMultiResult), [-103]);
   });

@@ -73,7 +73,7 @@ function createVoter(entries: readonly RaftEntry[] = [], vote = { term: 1, vote:
 }
 
 describe('protocol/raft: known bugs', () => {
-  it('does not commit an entry of an older term by counting its copies', () => {
+  it('does not commit an entry of an older term by counting replicas', () => {
     const { machine, now, receive, lead } = createVoter([command(1)]);
     lead();
     machine.written(now);
@@ -95,7 +95,7 @@ describe('protocol/raft: known bugs', () => {
     assert.deepEqual([first.granted(), restarted.granted(), leader.granted()], [[true], [false], [false]]);
   });
 
-  it('never stores a new term beside an old vote, and answers only when the vote is stored', () => {
+  it('never stores a new term with an old vote, and responds only after the vote is stored', () => {
     const { receive, votes, saveVotes, granted } = createVoter([], { term: 1, vote: 'c' });
     receive('b', voteRequest);
     assert.deepEqual([votes.map(({ term, vote }) => `${term}${vote}`), granted()], [['2', '2b'], []]);
@@ -103,7 +103,7 @@ describe('protocol/raft: known bugs', () => {
     assert.deepEqual(granted(), [true]);
   });
 
-  it('does not count the leader before its own sync has ended', () => {
+  it('does not count the leader before its own sync has completed', () => {
     const { machine, now, receive, lead } = createVoter();
     lead();
     receive('b', has(2));
@@ -112,19 +112,19 @@ describe('protocol/raft: known bugs', () => {
     assert.equal(machine.commit, 2);
   });
 
-  it('keeps voters that are not committed out of a snapshot', () => {
+  it('excludes uncommitted voters from a snapshot', () => {
     const { machine } = createVoter([addition]);
     assert.equal(machine.log.voters.length, 4);
     assert.deepEqual(machine.log.votersAt(machine.commit), three);
   });
 
-  it('takes a change of the voters back when its entry is cut', () => {
+  it('reverts a change of the voters when its entry is truncated', () => {
     const { machine, receive } = createVoter([addition]);
     receive('b', append(2, command(2)));
     assert.deepEqual(machine.log.voters, three);
   });
 
-  it('takes the voters of a snapshot that it installs', () => {
+  it('adopts the voters of a snapshot that it installs', () => {
     const { machine, receive } = createVoter([addition]);
     const voters = votersOf('a', 'b');
     receive('b', {
@@ -141,7 +141,7 @@ describe('protocol/raft: known bugs', () => {
     assert.deepEqual(machine.log.voters, voters);
   });
 
-  it('does not cut acknowledged entries for a late message', () => {
+  it('does not truncate acknowledged entries because of a delayed message', () => {
     const { machine, receive } = createVoter([command(1), command(1), command(1)]);
     receive('b', append(1, command(1)));
     assert.equal(machine.log.last, 4);
@@ -154,7 +154,7 @@ describe('protocol/raft: known bugs', () => {
     assert.deepEqual([machine.refused, machine.log.last], [1, 3]);
   });
 
-  it('ignores votes that it has not asked for yet', () => {
+  it('ignores votes that it has not requested yet', () => {
     const { machine, now, receive } = createVoter();
     machine.tick(now);
     receive('b', { kind: 'vote-answer', term: 2, isPreVote: true, isGranted: true });
@@ -213,7 +213,7 @@ describe('protocol/raft: known bugs', () => {
     }
   });
 
-  it('confirms a read only by answers to a later heartbeat, never by time', () => {
+  it('confirms a read only by responses to a later heartbeat, never by time', () => {
     const { machine, now, receive, lead, reads } = createVoter();
     lead();
     machine.written(now);
@@ -239,7 +239,7 @@ describe('protocol/raft: known bugs', () => {
     assert.ok(lab.until(() => lab.leader === longest, 10_000));
   });
 
-  it('does not send a part of a snapshot again for each read', () => {
+  it('does not resend a snapshot chunk for each read', () => {
     const { machine, now, receive, lead, sent } = createVoter();
     lead();
     for (const previousIndex of [2, 1]) {

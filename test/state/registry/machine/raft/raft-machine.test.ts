@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type LabVoter, RaftLab } from '../../../../../src/testing/scenarios/registry/raft-lab.js';
 
 describe('protocol/raft', () => {
-  it('elects one leader, which commits at a majority and tells the others', () => {
+  it('elects one leader, which commits with a majority and notifies the others', () => {
     const lab = createLab(3);
     const index = lab.propose('one') ?? 0;
     assert.ok(lab.until(() => lab.voters.every(({ applied }) => applied.has(index)), 1000));
@@ -15,7 +15,7 @@ describe('protocol/raft', () => {
     assert.ok(lab.until(() => lab.committed.has(index), 100));
   });
 
-  it('commits nothing without a majority, and the leader gives up within two election times', () => {
+  it('commits nothing without a majority, and the leader steps down within two election timeouts', () => {
     const lab = createLab(3);
     const { leader, others } = split(lab);
     lab.cut([leader], others);
@@ -25,7 +25,7 @@ describe('protocol/raft', () => {
     assert.equal(lab.propose('refused', leader), undefined);
   });
 
-  it('replaces what an earlier leader never committed', () => {
+  it('overwrites the uncommitted entries of an earlier leader', () => {
     const lab = createLab(3);
     const { leader, others } = split(lab);
     lab.cut([leader], others);
@@ -51,7 +51,7 @@ describe('protocol/raft', () => {
     assert.ok(lab.until(() => lab.confirmedReads.has(8), 1000));
   });
 
-  it('keeps its leader when a voter comes back that was cut off for long', () => {
+  it('keeps its leader when a voter returns from a long partition', () => {
     const lab = createLab(3);
     const { leader, others } = split(lab);
     const away = others.slice(0, 1);
@@ -73,14 +73,14 @@ describe('protocol/raft', () => {
     assert.equal(leader.machine?.role, 'leader');
   });
 
-  it('hands over the leadership at once when it is asked to', () => {
+  it('transfers the leadership immediately on request', () => {
     const lab = createLab(3);
     const { leader } = split(lab);
     lab.use(leader, (machine) => machine.transfer(lab.simulator.now()));
     assert.ok(lab.until(() => lab.leader !== undefined && lab.leader !== leader, 500));
   });
 
-  it('sends a snapshot to a voter that needs entries which are gone', () => {
+  it('sends a snapshot to a voter that needs compacted entries', () => {
     const lab = createLab(3, { messageBytes: 1000 });
     const { leader, others } = split(lab);
     const [late] = others;
@@ -120,7 +120,7 @@ describe('protocol/raft', () => {
     assert.equal(lab.leader?.machine?.log.voters.length, 3);
   });
 
-  it('refuses to remove the last voter, and more than nine', () => {
+  it('refuses to remove the last voter, or to add a tenth', () => {
     const lab = createLab(1);
     const { leader } = split(lab);
     const now = lab.simulator.now();
@@ -153,7 +153,7 @@ describe('protocol/raft', () => {
     assert.equal(results.at(-1), 'overloaded');
   });
 
-  it('keeps that limit when large proposals follow many small ones', () => {
+  it('enforces that limit when large proposals follow many small ones', () => {
     const lab = createLab(3, { waitingBytesMax: 10_500 });
     for (let count = 0; count < 500; count += 1) lab.propose('');
     lab.run(2000);
@@ -163,7 +163,7 @@ describe('protocol/raft', () => {
     assert.notEqual(lab.propose('x'.repeat(10_500)), undefined);
   });
 
-  it('repeats a part of a snapshot only when it is lost, not when it is slow', () => {
+  it('resends a snapshot chunk only when it is lost, not when it is slow', () => {
     const lab = createLab(3, { messageBytes: 1000 });
     const { leader, others } = split(lab);
     const [late] = others;
@@ -189,7 +189,7 @@ describe('protocol/raft', () => {
     assert.equal(late.machine?.commit, leader.machine?.commit);
   });
 
-  it('holds a limited number of answers while its disk does not store a term', () => {
+  it('buffers a limited number of responses while its disk has not stored a term', () => {
     const lab = createLab(3);
     const { leader, others } = split(lab);
     const heartbeat = { kind: 'append', term: 9, previousIndex: 0, previousTerm: 0, commit: 0, entries: [] } as const;

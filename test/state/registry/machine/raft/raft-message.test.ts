@@ -68,7 +68,7 @@ const message: fc.Arbitrary<RaftMessage> = fc.oneof(
 const envelope = fc.record({ from: id, to: id, message });
 
 describe('protocol/raft/raft-message', () => {
-  it('gives back every message', () => {
+  it('round-trips every message', () => {
     fc.assert(
       fc.property(envelope, (given) => {
         const found = decodeRaftMessage(encodeRaftMessage(given));
@@ -78,7 +78,7 @@ describe('protocol/raft/raft-message', () => {
     );
   });
 
-  it('refuses what is cut, too long or random, and never throws', () => {
+  it('rejects truncated, overlong or random input, and never throws', () => {
     fc.assert(
       fc.property(envelope, fc.nat(), bytes, (given, place, rest) => {
         const whole = encodeRaftMessage(given);
