@@ -9,7 +9,7 @@ import { surfaceOf, surfaceText } from '../scripts/api-surface.js';
 const snapshot = 'test/surface.txt';
 
 describe('public surface', () => {
-  it('is the one that was reviewed', function reviewed() {
+  it('matches the reviewed snapshot', function reviewed() {
     if (!existsSync('src/index.ts')) this.skip();
     const actual = surfaceText();
     if (process.env['UPDATE_SURFACE'] === '1') writeFileSync(snapshot, actual);
@@ -17,7 +17,7 @@ describe('public surface', () => {
     assert.equal(actual, expected, 'run with UPDATE_SURFACE=1 and review test/surface.txt');
   });
 
-  it('has every name of the small entry in the main one, so a program changes only its imports', () => {
+  it('exports every name of the core entry point from the main one, so a program changes only its imports', () => {
     const [small, main] = [readEntry('src/node/core.ts'), readEntry('src/index.ts')];
     assert.ok(small.includes('function createNode'));
     assert.deepEqual(
@@ -54,14 +54,14 @@ describe('surface reader', () => {
     ]);
   });
 
-  it('sees a name change its kind', () => {
+  it('detects when an export changes its kind', () => {
     const kindOf = (text: string): readonly string[] => surface({ 'src/index.ts': text });
     assert.deepEqual(kindOf('export interface A {}'), ['interface A']);
     assert.deepEqual(kindOf('export class A {}'), ['class A']);
     assert.deepEqual(kindOf('export type A = 1; export const A = 1;'), ['type+const A']);
   });
 
-  it('refuses what it cannot follow', () => {
+  it('rejects exports that it cannot resolve', () => {
     assert.throws(() => surface({ 'src/index.ts': `export * from "./a.js";` }), /one by one/);
     assert.throws(() => surface({ 'src/index.ts': `export { a } from "./a.js";` }), /not exist/);
     assert.throws(() => surface({ 'src/index.ts': `export { b } from "./a.js";`, 'src/a.ts': '' }), /b is not there/);

@@ -9,7 +9,7 @@ describe('stories', function stories() {
   this.timeout(120_000);
 
   for (const file of readdirSync(folder).filter((one) => one.endsWith('.txt'))) {
-    it(`goes as told: ${file.slice(0, -4).replaceAll('-', ' ')}`, async () => {
+    it(`match their transcript: ${file.slice(0, -4).replaceAll('-', ' ')}`, async () => {
       const path = new URL(file, folder);
       const told = readFileSync(path, 'utf8');
       const played = await Stage.play(told);

@@ -23,7 +23,7 @@ describe('the checkers of the simulator', () => {
 
   for (const checker of checkers) {
     const test = checker.replace('src/', 'test/').replace(/\.ts$/, '.test.ts');
-    it(`have a test that gives ${posix.basename(checker)} right and wrong histories`, () => {
+    it(`have a test that gives ${posix.basename(checker)} valid and invalid histories`, () => {
       assert.ok(existsSync(test), `${test} is missing`);
       assert.ok(importsOf(test).includes(checker), `${test} does not import its checker`);
       for (const call of ['itAccepts(', 'itRefuses(']) assert.ok(read(test).includes(call), `${test} lacks ${call}…)`);

@@ -28,10 +28,10 @@ describe('testing/registry/linearizability', () => {
     ['illegal', 'a refusal without a reason', [{ start: 1, end: 2, call: { type: 'refused', expected: '' } }]],
   ];
   for (const [verdict, name, history] of cases) {
-    it(`calls ${name} ${verdict}`, () => assert.equal(checkLinearizable(registerModel, history), verdict));
+    it(`classifies ${name} as ${verdict}`, () => assert.equal(checkLinearizable(registerModel, history), verdict));
   }
 
-  it('ends a search that is too long', () => {
+  it('returns unknown when a search exceeds its limit', () => {
     const history = [...Array.from({ length: 20 }, (_, index) => write(1, 2, `${index}`)), read(3, 4, 'other')];
     assert.equal(checkLinearizable(registerModel, history, 1000), 'unknown');
   });

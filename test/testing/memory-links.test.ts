@@ -5,7 +5,7 @@ import type { IncomingStream, Link, Stream, StreamRequest, StreamSink } from '..
 import { MemoryLinks, type MemoryNode } from '../../src/testing/memory-links.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
-describe('memory links', () => {
+describe('the in-memory link hub', () => {
   let clock: Simulator;
   let hub: MemoryLinks;
   let one: MemoryNode;
@@ -21,13 +21,13 @@ describe('memory links', () => {
 
   afterEach(() => assert.equal(hub.violations, 0));
 
-  it('gives each pair one link that both ends know', () => {
+  it('gives each pair of nodes one link that both sides see', () => {
     assert.equal(link(one, 'two').peer.name, 'two');
     assert.equal(link(two, 'one').peer.epoch, one.id.epoch);
     assert.equal(one.links.links().length, 1);
   });
 
-  it('answers a request once and ends the stream', async () => {
+  it('delivers one response to a request and completes the stream', async () => {
     two.links.serve('rpc', (incoming) => {
       const text = bytesToText(incoming.payload.data());
       incoming.stream.nextAndComplete(emptyBytes, textToBytes(`${text}!`));
@@ -65,7 +65,7 @@ describe('memory links', () => {
     assert.deepEqual(asked.told, ['next a']);
   });
 
-  it('proves what was not written when the link is lost', async () => {
+  it('reports whether a request was written when the link is lost', async () => {
     two.links.serve('rpc', () => recorder().sink);
     const early = recorder();
     const late = recorder();
@@ -81,7 +81,7 @@ describe('memory links', () => {
     assert.equal(link(one, 'two').up, true);
   });
 
-  it('ends both directions of a channel on their own', async () => {
+  it('completes each direction of a channel independently', async () => {
     let incoming: IncomingStream | undefined;
     const served = recorder();
     two.links.serve('rpc', (stream) => {
@@ -102,7 +102,7 @@ describe('memory links', () => {
     assert.equal(hub.streamCount(), 0);
   });
 
-  it('holds what is sent over a cut and ends the link when it lasts', async () => {
+  it('buffers data during a network cut, and closes the link if the cut persists', async () => {
     two.links.serve('rpc', (incoming) => {
       incoming.stream.nextAndComplete(emptyBytes, emptyBytes);
       return recorder().sink;
@@ -120,7 +120,7 @@ describe('memory links', () => {
     assert.equal(one.links.findLink('two'), undefined);
   });
 
-  it('tells of a new life of a name', async () => {
+  it('reports the new epoch of a restarted node', async () => {
     const events: string[] = [];
     one.membership.listen(({ kind, member }) => events.push(`${kind} ${member.name}@${member.epoch}`));
     hub.restart('two');

@@ -3,8 +3,8 @@ import { mock } from 'node:test';
 import timers from 'node:timers';
 import type * as RealTurn from '../../src/testing/real-turn.js';
 
-describe('the real turns of a simulation', () => {
-  it('forget the fakes that a test runner had installed during their import', async () => {
+describe('the real event loop turns of a simulation', () => {
+  it('ignore fake timers that a test runner had installed at import time', async () => {
     const url = `${import.meta.resolve('../../src/testing/real-turn.js')}?fake`;
     const fakes = [mock.method(process, 'nextTick'), mock.method(timers, 'setImmediate')];
     const { afterPromises, afterRealTurn } = (await import(url)) as typeof RealTurn;

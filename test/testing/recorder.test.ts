@@ -8,7 +8,7 @@ interface Effects {
 }
 
 describe('recorder', () => {
-  it('writes down calls in order and forgets what was taken', () => {
+  it('records calls in order, and clears them on take', () => {
     const recorder = recordEffects<Effects>(['send', 'draw', 'done']);
     recorder.effects.done();
     recorder.effects.send('b', Uint8Array.of(1));
@@ -19,7 +19,7 @@ describe('recorder', () => {
     assert.deepEqual(recorder.take(), [['done']]);
   });
 
-  it('copies bytes, which machines lend', () => {
+  it('copies byte arrays, which state machines may reuse', () => {
     const recorder = recordEffects<Effects>(['send', 'draw', 'done']);
     const slab = Buffer.from([1, 2]);
     recorder.effects.send('b', slab);
@@ -27,7 +27,7 @@ describe('recorder', () => {
     assert.deepEqual(recorder.take(), [['send', 'b', Uint8Array.of(1, 2)]]);
   });
 
-  it('answers where it is told how', () => {
+  it('returns the result of a stub if one is given', () => {
     const recorder = recordEffects<Effects>(['send', 'draw', 'done'], { draw: (bound) => bound - 1 });
     assert.equal(recorder.effects.draw(7), 6);
     assert.deepEqual(recorder.take(), [['draw', 7]]);

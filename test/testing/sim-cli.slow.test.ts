@@ -8,8 +8,8 @@ function listScenarios(part: string): readonly string[] {
   return execFileSync(process.execPath, words, { encoding: 'utf8' }).match(/^[\w-]+(?=: 0 seeds)/gm) ?? [];
 }
 
-describe('the parts of a search with the simulator', () => {
-  it('have each scenario once', () => {
+describe('the shards of a simulator search', () => {
+  it('cover each scenario exactly once', () => {
     const all = simScenarios.map(({ name }) => name);
     assert.deepEqual([...listScenarios('1/2'), ...listScenarios('2/2')].toSorted(), all.toSorted());
   });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 describe('a simulated cluster', () => {
-  it('starts all nodes that do not run, and returns all of them', async () => {
+  it('starts all nodes that are not running, and returns all of them', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     const first = await cluster.startAll();
     assert.deepEqual(

@@ -5,7 +5,7 @@ import { SimNetwork } from '../../src/testing/sim-network.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('connections under random faults', () => {
-  it('give an exact beginning of what was sent, all of it when both ended gracefully, and one end @slow', async () => {
+  it('deliver an exact prefix of the sent data, all of it after a graceful close, and end only once @slow', async () => {
     const seen = new Map<string, number>();
     for (let seed = 1; seed <= 40; seed += 1) {
       try {
@@ -18,7 +18,7 @@ describe('connections under random faults', () => {
     for (const end of ['ended', 'reset', 'destroyed', 'failed']) assert.ok((seen.get(end) ?? 0) > 0, `no ${end}`);
   }).timeout(120_000);
 
-  it('run the same way for the same seed', async () => {
+  it('are deterministic for a given seed', async () => {
     assert.equal(await runOne(7, new Map()), await runOne(7, new Map()));
   });
 });

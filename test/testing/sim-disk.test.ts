@@ -14,7 +14,7 @@ describe('the disk of a simulated machine', () => {
     assert.deepEqual(await simulator.settle(read(network, 'a'), 1000), ['synced', 'unsynced']);
   });
 
-  it('keeps what was synced when the power fails, on one machine or on all at once', async () => {
+  it('keeps synced data when the power fails, on one machine or on all simultaneously', async () => {
     let lostCount = 0;
     for (let seed = 1; seed <= 20; seed += 1) {
       const { simulator, network } = machines(seed);
@@ -33,7 +33,7 @@ describe('the disk of a simulated machine', () => {
     assert.ok(lostCount > 0, 'some writes are lost');
   });
 
-  it('ends no call while it hangs, also none that was under way, and goes on after that', async () => {
+  it('completes no call while it hangs, not even one in flight, and resumes afterwards', async () => {
     const { simulator, network } = machines(1);
     const { disk } = network.machine('a');
     let endedCount = 0;
@@ -48,7 +48,7 @@ describe('the disk of a simulated machine', () => {
     assert.equal(endedCount, 3);
   });
 
-  it('answers a blocked process when it runs again', async () => {
+  it('completes the call of a stalled process only when it runs again', async () => {
     const { simulator, network } = machines(3);
     let endedAt = 0;
     const written = write(network, 'a', 'one', 'two').then(() => (endedAt = simulator.now()));

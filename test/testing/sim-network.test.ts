@@ -43,7 +43,7 @@ for (const [name, faults, host] of [
 }
 
 describe('simulated network', () => {
-  it('loses, repeats and reorders as asked, and counts it', async () => {
+  it('drops, duplicates and reorders datagrams as configured, and counts each fault', async () => {
     const { simulator, network, left, right, heard } = await datagramPair();
     network.faults.setEverywhere({ lossPercent: 20, duplicatePercent: 10, reorderPercent: 5 });
     for (let index = 0; index < 200; index += 1) {
@@ -62,7 +62,7 @@ describe('simulated network', () => {
     );
   });
 
-  it('loses nothing on a quiet edge, and gives one seed one run', async () => {
+  it('loses nothing on a fault-free edge, and is deterministic for a given seed', async () => {
     const prints: number[] = [];
     for (const seed of [3, 3, 4]) {
       const { simulator, left, right, heard } = await datagramPair(seed);
@@ -75,7 +75,7 @@ describe('simulated network', () => {
     assert.notEqual(prints[0], prints[2]);
   });
 
-  it('does not shift one kind of fault when another changes', async () => {
+  it('injects the same faults of one kind when the rate of another changes', async () => {
     const arrivals: string[] = [];
     for (const duplicatePercent of [0, 50]) {
       const { simulator, network, left, right, heard } = await datagramPair();
@@ -119,7 +119,7 @@ describe('simulated network', () => {
     assert.equal(await passes(), true);
   });
 
-  it('holds a stream during a cut and carries it on after, as TCP does', async () => {
+  it('buffers a stream during a cut and resumes it afterwards, as TCP does', async () => {
     const { simulator, network, left, heard } = await streamPair();
     network.faults.cut('b', 'a');
     left.write(new Uint8Array(1000));
@@ -132,7 +132,7 @@ describe('simulated network', () => {
     assert.equal(left.bufferedBytes, 0);
   });
 
-  it('gives a stream up after a quarter of an hour without any acknowledgement', async () => {
+  it('fails a stream after 15 minutes without any acknowledgement', async () => {
     const { simulator, network, left, heard } = await streamPair();
     network.faults.isolate('b');
     left.write(new Uint8Array(1000));
@@ -175,7 +175,7 @@ describe('simulated network', () => {
     assert.deepEqual([heard.leftEnds, heard.rightEnds, heard.length], [['reset'], [], 0]);
   });
 
-  it('refuses, silences and swallows dials', async () => {
+  it('refuses dials, ignores them, or accepts them and discards their data', async () => {
     const { simulator, network, port } = await streamPair();
     const dial = () => network.machine('a').connections.dial({ host: 'b', port }, { timeoutMs: 1000 });
     network.faults.setDialFate('b', 'refuse');
@@ -191,7 +191,7 @@ describe('simulated network', () => {
     await simulator.settle(dial(), 2000);
   });
 
-  it('dials through when a cut heals before the time is up', async () => {
+  it('completes a dial if a cut heals before the timeout', async () => {
     const { simulator, network, port } = await streamPair();
     network.faults.isolate('b');
     const dial = network.machine('a').connections.dial({ host: 'b', port }, { timeoutMs: 10_000 });
@@ -200,7 +200,7 @@ describe('simulated network', () => {
     await simulator.settle(dial, 5000);
   });
 
-  it('connects to a stalled process, whose system answers for it, and delivers when it wakes', async () => {
+  it('connects to a stalled process, whose kernel accepts the connection, and delivers when it resumes', async () => {
     const { simulator, network, heard, left } = await streamPair();
     network.machine('b').loop.stall(5000, 'immediate');
     left.write(Uint8Array.of(1, 2));
@@ -213,7 +213,7 @@ describe('simulated network', () => {
     assert.equal(heard.length, 2);
   });
 
-  it('keeps what a host sends while its I/O is blocked', async () => {
+  it('buffers what a host sends while its I/O is blocked', async () => {
     const { simulator, network, left, right, heard } = await datagramPair();
     network.machine('a').loop.blockIo(100);
     left.send(text(right), Uint8Array.of(7));

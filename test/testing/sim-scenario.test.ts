@@ -4,7 +4,7 @@ import { chooseSeeds, toOutcome, trySeed } from '../../src/testing/sim-scenario.
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('the outcome of a seed', () => {
-  it('names a broken invariant and its place, even if the scenario has caught the error', () => {
+  it('reports a violated invariant and its location, even if the scenario caught the error', () => {
     const simulator = new Simulator({ seed: 1 });
     assert.throws(() => invariant(false, 'one leader'));
     const { ok, faults } = toOutcome(simulator, [], {});
@@ -26,7 +26,7 @@ describe('the seeds of a search', () => {
     assert.deepEqual(chooseSeeds(7, 4, 25), [7]);
   });
 
-  it('are the same in one run and in parts', () => {
+  it('are the same whether the search is sharded or not', () => {
     for (const weight of [1, 3, 25]) {
       const inParts = [1, 26, 51, 76].flatMap((from) => chooseSeeds(from, 25, weight));
       assert.deepEqual(chooseSeeds(1, 100, weight), inParts);

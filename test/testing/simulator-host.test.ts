@@ -4,7 +4,7 @@ import { SimHost, type SimHostOptions } from '../../src/testing/simulator-host.j
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('simulated host', () => {
-  it('runs everything at once while it is idle', () => {
+  it('runs callbacks immediately while it is idle', () => {
     const { simulator, host, ran, log } = make();
     host.clock.setTimer(toMonotonicMs(5), log('timer'));
     at(simulator, 5, () => host.arrive('datagram', log('packet')));
@@ -12,7 +12,7 @@ describe('simulated host', () => {
     assert.deepEqual(ran, ['timer@5', 'packet@5']);
   });
 
-  it('runs the end of a turn after what arrives at the same instant', () => {
+  it('runs end-of-turn callbacks after I/O that arrives at the same instant', () => {
     const { simulator, host, ran, log } = make();
     at(simulator, 5, () => host.arrive('stream', () => host.clock.afterTurn(log('end'))));
     at(simulator, 5, () => host.arrive('stream', log('bytes')));
@@ -20,7 +20,7 @@ describe('simulated host', () => {
     assert.deepEqual(ran, ['bytes@5', 'end@5']);
   });
 
-  it('queues what happens while an event costs time, in the order of the loop', () => {
+  it('queues callbacks in event loop order while an event consumes time', () => {
     const { simulator, host, ran, log } = make({ eventCostMs: 2 });
     const first = (): void => {
       log('first')();
@@ -34,7 +34,7 @@ describe('simulated host', () => {
     assert.deepEqual(ran, ['first@1', 'second@3', 'end@5', 'timer@7']);
   });
 
-  it('hands over 32 arrivals before it looks at timers', () => {
+  it('delivers 32 I/O events before it checks timers', () => {
     const { simulator, host, ran, log } = make();
     host.pause(10);
     host.clock.setTimer(toMonotonicMs(5), log('timer'));
@@ -44,7 +44,7 @@ describe('simulated host', () => {
     assert.equal(ran.indexOf('timer@10'), 32);
   });
 
-  it('takes timers before packets after a stall in an immediate, and packets first after one in a timer', () => {
+  it('runs timers before packets after a stall in an immediate, and packets first after a stall in a timer', () => {
     for (const [phase, expected] of [
       ['immediate', ['timer@10', 'packet@10']],
       ['timer', ['packet@10', 'timer@10']],
@@ -58,7 +58,7 @@ describe('simulated host', () => {
     }
   });
 
-  it('takes either first after a stall in I/O, as the seed says', () => {
+  it('runs timers or packets first after a stall in I/O, depending on the seed', () => {
     const firsts = new Map<string, number>();
     for (let seed = 0; seed < 200; seed += 1) {
       const { simulator, host, ran, log } = make({}, seed);
@@ -85,7 +85,7 @@ describe('simulated host', () => {
     assert.equal(host.ioDelayMs, 0);
   });
 
-  it('drops datagrams that its system has no capacity for, and keeps streams', () => {
+  it('drops datagrams when its receive queue is full, but keeps stream data', () => {
     const { simulator, host, ran, log } = make({ datagramQueueMax: 3 });
     host.stall(10, 'timer');
     for (let index = 0; index < 5; index += 1) at(simulator, 1, () => host.arrive('datagram', log('d')));
@@ -107,7 +107,7 @@ describe('simulated host', () => {
     assert.deepEqual(ran, []);
   });
 
-  it('runs no callback of a killed process, and runs a restarted one at once', () => {
+  it('runs no callback of a killed process, and runs a restarted one immediately', () => {
     const { simulator, host, ran, log } = make();
     const old = host.clock;
     old.setTimer(toMonotonicMs(5), log('old timer'));
@@ -126,7 +126,7 @@ describe('simulated host', () => {
     assert.deepEqual(ran, ['new packet@1', 'new timer@7']);
   });
 
-  it('shows its own clock, and never fires before it shows the time asked for', () => {
+  it('has its own skewed clock, and never fires a timer early by that clock', () => {
     const { simulator, host } = make({ clockOriginMs: 123_456.789, clockSkewPpm: 137 });
     const { clock } = host;
     assert.equal(clock.now(), 123_456.789);

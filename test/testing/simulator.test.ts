@@ -5,7 +5,7 @@ import { after, toMonotonicMs } from '../../src/base/clock.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('simulator', () => {
-  it('runs events in order of time, and of asking within one instant', () => {
+  it('runs events in time order, and in scheduling order within one instant', () => {
     const simulator = new Simulator({ seed: 1 });
     const ran: string[] = [];
     for (const [name, at] of [
@@ -21,7 +21,7 @@ describe('simulator', () => {
     assert.equal(simulator.now(), 10);
   });
 
-  it('stops for good at an invariant whose error was caught', async () => {
+  it('stops permanently at a violated invariant, even if its error was caught', async () => {
     const simulator = new Simulator({ seed: 1 });
     simulator.setTimer(toMonotonicMs(5), () => assert.throws(() => invariant(false, 'one leader')));
     simulator.setTimer(toMonotonicMs(6), () => invariant(false, 'no consequence'));
@@ -35,7 +35,7 @@ describe('simulator', () => {
     assert.equal(new Simulator({ seed: 1 }).run(10), 0);
   });
 
-  it('goes on if a program handles its own misuse of an API', () => {
+  it('continues if a program handles its own misuse of an API', () => {
     const simulator = new Simulator({ seed: 1 });
     simulator.afterTurn(() => assert.throws(() => assertContract(false, 'a name')));
     assert.equal(simulator.run(10), 1);
@@ -63,7 +63,7 @@ describe('simulator', () => {
     );
   });
 
-  it('never fires inside setTimer, and fires late times at once', () => {
+  it('never fires inside setTimer, and fires overdue timers without advancing time', () => {
     const simulator = new Simulator({ seed: 1 });
     simulator.run(10);
     const ran: number[] = [];
@@ -73,7 +73,7 @@ describe('simulator', () => {
     assert.deepEqual(ran, [10]);
   });
 
-  it('runs afterTurn behind everything that is due at this instant', () => {
+  it('runs afterTurn after everything that is due at this instant', () => {
     const simulator = new Simulator({ seed: 1 });
     const ran: string[] = [];
     simulator.setTimer(toMonotonicMs(1), () => {
@@ -94,7 +94,7 @@ describe('simulator', () => {
     assert.ok(simulator.pendingCount < 200, `${simulator.pendingCount} pending`);
   });
 
-  it('stops at the end of a run and goes on from there', () => {
+  it('stops at the end of a run, and resumes from there in the next', () => {
     const simulator = new Simulator({ seed: 1 });
     let ticks = 0;
     const tick = (): void => {
@@ -108,7 +108,7 @@ describe('simulator', () => {
     assert.equal(ticks, 4);
   });
 
-  it('shows a wall time that begins at a fixed moment and moves with the run', () => {
+  it('has a wall clock that starts at a fixed time and advances with the run', () => {
     const simulator = new Simulator({ seed: 1, wallStartMs: 5000 });
     simulator.run(1234.5);
     assert.equal(simulator.wallMs(), 6234);
@@ -127,7 +127,7 @@ describe('simulator', () => {
     assert.deepEqual(ran, ['chain@1', 'event']);
   });
 
-  it('stops where a condition comes true', async () => {
+  it('stops as soon as a condition becomes true', async () => {
     const simulator = new Simulator({ seed: 1 });
     let done = false;
     simulator.setTimer(toMonotonicMs(7), () => {
@@ -143,7 +143,7 @@ describe('simulator', () => {
     assert.equal(simulator.now(), 107);
   });
 
-  it('settles a promise that needs simulated time, and says when it does not', async () => {
+  it('settles a promise that needs simulated time, and fails if it does not settle in time', async () => {
     const simulator = new Simulator({ seed: 1 });
     const sleep = (delayMs: number): Promise<string> =>
       new Promise((resolve) => {
@@ -154,7 +154,7 @@ describe('simulator', () => {
     await assert.rejects(simulator.settle(Promise.reject(new Error('no')), 10), /^Error: no$/);
   });
 
-  it('passes on what an event throws, and can run on', async () => {
+  it('rethrows what an event throws, and can continue afterwards', async () => {
     const simulator = new Simulator({ seed: 1 });
     simulator.setTimer(toMonotonicMs(1), () => {
       throw new Error('loud');
@@ -167,13 +167,13 @@ describe('simulator', () => {
     assert.equal(simulator.run(5), 0);
   });
 
-  it('refuses to run inside a run', () => {
+  it('rejects a nested run', () => {
     const simulator = new Simulator({ seed: 1 });
     simulator.setTimer(toMonotonicMs(1), () => simulator.run(1));
     assert.throws(() => simulator.run(5), /not running already/);
   });
 
-  it('gives one seed one run, with and without promises between events', async () => {
+  it('is deterministic for a given seed, with and without promises between events', async () => {
     const load = (simulator: Simulator): void => {
       const draw = simulator.random.fork('load');
       const spawn = (depth: number): void => {

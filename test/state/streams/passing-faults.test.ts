@@ -46,12 +46,12 @@ async function failureOf(work: Promise<unknown>): Promise<ClusterError> {
   return error;
 }
 
-describe('streams with faults that pass', () => {
+describe('a node with streams under transient faults', () => {
   afterEach(async () => {
     for (const name of cluster.running) await cluster.settle(cluster.stop(name));
   });
 
-  it('does not take a leader that has no stream service yet for proof of a removal', async () => {
+  it('does not treat a stream as removed because the stream service of its leader has not started yet', async () => {
     await begin(['a', 'b']);
     const orders = await open('b');
     const handled: unknown[] = [];
@@ -70,7 +70,7 @@ describe('streams with faults that pass', () => {
     await cluster.until(() => handled.length === 1);
   });
 
-  it('does not tell a new node that there is no stream while its leader opens its files', async () => {
+  it('does not report a stream as missing to a new node while its leader is opening its files', async () => {
     await begin(['b', 'a']);
     await cluster.settle(cluster.stop('b'));
     await cluster.settle(cluster.stop('a'));
@@ -90,7 +90,7 @@ describe('streams with faults that pass', () => {
     assert.equal((await failureOf(streams.open('other'))).code, 'not-found');
   });
 
-  it('says not-found for a stream that nobody has, once a node that was starting has opened its files', async () => {
+  it('returns not-found for a nonexistent stream once a starting node has opened its files', async () => {
     await begin(['b', 'a']);
     await cluster.settle(cluster.stop('a'));
     cluster.disk('a').faults.delayMaxMs = 400;
@@ -101,7 +101,7 @@ describe('streams with faults that pass', () => {
     await cluster.settle(starting);
   });
 
-  it('keeps a stream whose leader has its records and has lost its definition', async () => {
+  it('keeps a stream whose leader still has the records but has lost the definition', async () => {
     await startNodes(['a', 'b']);
     const disk = cluster.disk('a');
     const before = disk.backUp();
@@ -121,7 +121,7 @@ describe('streams with faults that pass', () => {
     assert.ok(!concerns('a').includes('stopped: stream orders'));
   });
 
-  it('forgets a stream that was removed while this node was away', async () => {
+  it('forgets a stream that was removed while this node was down', async () => {
     await begin(['a', 'b', 'c', 'd']);
     await cluster.settle(cluster.node('a').streams.define('copied', { copies: 2 }));
     for (const node of ['c', 'd']) await cluster.settle(cluster.stop(node));
@@ -151,7 +151,7 @@ describe('streams with faults that pass', () => {
   });
 
   for (const node of ['a', 'b']) {
-    it(`pauses a consumer on ${node} while the disk of its leader is full, and goes on`, async () => {
+    it(`pauses a consumer on ${node} while the disk of its leader is full, and then resumes it`, async () => {
       const orders = await begin(['a', 'b']);
       await cluster.settle(Promise.all([1, 2, 3].map((value) => orders.append(value))));
       const handled: unknown[] = [];
@@ -176,7 +176,7 @@ describe('streams with faults that pass', () => {
     });
   }
 
-  it('removes a stream to make space on a disk that refuses records', async () => {
+  it('can remove a stream to free space on a disk that rejects records', async () => {
     const orders = await begin(['a'], { whenFull: 'refuse' });
     await cluster.settle(orders.append(new Uint8Array(200_000)));
     await cluster.settle(orders.consumer('billing').acknowledge(0));
@@ -188,7 +188,7 @@ describe('streams with faults that pass', () => {
     assert.equal((await cluster.settle(other.append(1))).sequence, 1);
   });
 
-  it('tells the operator of a program that cannot join its consumer, until it can', async () => {
+  it('warns the operator while a program cannot join its consumer', async () => {
     const orders = await begin(['a', 'b']);
     await cluster.settle(orders.append(1));
     const free = await fill('a');
@@ -200,7 +200,7 @@ describe('streams with faults that pass', () => {
     assert.deepEqual([handled, concerns('b')], [[1], []]);
   });
 
-  it('tells the program and the operator of a consumer that has ended for good', async () => {
+  it('notifies the program and the operator when a consumer has stopped permanently', async () => {
     const orders = await begin(['a', 'b']);
     const codes: string[] = [];
     const onError = ({ code }: ClusterError): void => void codes.push(code);
@@ -220,7 +220,7 @@ describe('streams with faults that pass', () => {
     assert.deepEqual(concerns('b'), []);
   });
 
-  it('says that a record may be stored if one of its tries got no answer', async () => {
+  it('reports that a record may have been stored if one append attempt got no response', async () => {
     const atLeader = await begin(['a', 'b', 'c'], { copies: 2 });
     const { copy = '' } = await cluster.settle(atLeader.info());
     const orders = await open(copy === 'b' ? 'c' : 'b');
@@ -234,7 +234,7 @@ describe('streams with faults that pass', () => {
   });
 
   for (const strict of [true, false]) {
-    it(`${strict ? 'keeps' : 'reports'} the oldest records on a disk that is nearly full, with strict: ${strict} @slow`, async () => {
+    it(`${strict ? 'keeps' : 'reports'} the oldest records at risk on a nearly full disk, with strict: ${strict} @slow`, async () => {
       const orders = await begin(['a', 'b'], { strict, retention: { bytes: 400_000 } });
       for (let count = 0; count < 15; count += 1) await cluster.settle(orders.append(new Uint8Array(20_000)));
       const free = await fill('a', 0.04);
@@ -247,7 +247,7 @@ describe('streams with faults that pass', () => {
     });
   }
 
-  it('publishes an event once whose time comes while the disk is full', async () => {
+  it('publishes a scheduled event exactly once if it becomes due while the disk is full', async () => {
     await startNodes(['a']);
     const seen: unknown[] = [];
     const listen = (): unknown => cluster.node('a').bus.subscribe('/due', ({ value }) => void seen.push(value));
@@ -265,7 +265,7 @@ describe('streams with faults that pass', () => {
     assert.deepEqual(seen, [1]);
   });
 
-  it('lets a consumer go on after its stream could not be read for some time', async () => {
+  it('resumes a consumer after its stream was temporarily unreadable', async () => {
     const orders = await begin(['a']);
     await cluster.settle(orders.append(1));
     await cluster.settle(cluster.stop('a'));
@@ -285,7 +285,7 @@ describe('streams with faults that pass', () => {
     assert.deepEqual([handled, concerns('a')], [[1], []]);
   });
 
-  it('names an event that is too large for a record, also after the next one @slow', async () => {
+  it('warns about an event that is too large to record, even after the next event @slow', async () => {
     await begin(['a'], { topics: ['/t'] });
     const handled: unknown[] = [];
     (await open('a')).consumer('billing').handle(({ value }) => void handled.push(value));
@@ -296,7 +296,7 @@ describe('streams with faults that pass', () => {
     assert.match(concernsOf(cluster.node('a')).list()[0]?.message ?? '', /on \/t was not recorded.*more than 16777216/);
   });
 
-  it('shows a recording that a full disk refuses, until it goes on', async () => {
+  it('warns while a full disk blocks recording, and clears the warning when recording resumes', async () => {
     await begin(['a'], { topics: ['/t'] });
     const free = await fill('a');
     cluster.node('a').bus.publish('/t', 1);

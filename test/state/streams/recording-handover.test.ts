@@ -78,7 +78,7 @@ class Recording {
 
 describe('a replicated stream that records topics @slow', () => {
   for (let seed = 1; seed <= seeds; seed += 1) {
-    it(`has each event once and in order after its leaders have stopped in turn (seed ${seed})`, async () => {
+    it(`stores each event once and in order after its leaders have stopped in turn (seed ${seed})`, async () => {
       const run = await new Recording(seed).begin(seed % 2 === 0);
       for (let round = 0; round < 3; round += 1) {
         const { home: leader } = await run.findNodes();
@@ -88,7 +88,7 @@ describe('a replicated stream that records topics @slow', () => {
       assert.deepEqual(await run.end(), { values: run.all, gaps: 0 });
     });
 
-    it(`repeats nothing and reports each loss if a node fails during the handover (seed ${seed})`, async () => {
+    it(`duplicates nothing and reports each loss if a node fails during the handover (seed ${seed})`, async () => {
       const run = await new Recording(seed).begin();
       const { cluster } = run;
       const { home: leader, copy = '' } = await run.findNodes();

@@ -22,7 +22,7 @@ function connect(leader: { isOld: boolean }) {
 }
 
 describe('appends to another node', () => {
-  it('pack several records, and send a lone one as it is', async () => {
+  it('use the packed format for several records, and the plain format for a single one', async () => {
     const { forms, remote } = connect({ isOld: false });
     const counts = [(await remote.append('s', [record, record])).length, (await remote.append('s', [record])).length];
     assert.deepEqual(
@@ -34,7 +34,7 @@ describe('appends to another node', () => {
     );
   });
 
-  it('get one receipt for records whose receipts nobody reads, but each result if one of them has failed', async () => {
+  it('get one receipt for a batch whose receipts are unused, but individual results if a record fails', async () => {
     const stored = [1, 2].map((sequence) => ({ sequence, repeated: false }));
     const refused = { error: new ClusterError('too-large', 'no') };
     for (const [results, isBrief, sentCount] of [
@@ -55,7 +55,7 @@ describe('appends to another node', () => {
     }
   });
 
-  it('take the old form for an earlier release, and find out when it was upgraded', async () => {
+  it('fall back to the old format for an earlier release, and detect when it is upgraded', async () => {
     const leader = { isOld: true };
     const { forms, remote } = connect(leader);
     assert.equal((await remote.append('s', [record, record])).length, 2);

@@ -72,7 +72,7 @@ describe('the removal of a stream', () => {
       ['is known to be full', ['a'], 6000],
       ['has just become full on all nodes', ['a', 'b'], 0],
     ] as const) {
-      it(`${kind} frees a disk that ${state}, and outlasts a crash`, async () => {
+      it(`${kind} frees a disk that ${state}, and survives a crash`, async () => {
         await begin(settings);
         fill(...full);
         await nodes.cluster.pass(afterMs);
@@ -115,7 +115,7 @@ describe('the removal of a stream', () => {
     }
   }
 
-  it('by an earlier release leaves no consumer to a new stream', async () => {
+  it('by an earlier release does not leak a consumer into a new stream of the same name', async () => {
     await begin({});
     const table = nodes.cluster.node('a').parts.storage?.state.table('consumers/jobs') ?? assert.fail();
     const row = table.get('old') ?? assert.fail();
@@ -125,14 +125,14 @@ describe('the removal of a stream', () => {
     await assertGone({});
   });
 
-  it('reaches a copy that has missed it and has become the leader', async () => {
+  it('propagates to a replica that missed it and has become the leader', async () => {
     await missRemoval();
     await nodes.start('a');
     await nodes.cluster.pass(3000);
     await assertGone({ copies: 2 });
   });
 
-  it('spares such a leader if it has taken records since, also after a restart', async () => {
+  it('does not affect a leader that missed it and has accepted records since, even after a restart', async () => {
     await missRemoval();
     await nodes.define('b', { copies: 2 });
     const seen: unknown[] = [];
@@ -153,7 +153,7 @@ describe('the removal of a stream', () => {
   });
 
   for (const copies of [1, 2] as const) {
-    it(`in a partition keeps the records of a new stream of that name with copies: ${copies}`, async () => {
+    it(`during a network partition keeps the records of a new stream of that name, with copies: ${copies}`, async () => {
       await begin({ copies: 2 });
       nodes.cluster.network.faults.partition(['a'], ['b']);
       await nodes.cluster.pass(30_000);
@@ -168,7 +168,7 @@ describe('the removal of a stream', () => {
   }
 
   for (const since of [[], ['since']]) {
-    it(`in a partition gives a new strict stream ${since.length > 0 ? 'the records that were taken since' : 'no old record'}`, async () => {
+    it(`during a network partition gives a new strict stream ${since.length > 0 ? 'the records that were taken since' : 'no old record'}`, async () => {
       await begin({ copies: 2 }, ['c']);
       nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
       await nodes.cluster.pass(20_000);
@@ -188,7 +188,7 @@ describe('the removal of a stream', () => {
     ['a copied', { copies: 2 }],
     ['a strict', strict],
   ] as const) {
-    it(`spares later records whose leader has crashed, if the others have ${kind} new stream of that name`, async () => {
+    it(`preserves later records whose leader has crashed, if the other nodes have ${kind} new stream of that name`, async () => {
       await missRemoval();
       await nodes.append('b', 'since');
       nodes.killAll();
@@ -208,7 +208,7 @@ describe('the removal of a stream', () => {
     ['that has become strict', strict],
   ] as const) {
     for (const crashed of [['b'], ['b', 'c']]) {
-      it(`spares the later records of a stream ${kind} after a crash of ${crashed.join(' and ')}`, async () => {
+      it(`preserves the later records of a stream ${kind} after a crash of ${crashed.join(' and ')}`, async () => {
         await missRemoval(['c']);
         await nodes.start('c');
         await nodes.define('b', settings);
@@ -226,7 +226,7 @@ describe('the removal of a stream', () => {
       });
     }
 
-    it(`spares the later records of a stream ${kind} whose leader asks for a new copy`, async () => {
+    it(`preserves the later records of a stream ${kind} whose leader requests a new replica`, async () => {
       await missRemoval(['c']);
       await nodes.start('c');
       await nodes.define('b', settings);
@@ -240,7 +240,7 @@ describe('the removal of a stream', () => {
     });
   }
 
-  it('reaches a replica with old records from a term without the node that removes it', async () => {
+  it('propagates to a replica whose old records are from a term that the removing node missed', async () => {
     await begin({ copies: 2 }, ['c']);
     await nodes.stop('a');
     await nodes.cluster.pass(3000);
@@ -260,7 +260,7 @@ describe('the removal of a stream', () => {
     ['an earlier release has noted it too', '', ['a']],
     ['an earlier release has removed it, and only a node that was no replica knows that', 'd', []],
   ] as const) {
-    it(`spares later records whose leader has crashed, if ${kind}`, async () => {
+    it(`preserves later records whose leader has crashed, if ${kind}`, async () => {
       await missRemoval(['d']);
       const id = (await nodes.info('b')).id ?? assert.fail();
       await nodes.append('b', 'since');
@@ -273,7 +273,7 @@ describe('the removal of a stream', () => {
     });
   }
 
-  it('by an earlier release reaches a leader with old records through a node that was no replica', async () => {
+  it('by an earlier release propagates through a non-replica node to a leader with old records', async () => {
     await begin({ copies: 2 }, ['d']);
     const id = (await nodes.info('a')).id ?? assert.fail();
     nodes.killAll();
@@ -284,7 +284,7 @@ describe('the removal of a stream', () => {
     assert.deepEqual(nodes.holders(), []);
   });
 
-  it('in a partition spares a record that got its receipt when the leader went on alone', async () => {
+  it('during a network partition preserves a record that the leader acknowledged after continuing alone', async () => {
     await begin({ copies: 2 });
     nodes.cluster.network.faults.partition(['a'], ['b']);
     assert.equal((await nodes.append('a', 'waiting')).copies, 1);
@@ -295,7 +295,7 @@ describe('the removal of a stream', () => {
     assert.deepEqual((await nodes.read('b')).slice(1), ['waiting']);
   });
 
-  it('takes the place of the oldest of 10,000 notes, also after a restart', async () => {
+  it('evicts the oldest of 10,000 tombstones, even after a restart', async () => {
     await begin({ copies: 2 });
     const id = (await nodes.info('a')).id ?? assert.fail();
     for (let left = 10_000; left > 0; left -= 1) notesOf('a').put(String(left), new Uint8Array());
@@ -306,14 +306,14 @@ describe('the removal of a stream', () => {
     assert.deepEqual([notes.size, notes.has('10000'), notes.has(id)], [10_000, false, true]);
   });
 
-  it('finds the oldest note by its time, because a cleaned log gives old values last', async () => {
+  it('finds the oldest tombstone by timestamp, because a compacted log returns old values last', async () => {
     await begin({ copies: 2 });
     for (let age = 1; age <= 10_000; age += 1) notesOf('a').put(String(age), textToBytes(`a\n\n${20_000 - age}`));
     await remove();
     assert.deepEqual([notesOf('a').has('1'), notesOf('a').has('10000')], [true, false]);
   });
 
-  it('frees the space, but fails, while a replica is away and no disk can note it', async () => {
+  it('frees the space but fails while a replica is down and no disk can store the tombstone', async () => {
     await begin({ copies: 2 });
     nodes.cluster.kill('b', 'reset');
     nodes.cluster.disk('a').faults.totalBytes = 1;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ReplicaCluster } from './replica-cluster.js';
 
-describe('a replica that gives its records to another leader', () => {
+describe('a replica that merges its records into another leader', () => {
   const names = ['a', 'b', 'c'];
   let nodes: ReplicaCluster;
   const cutOff = (name: string): Promise<unknown> => {
@@ -20,7 +20,7 @@ describe('a replica that gives its records to another leader', () => {
   });
   afterEach(() => nodes.killAll());
 
-  it('brings none back that this leader has written since an earlier merge @slow', async () => {
+  it('does not duplicate records that this leader has written since an earlier merge @slow', async () => {
     await nodes.define('a', { copies: 3 });
     await nodes.append('a', 'at the start');
     await cutOff('c');
@@ -37,7 +37,7 @@ describe('a replica that gives its records to another leader', () => {
     assert.deepEqual(await nodes.read('a'), ['at the start', 'first of c', 'without an id', 'second of c']);
   });
 
-  it('loses none at a strict leader that has no copy and is replaced @slow', async () => {
+  it('loses no records if that leader is strict, has no follower and is replaced @slow', async () => {
     const { faults } = nodes.cluster.network;
     await nodes.define('a', { copies: 3, strict: true });
     // Both halves enter a leader in turn, and the first one does not learn of the second.

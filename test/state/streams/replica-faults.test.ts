@@ -48,7 +48,7 @@ describe('the replicas of a stream', () => {
 
   for (const strict of [false, true]) {
     for (const back of ['ab', 'bc']) {
-      it(`go on when all were killed and only ${back} return, with strict: ${strict}`, async () => {
+      it(`recover when all were killed and only ${back} return, with strict: ${strict}`, async () => {
         await begin({ copies: 3, strict });
         nodes.killAll();
         await nodes.start(...names.filter((name) => back.includes(name)));
@@ -57,7 +57,7 @@ describe('the replicas of a stream', () => {
       });
     }
 
-    it(`do not wait for a node whose disk hangs while it begins its copy, with strict: ${strict} @slow`, async () => {
+    it(`do not wait for a node whose disk hangs while it creates its replica, with strict: ${strict} @slow`, async () => {
       nodes = new ReplicaCluster(names);
       await nodes.start(...names);
       nodes.cluster.disk('c').faults.delayMaxMs = 1e9;
@@ -69,7 +69,7 @@ describe('the replicas of a stream', () => {
     });
   }
 
-  it('go on after a restart without the longest log if its disk is full', async () => {
+  it('recover from a restart without the node with the longest log if its disk is full', async () => {
     await begin(strictThree);
     const stream = await nodes.cluster.settle(nodes.cluster.node('a').streams.open('jobs'));
     for (const name of ['b', 'c']) nodes.cluster.kill(name, 'silent');
@@ -83,7 +83,7 @@ describe('the replicas of a stream', () => {
     assert.deepEqual(await nodes.read('b'), ['one', 'two']);
   });
 
-  it('do not let a copy take over whose file has lost its end while it ran', async () => {
+  it('do not promote a follower whose file was truncated while it was running', async () => {
     await begin(strictThree);
     await nodes.append('a', 'the last one');
     const { path, bytes, at } = findText('b', 'jobs', 'the last one');
@@ -95,7 +95,7 @@ describe('the replicas of a stream', () => {
     assert.deepEqual(await nodes.read('c'), ['one', 'the last one', 'three']);
   });
 
-  it('keep the records of the third one when two were restored and have gone on', async () => {
+  it('keep the records of the third replica when two were restored from backups and accepted new writes', async () => {
     await begin(strictThree);
     const backups = ['a', 'b'].map((name) => [name, nodes.cluster.disk(name).backUp()] as const);
     await nodes.append('a', 'two');
@@ -112,7 +112,7 @@ describe('the replicas of a stream', () => {
     assert.deepEqual(await nodes.read('c'), ['one', 'three', 'two']);
   });
 
-  it('count damage only until the node has got the state from a leader', async () => {
+  it('treat a node as corrupt only until it has received the state from a leader', async () => {
     await begin({ copies: 3 });
     await nodes.stop('b');
     damageLives('b');
@@ -134,7 +134,7 @@ describe('the replicas of a stream', () => {
     assert.deepEqual(await nodes.append('c', 'three'), { sequence: 3, repeated: false, copies: 2 });
   });
 
-  it('give no receipt with one disk while the option of the nodes adds the first copy @slow', async () => {
+  it('do not acknowledge a record on a single disk while the copies option of the nodes adds the first follower @slow', async () => {
     await begin({});
     await nodes.stop(...names);
     nodes.options = { copies: 3 };
@@ -144,7 +144,7 @@ describe('the replicas of a stream', () => {
     assert.notEqual((await nodes.append('a', 'two')).copies, 1);
   });
 
-  it('end the concern about missing copies when the stream is removed', async () => {
+  it('clear the warning about missing replicas when the stream is removed', async () => {
     await begin({});
     await nodes.stop(...names);
     nodes.options = { copies: 3 };
@@ -161,7 +161,7 @@ describe('the replicas of a stream', () => {
     assert.deepEqual(subjects(), []);
   });
 
-  it('let another stream collect each record once after damage to the row with the lives', async () => {
+  it('let another stream collect each record exactly once after the row of log generations is corrupted', async () => {
     await begin({});
     await nodes.cluster.settle(nodes.cluster.node('c').streams.define('all', { sources: [{ stream: 'jobs' }] }));
     await nodes.cluster.pass(2000);

@@ -25,7 +25,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
   }
 
   for (const absent of names) {
-    it(`goes on without ${absent} if all have lost their power at once`, async () => {
+    it(`recovers without ${absent} if all lost power simultaneously`, async () => {
       nodes.cluster.failPower(...names);
       assert.equal((await nodes.append(await startWithout(absent), 'two')).sequence, 2);
     });
@@ -33,7 +33,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
 
   for (const [first = '', second = '', last = ''] of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba']) {
     for (const absent of names) {
-      it(`goes on without ${absent} after stops in the order ${first}${second}${last} @slow`, async () => {
+      it(`recovers without ${absent} after stops in the order ${first}${second}${last} @slow`, async () => {
         await nodes.stop(first);
         await nodes.append(last, 'two');
         await nodes.stop(second);
@@ -54,14 +54,14 @@ describe('a strict stream whose three replicas have all stopped', () => {
     assert.deepEqual((await nodes.read('a')).slice(0, 2), ['one', 'two']);
   }
 
-  it('names the missing node and the command if the other replica has crashed', async () => {
+  it('reports the missing node and the recovery command if the other replica has crashed', async () => {
     await nodes.stop('a');
     await nodes.append('b', 'two');
     nodes.killAll();
     await expectWaitForC();
   });
 
-  it('advises to give up only the missing node, although the stale one has started first', async () => {
+  it('advises declaring only the missing node lost, even if the stale one started first', async () => {
     await nodes.stop('a');
     await nodes.append('b', 'two');
     nodes.killAll();
@@ -77,7 +77,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
     assert.deepEqual(await nodes.read('a'), ['one', 'two']);
   });
 
-  it('does not advise to give up a node that runs without its replica', async () => {
+  it('does not advise declaring a node lost that runs without its replica', async () => {
     await nodes.stop('a');
     await nodes.append('b', 'two');
     nodes.killAll();
@@ -113,7 +113,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
     await expectWaitForC();
   });
 
-  it('does not trust a log that has lost its end since the stop', async () => {
+  it('does not trust a log that was truncated after the stop', async () => {
     await nodes.stop('a');
     await nodes.append('b', 'two');
     await nodes.stop('c');

@@ -43,7 +43,7 @@ describe('the three replicas of a strict stream in a cluster of five', () => {
     });
   }
 
-  it('do not take a third one that stops for a failed disk @slow', async () => {
+  it('keep waiting for a third replica that is stopping because its disk failed @slow', async () => {
     await begin(...names);
     const { copy = '', copyNodes = [] } = await nodes.info('a');
     nodes.killAll();
@@ -59,7 +59,7 @@ describe('the three replicas of a strict stream in a cluster of five', () => {
     assert.match(concernsOf(nodes.cluster.node(copy)).list()[0]?.message ?? '', /node a may have records/);
   });
 
-  it('do not wait for the third one if the second has run all the time @slow', async () => {
+  it('do not wait for the third one if the second never stopped @slow', async () => {
     await beginAndGrow();
     // So only the node that has restarted can take over.
     nodes.registry.cutOff('b');
@@ -76,7 +76,7 @@ describe('the three replicas of a strict stream in a cluster of five', () => {
     assert.equal((await nodes.append('b', 'two')).sequence, 2);
   });
 
-  it('go on when the third one is declared lost, also beside an old copy that is as long @slow', async () => {
+  it('recover when the third one is declared lost, even alongside a stale replica of equal length @slow', async () => {
     await beginAndGrow();
     for (const name of ['b', 'e']) nodes.cluster.kill(name, 'reset');
     await nodes.cluster.pass(3000);

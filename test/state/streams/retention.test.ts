@@ -37,7 +37,7 @@ describe('the retention of a stream', () => {
     assert.deepEqual(await values(), ['b', 'c']);
   });
 
-  it('lets a consumer go on with the oldest event that is left, and warns of the others', async () => {
+  it('resumes a consumer at the oldest remaining event, and warns about the missed ones', async () => {
     const warnings: string[] = [];
     cluster = new SimCluster(1, ['home']);
     await cluster.startAll({ data: 'data', logger: { ...silentLogger, warn: (text) => void warnings.push(text) } });
@@ -57,7 +57,7 @@ describe('the retention of a stream', () => {
     assert.deepEqual([seen, warnings], [['a', 'read ahead', 'c', 'd'], ['a consumer misses events']]);
   });
 
-  it('keeps events up to an age, however few they are', async () => {
+  it('expires events by age, however few there are', async () => {
     await begin({ retention: { age: '1m' } });
     await append('old');
     await cluster.pass(50_000);
@@ -72,7 +72,7 @@ describe('the retention of a stream', () => {
     assert.deepEqual([await values(), countFiles('home')], [['new'], 1]);
   });
 
-  it('keeps a steady flow for its age and little longer, in few files, also at its copy', async () => {
+  it('keeps a steady flow only slightly past its age limit, in few files, on the follower too', async () => {
     await begin({ retention: { age: '2m' }, copies: 2 }, ['home', 'copy']);
     for (let second = 0; second < 300; second += 2) {
       await append(`${second}`);
@@ -88,7 +88,7 @@ describe('the retention of a stream', () => {
   });
 
   for (const how of ['stop', 'power'] as const) {
-    it(`knows the age of its events after a restart: ${how}`, async () => {
+    it(`preserves the age of events across a restart: ${how}`, async () => {
       await begin({ retention: { age: '2m' } });
       await append('a');
       if (how === 'stop') await cluster.settle(cluster.stop('home'));
@@ -102,7 +102,7 @@ describe('the retention of a stream', () => {
     });
   }
 
-  it('lets a recording stream store a gap after a kill, although all its events were too old', async () => {
+  it('lets a recording stream store a gap after a kill, even if all its events have expired', async () => {
     await begin({ topics: ['/jobs/*'], retention: { age: '4s' } });
     await append('a');
     await cluster.pass(30_000);
@@ -113,7 +113,7 @@ describe('the retention of a stream', () => {
     assert.equal((await cluster.settle(jobs.append('b'))).sequence, 3);
   });
 
-  it('stores that gap also if the stream never had a record, and none if it records nothing', async () => {
+  it('stores the gap after a kill even in a stream that never had a record, but not in a non-recording one', async () => {
     await begin({ topics: ['/jobs/*'] });
     await cluster.settle(cluster.node('home').streams.define('plain'));
     cluster.kill('home', 'reset');
@@ -122,7 +122,7 @@ describe('the retention of a stream', () => {
     assert.deepEqual(await cluster.settle(Promise.all(['jobs', 'plain'].map(appendTo))), [2, 1]);
   });
 
-  it('holds for a copy too, which takes over with the young events', async () => {
+  it('also applies to a follower, which takes over with the unexpired events', async () => {
     await begin({ retention: { age: '1m' }, copies: 2 }, ['home', 'copy']);
     await append('gone');
     await cluster.pass(80_000);
@@ -136,7 +136,7 @@ describe('the retention of a stream', () => {
     assert.deepEqual([await values(), countFiles('copy') <= 2], [['young', 'new'], true]);
   });
 
-  it('keeps events up to a size', async () => {
+  it('keeps events up to a size limit', async () => {
     await begin({ retention: { bytes: '1MiB' } });
     for (let index = 0; index < 30; index += 1) await cluster.settle(jobs.append(`${index}`.padEnd(100_000)));
     await cluster.pass(2000);
@@ -144,7 +144,7 @@ describe('the retention of a stream', () => {
     assert.ok(kept.length < 15 && kept.at(-1) === 29, kept.join());
   });
 
-  it('keeps what any consumer has not acknowledged', async () => {
+  it('keeps events until every consumer has acknowledged them', async () => {
     await begin({ retention: { untilAcknowledged: true } });
     await append('a', 'b', 'c');
     await cluster.settle(jobs.consumer('slow').acknowledge(1));
@@ -152,7 +152,7 @@ describe('the retention of a stream', () => {
     assert.deepEqual(await values(), ['b', 'c']);
   });
 
-  it('keeps acknowledged events without it, and a reader can begin at a sequence or a time', async () => {
+  it('keeps acknowledged events by default, and lets a reader start at a sequence or a time', async () => {
     await begin();
     await append('a', 'b');
     await cluster.pass(1000);

@@ -3,7 +3,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('headers that a program changes after an append', () => {
   for (const writer of ['a', 'b']) {
-    it(`are stored as they were, from node ${writer}`, async () => {
+    it(`are stored with their original values when appended from node ${writer}`, async () => {
       const cluster = new SimCluster(1, ['a', 'b']);
       await cluster.startAll({ data: 'data' });
       await cluster.settle(cluster.node('a').streams.define('orders'));

@@ -26,7 +26,7 @@ describe('a strict stream whose followers are both slow', () => {
 
   afterEach(() => nodes.killAll());
 
-  it('gives receipts although each update takes longer than the usual timeout', async () => {
+  it('acknowledges appends even if each update takes longer than the default timeout', async () => {
     Object.assign(delaysMs, { b: 3500, c: 5000 });
     const longestMs = await nodes.measurePause('a', () => undefined, 30_000);
     assert.ok(longestMs < 20_000, `${longestMs} ms`);

@@ -29,7 +29,7 @@ describe('the replicas of a strict stream after a restart of all nodes', () => {
     assert.deepEqual(lines, []);
   });
 
-  it('warn once of nodes that stay away, and say what to do', async () => {
+  it('warn once about nodes that stay down, and suggest a remedy', async () => {
     await nodes.cluster.pass(20_000);
     assert.equal(lines.length, 1, lines.join('\n'));
     assert.match(lines.join(), /not agreed on its leader.*scalebus lose a/);

@@ -6,7 +6,7 @@ import { ReplicaCluster } from './replica-cluster.js';
 describe('the leader of a stream that has all its followers', () => {
   afterEach(() => mock.restoreAll());
 
-  it('looks for other ones every five seconds, and at once when a node stops', async () => {
+  it('checks for replacement followers every five seconds, and immediately when a node stops', async () => {
     const nodes = new ReplicaCluster(['a', 'b', 'c']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2, strict: true });

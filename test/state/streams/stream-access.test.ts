@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { checkPatternCount } from '../../../src/state/streams/stream-access.js';
 
-describe('patterns and sources from outside', () => {
+describe('patterns and sources from untrusted input', () => {
   const topics = Array.from({ length: 1000 }, (_, at) => `/hall/${at}`);
 
-  it('are at most 1,000 together', () => {
+  it('are limited to 1,000 in total', () => {
     checkPatternCount({ topics });
     for (const given of [{ topics: [...topics, '/a'] }, { topics, sources: [{}] }, { sources: [{ topics }] }]) {
       assert.throws(() => checkPatternCount(given), { code: 'too-large' });

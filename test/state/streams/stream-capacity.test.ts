@@ -30,7 +30,7 @@ async function start(names: readonly string[]) {
 }
 
 describe('the streams of a node', () => {
-  it('are refused when the heap has no capacity for more, also if they come together, and stored ones still open', async () => {
+  it('are rejected when heap capacity is exhausted, even if defined concurrently, but stored ones still open', async () => {
     const { cluster, heap, define, restart } = await start(['a']);
     const { streams } = cluster.node('a');
     const all = await cluster.settle(Promise.allSettled(patterns(8).map((_, index) => streams.define(`s${index}`))));
@@ -45,12 +45,12 @@ describe('the streams of a node', () => {
     assert.equal(await define('last'), 'overloaded');
   });
 
-  it('count with the segments of their patterns', async () => {
+  it('are charged for the segments of their patterns', async () => {
     const { define } = await start(['a']);
     assert.equal(await define('deep', { topics: [`/a,b,c,d/a,b,c,d/a,b${'/x'.repeat(24)}/*`] }), 'overloaded');
   });
 
-  it('share the capacity with the program and with the copies of other nodes', async () => {
+  it('share heap capacity with the program and with replicas of streams from other nodes', async () => {
     const { cluster, heap, define } = await start(['a', 'b']);
     for (const name of ['s0', 's1', 's2']) await define(name, { copies: 2 }, 'b');
     await cluster.pass(3000);
@@ -63,7 +63,7 @@ describe('the streams of a node', () => {
     );
   });
 
-  it('keep nothing of a definition that is too long to tell the other nodes', async () => {
+  it('store nothing of a definition that is too large to send to the other nodes', async () => {
     const { cluster, heap, define, restart } = await start(['a']);
     heap.limitBytes = 2 ** 28;
     const long = { topics: patterns(100, 200) };

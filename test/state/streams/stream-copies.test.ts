@@ -48,7 +48,7 @@ describe('a replicated stream', () => {
     for (const name of cluster.running) await cluster.settle(cluster.stop(name));
   });
 
-  it('goes on at its copy, with records, ids and consumers', async () => {
+  it('fails over to its follower, with records, ids and consumers', async () => {
     await begin(['a', 'b', 'c']);
     assert.deepEqual(await append('b', 'one'), { sequence: 1, repeated: false, copies: 2 });
     await use('b', (stream) => stream.consumer('worker').acknowledge(1));
@@ -59,7 +59,7 @@ describe('a replicated stream', () => {
     assert.deepEqual([leader, id, consumers?.[0]?.position], [before.copy, before.id, 2]);
   });
 
-  it('shows and confirms nothing that the copy lacks', async () => {
+  it('neither delivers nor acknowledges records that the follower is missing', async () => {
     await begin(['a', 'b']);
     await append('a', 'one');
     const stream = await cluster.settle(cluster.node('a').streams.open('jobs'));
@@ -76,7 +76,7 @@ describe('a replicated stream', () => {
     reading.unsubscribe();
   });
 
-  it('is not held to the deadline of a call whose handler began the work', async () => {
+  it('does not inherit the deadline of a call whose handler started the work', async () => {
     await begin(['a', 'b']);
     const { rpc, streams } = cluster.node('b');
     const stream = await cluster.settle(streams.open('jobs'));
@@ -114,7 +114,7 @@ describe('a replicated stream', () => {
     assert.deepEqual(await values('writer'), written);
   });
 
-  it('merges both halves of a partition, each record once @slow', async () => {
+  it('merges both sides of a network partition without duplicates @slow', async () => {
     await begin(['a', 'b']);
     await append('a', 'before');
     cluster.network.faults.isolate('b');
@@ -135,7 +135,7 @@ describe('a replicated stream', () => {
     );
   });
 
-  it('becomes one stream if both halves defined it', async () => {
+  it('becomes one stream if both sides of a network partition defined it', async () => {
     await begin(['a']);
     await append('a', 'a');
     cluster.network.faults.isolate('b');
@@ -147,7 +147,7 @@ describe('a replicated stream', () => {
     assert.deepEqual([await values('b'), (await info('a')).copy], [['a', 'b'], 'b']);
   });
 
-  it('has no gap if all nodes define it at once', async () => {
+  it('has no gap if all nodes define it concurrently', async () => {
     await begin(['a', 'b', 'c']);
     cluster.disk('c').faults.delayMaxMs = 30;
     const define = (name: string) => cluster.node(name).streams.define('new', { copies: 2, topics: ['/new'] });
@@ -156,7 +156,7 @@ describe('a replicated stream', () => {
     assert.equal((await cluster.settle(define('a').then((stream) => stream.info()))).next, 1);
   });
 
-  it('fills a new copy from the oldest record that is kept, and passes a new definition on', async () => {
+  it('fills a new replica from the oldest retained record, and propagates a new definition', async () => {
     await begin(['a'], { retention: { untilAcknowledged: true } });
     for (const id of ['one', 'two']) await append('a', id);
     await use('a', (stream) => stream.consumer('worker').acknowledge(1));
@@ -181,7 +181,7 @@ describe('a replicated stream', () => {
     assert.deepEqual(await values('a'), []);
   });
 
-  it('stops in the half without the registry if it is strict, and can then be a source @slow', async () => {
+  it('is unavailable on the side without the registry if it is strict, and can later be a source @slow', async () => {
     const registry = await begin(['a', 'b', 'c', 'd'], { strict: true });
     await append('a', 'before');
     const { copy = '' } = await info('a');
@@ -199,7 +199,7 @@ describe('a replicated stream', () => {
   });
 
   for (const strict of [false, true]) {
-    it(`gets back from the copy what the disk of the leader has lost, with strict: ${strict}`, async () => {
+    it(`recovers from the follower what the disk of the leader has lost, with strict: ${strict}`, async () => {
       const registry = await begin(['a', 'b'], { strict });
       for (const id of ['one', 'two']) await append('a', id);
       cluster.failPower('a', 'b');
@@ -223,7 +223,7 @@ describe('a replicated stream', () => {
       assert.deepEqual(await values('a'), ['one', 'two']);
     });
 
-    it(`leaves a leader whose disk fails, with strict: ${strict}`, async () => {
+    it(`fails over from a leader whose disk fails, with strict: ${strict}`, async () => {
       await begin(['a', 'b', 'c'], { strict });
       await append('b', 'one');
       cluster.disk('a').faults.syncFailPercent = 100;
@@ -236,7 +236,7 @@ describe('a replicated stream', () => {
   }
 
   for (const fault of [{ syncFailPercent: 100 }, { totalBytes: 1 }]) {
-    it(`goes on alone while the disk of the only other node has ${JSON.stringify(fault)} @slow`, async () => {
+    it(`continues alone while the disk of the only other node has ${JSON.stringify(fault)} @slow`, async () => {
       await begin(['a', 'b']);
       await append('a', 'one');
       Object.assign(cluster.disk('b').faults, fault);
@@ -252,7 +252,7 @@ describe('a replicated stream', () => {
     });
   }
 
-  it('lets no node take over a strict stream that crashed while it deleted its records', async () => {
+  it('does not promote a node that crashed while deleting its records, if it is strict', async () => {
     const registry = await begin(['a', 'b'], { strict: true, retention: { eventsPerTopic: 5 } });
     const start = (name: string) => cluster.start(name, { ...data, registry });
     await append('a', 'one');
@@ -269,7 +269,7 @@ describe('a replicated stream', () => {
     assert.deepEqual(await values('a'), ['one']);
   });
 
-  it('goes on if it is strict, and its old leader returns while the new one restarts', async () => {
+  it('recovers if it is strict and its old leader returns while the new one restarts', async () => {
     const registry = await begin(['a', 'b'], { strict: true });
     await append('a', 'one');
     cluster.network.faults.isolate('a');
@@ -281,7 +281,7 @@ describe('a replicated stream', () => {
     assert.deepEqual(await append('b', 'two'), { sequence: 2, repeated: false, copies: 2 });
   });
 
-  it('refuses what it cannot promise', async () => {
+  it('rejects strict mode without a registry, or with sync: never', async () => {
     await begin(['a']);
     const { streams } = cluster.node('a');
     await assert.rejects(cluster.settle(streams.define('safe', { strict: true, sync: 'never' })), /always/);

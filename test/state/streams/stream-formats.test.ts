@@ -73,7 +73,7 @@ describe('streams that an earlier release wrote', () => {
 });
 
 describe('a replicated stream that an earlier release wrote', () => {
-  it('goes on with its records', async () => {
+  it('keeps its records and accepts appends', async () => {
     const disk = makeFolder();
     cpSync('test/fixtures/stream-copies-format-1', disk.path, { recursive: true });
     const node = createNode({ name: 'writer', port: 0, seeds: [], data: disk.path, logger: false });
@@ -87,7 +87,7 @@ describe('a replicated stream that an earlier release wrote', () => {
     }
   });
 
-  it('goes on with its records and consumers after it got three replicas', async () => {
+  it('keeps its records and consumers if it had three replicas', async () => {
     const disk = makeFolder();
     cpSync('test/fixtures/stream-copies-format-2', disk.path, { recursive: true });
     const node = createNode({ name: 'writer', port: 0, seeds: [], data: disk.path, logger: false });

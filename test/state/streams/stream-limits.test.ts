@@ -18,7 +18,7 @@ describe('a stream at its limits', () => {
     for (const name of cluster.running) await cluster.settle(cluster.stop(name));
   });
 
-  it('refuses records that could not be read again', async () => {
+  it('rejects records that could not be read back', async () => {
     const stream = await define();
     const long = 'x'.repeat(9000);
     for (const options of [{ id: long }, { key: long }, { headers: { long } }, { expect: Number.NaN }]) {
@@ -28,7 +28,7 @@ describe('a stream at its limits', () => {
   });
 
   for (const limit of [{ events: 2 }, { bytes: 2000 }]) {
-    it(`refuses at ${JSON.stringify(limit)} until a consumer makes space`, async () => {
+    it(`rejects appends at ${JSON.stringify(limit)} until a consumer frees space`, async () => {
       const stream = await define({ retention: { ...limit, untilAcknowledged: true }, whenFull: 'refuse' });
       const append = (): Promise<unknown> => cluster.settle(stream.append('x'.repeat(1000)));
       await append();
@@ -39,7 +39,7 @@ describe('a stream at its limits', () => {
     });
   }
 
-  it('says in the details that its limit has refused a record, also on another node', async () => {
+  it('reports in the error details that its limit rejected a record, also on another node', async () => {
     const stream = await define({ retention: { events: 1 }, whenFull: 'refuse' });
     await cluster.settle(stream.append(1));
     for (const node of cluster.running) {
@@ -48,7 +48,7 @@ describe('a stream at its limits', () => {
     }
   });
 
-  it('gives a program that never acknowledges only its share, and buries those events', async () => {
+  it('caps deliveries to a program that never acknowledges, and dead-letters those events', async () => {
     const stream = await define();
     await cluster.settle(Promise.all([1, 2, 3].map((value) => stream.append(value, { key: `${value}` }))));
     const consumer = stream.consumer('stuck', { inFlightMax: 2, ackWaitMs: 1000, attemptsMax: 2 });
@@ -60,7 +60,7 @@ describe('a stream at its limits', () => {
     assert.equal((await cluster.settle(dead.info())).next, 4);
   });
 
-  it('delivers an event again long after it was read', async () => {
+  it('redelivers an event long after it was read', async () => {
     const stream = await define();
     const values = Array.from({ length: 40 }, (_, index) => `${index}`.padEnd(100_000));
     await cluster.settle(Promise.all(values.map((value, index) => stream.append(value, { key: `${index}` }))));
@@ -111,7 +111,7 @@ describe('a stream at its limits', () => {
     await assert.rejects(cluster.settle((await define({}, 'b')).append(1)), { code: 'unavailable' });
   });
 
-  it('keeps its records with a new definition, and shows the pause to readers of some topics too', async () => {
+  it('keeps its records when redefined, and reports the recording gap to topic-filtered readers too', async () => {
     const stream = await define({ topics: ['/old'] });
     await cluster.settle(stream.append(1, { topic: '/old' }));
     const { streams, bus } = cluster.node('b');

@@ -11,7 +11,7 @@ function linesOf(metrics: ProcessMetrics, name: string): readonly string[] {
 }
 
 describe('the metrics of streams', () => {
-  it('count records, repetitions, dead letters and gaps, and show what waits', async () => {
+  it('count records, duplicates, dead letters and gaps, and report consumer lag', async () => {
     const metrics = new ProcessMetrics();
     const cluster = new SimCluster(61, ['a']);
     const options = { data: 'data', metrics };
@@ -56,7 +56,7 @@ describe('the metrics of streams', () => {
     await cluster.settle(cluster.stop('a'), 60_000);
   });
 
-  it('have a limited number of series, whose sums stay right when streams come and go', () => {
+  it('have a bounded number of series, whose sums stay correct as streams are added and removed', () => {
     const metrics = new ProcessMetrics();
     const series = new LimitedSeries(metrics, {
       events: { name: 'scalebus_stream_events_total', help: '' },

@@ -29,8 +29,8 @@ async function takeOverAndChange(change: object): Promise<{ entry: StrictEntry; 
   return { entry, stored };
 }
 
-describe('the first list of a new leader, if the entry has changed since the takeover', () => {
-  it('is written at the second try if the term is the same', async () => {
+describe('the first replica list of a new leader, if the registry entry has changed since the takeover', () => {
+  it('is written on the second attempt if the term is the same', async () => {
     const { entry, stored } = await takeOverAndChange({});
     assert.equal(await entry.list('first', replicas), true);
     assert.match(stored.value, /"holders":\["disk of a","disk of b"\]/);

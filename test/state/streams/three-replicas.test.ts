@@ -30,14 +30,14 @@ describe('a stream with three replicas', () => {
       await nodes.cluster.pass(12_000);
     }
 
-    it('goes on by itself with two intact replicas and a wiped one @slow', async () => {
+    it('recovers automatically with two intact replicas and a wiped one @slow', async () => {
       await begin(['a', 'b', 'c'], { copies: 3, strict: true });
       await restartWithWipedA('a', 'b', 'c');
       assert.deepEqual(await nodes.append('a', 'two'), { sequence: 2, repeated: false, copies: 3 });
       assert.deepEqual(await nodes.read('a'), ['one', 'two']);
     });
 
-    it('goes on if its last copy is wiped, an earlier one is intact, and no node is away', async () => {
+    it('recovers if its latest follower is wiped, an earlier one is intact, and no node is down', async () => {
       nodes = new ReplicaCluster(['a', 'b', 'c']);
       await nodes.start('b', 'c');
       await nodes.define('b', { strict: true });
@@ -61,13 +61,13 @@ describe('a stream with three replicas', () => {
     }
 
     for (const seeds of [['a'], ['a', 'b'], ['a', 'b', 'c', 'd']]) {
-      it(`does not go on with two old copies whose only link to the newest one is wiped, with the seeds ${seeds.join()}${seeds.length === 2 ? '' : ' @slow'}`, async () => {
+      it(`stays unavailable with two stale replicas whose only link to the newest one is wiped, with the seeds ${seeds.join()}${seeds.length === 2 ? '' : ' @slow'}`, async () => {
         await restartWithOldCopies(seeds);
         await assert.rejects(nodes.read('c'), { code: 'unavailable' });
       });
     }
 
-    it('does not go on with two old copies while a member that they do not name is starting @slow', async () => {
+    it('stays unavailable with two stale replicas while a member that they do not list is starting @slow', async () => {
       await begin(['a', 'b'], { strict: true });
       const { cluster } = nodes;
       cluster.failPower('a', 'b');
@@ -94,13 +94,13 @@ describe('a stream with three replicas', () => {
       assert.deepEqual(await nodes.read('a'), ['one', 'two', 'three']);
     });
 
-    it('is not begun empty by a new node while a living replica waits for the others', async () => {
+    it('is not recreated empty by a new node while a live replica waits for the others', async () => {
       await begin(['a', 'b'], { strict: true });
       await restartWithWipedA('b', 'c');
       await assert.rejects(nodes.define('c', { strict: true }), { code: 'unavailable' });
     });
 
-    it('says that it has trusted the seeds, and keeps the records of a node that they do not name @slow', async () => {
+    it('warns that it relied on the seed list, and keeps the records of a node that is not a seed @slow', async () => {
       await restartWithOldCopies(['a', 'b', 'c']);
       const concerns = concernsOf(nodes.cluster.node('c')).list();
       await nodes.append('c', 'later');
@@ -111,14 +111,14 @@ describe('a stream with three replicas', () => {
     });
   });
 
-  it('is unavailable, and not unknown, to a new node while all its replicas are away', async () => {
+  it('is reported as unavailable, rather than not found, to a new node while all its replicas are down', async () => {
     await begin(['a', 'b'], { strict: true });
     nodes.killAll();
     await nodes.start('c');
     await assert.rejects(nodes.info('c'), { code: 'unavailable' });
   });
 
-  it('ends no read early at a leader that has missed its successor', async () => {
+  it('fails a read instead of ending it early on a leader that does not know it was replaced', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     const { faults } = nodes.cluster.network;
     const late = await nodes.cluster.settle(nodes.cluster.node('a').streams.open('jobs'));
@@ -135,7 +135,7 @@ describe('a stream with three replicas', () => {
   });
 
   for (const strict of [false, true]) {
-    it(`goes on with two disks, and uses the third again, with strict: ${strict}`, async () => {
+    it(`continues with two replicas, and uses the third again when it returns, with strict: ${strict}`, async () => {
       await begin(['a', 'b', 'c'], { copies: 3, strict });
       assert.deepEqual((await nodes.info('b')).copyNodes, ['b', 'c']);
       nodes.cluster.kill('a', 'reset');
@@ -145,7 +145,7 @@ describe('a stream with three replicas', () => {
       assert.equal((await nodes.append('c', 'three')).copies, 3);
     });
 
-    it(`survives two of five nodes at once, with strict: ${strict}`, async () => {
+    it(`survives the simultaneous loss of two of five nodes, with strict: ${strict}`, async () => {
       await begin(['a', 'b', 'c'], { copies: 3, strict });
       await nodes.start('d', 'e');
       for (const name of ['a', 'b']) nodes.cluster.kill(name, 'reset');
@@ -161,14 +161,14 @@ describe('a stream with three replicas', () => {
     });
   }
 
-  it('gives no receipt with one disk if it is strict', async () => {
+  it('does not acknowledge a record on a single disk if it is strict', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     await nodes.stop('b', 'c');
     const appending = nodes.use('a', (stream) => stream.append('two'));
     await assert.rejects(appending, { code: 'deadline-exceeded' });
   });
 
-  it('lets a restored replica wait for the other disk of the last receipts @slow', async () => {
+  it('makes a restored replica wait for the other node that holds the last acknowledged records @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     const backup = nodes.cluster.disk('b').backUp();
     await nodes.stop('c');
@@ -184,7 +184,7 @@ describe('a stream with three replicas', () => {
     assert.deepEqual(concernsOf(nodes.cluster.node('b')).list(), []);
   });
 
-  it('lets the node that stopped last go on without the others @slow', async () => {
+  it('lets the node that stopped last recover without waiting for all other replicas @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     for (const name of ['a', 'b']) await nodes.stop(name);
     await nodes.cluster.pass(500);
@@ -193,7 +193,7 @@ describe('a stream with three replicas', () => {
     assert.equal((await nodes.append('a', 'two')).sequence, 2);
   });
 
-  it('goes on with an old copy when all listed replicas are declared lost', async () => {
+  it('recovers from a stale replica when all listed replicas are declared lost', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     await nodes.stop('c');
     await nodes.append('a', 'two');
@@ -220,7 +220,7 @@ describe('a stream with three replicas', () => {
     assert.equal(concernsOf(nodes.cluster.node('d')).list()[0]?.kind, 'lost');
   });
 
-  it('tells a reader of the half that gave way which records it has not seen @slow', async () => {
+  it('reports the unseen records as a gap to a reader on the losing side of a merge @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3 });
     await nodes.start('d');
     nodes.cluster.network.faults.partition(['a', 'b'], ['c', 'd']);
@@ -237,7 +237,7 @@ describe('a stream with three replicas', () => {
     assert.deepEqual(seen, [{ from: 2, to: 3, reason: 'merged' }, 'at a']);
   });
 
-  it('tells such a reader also at another node, if it names its last event @slow', async () => {
+  it('reports a merge gap on another node too, if the reader passes its last event @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3 });
     await nodes.start('d');
     const read = (node: string, options: ReadOptions): Promise<(StreamEvent | StreamGap)[]> =>
@@ -262,7 +262,7 @@ describe('a stream with three replicas', () => {
     await assert.rejects(read('b', { after: { sequence: 0, timeMs: 0 } }), { code: 'invalid-options' });
   });
 
-  describe('gives receipts again @slow', () => {
+  describe('acknowledges appends again @slow', () => {
     const faults: Record<string, readonly [limitMs: number, (name: string) => unknown]> = {
       'a graceful shutdown': [1000, (name) => nodes.stop(name)],
       'a kill': [3000, (name) => nodes.cluster.kill(name, 'reset')],
@@ -286,7 +286,7 @@ describe('a stream with three replicas', () => {
     [3, 'a'],
     [3, 'b'],
   ] as const) {
-    it(`does not wait for a slow new copy when ${name} stops, with ${copies} copies @slow`, async () => {
+    it(`does not wait for a slow new replica when ${name} stops, with ${copies} replicas @slow`, async () => {
       await begin(['a', 'b', 'c'].slice(0, copies), { copies, strict: true });
       for (let index = 0; index < 12; index += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
       await nodes.start('d');

@@ -54,7 +54,7 @@ describe('a stream that keeps the newest records of each topic', () => {
     return records;
   }
 
-  it('deletes the others from the disk, though one topic never changes', async () => {
+  it('deletes older records from disk, even if one topic is never updated', async () => {
     await write('/rare', 1);
     await write('/often/*', 39_999);
     // 40,000 records take 3.5 MB. The last file is not cleaned.
@@ -66,7 +66,7 @@ describe('a stream that keeps the newest records of each topic', () => {
     assert.equal(log.first, 1);
   });
 
-  it('has the same records after a restart, and goes on', async () => {
+  it('has the same records after a restart, and keeps compacting', async () => {
     const before = await read();
     await folder.close();
     await open();

@@ -35,8 +35,8 @@ function sorted(values: readonly unknown[]): readonly number[] {
   return values.map(Number).toSorted((left, right) => left - right);
 }
 
-describe('a stream that two halves of a cluster defined', () => {
-  it('has every acknowledged record once after the partition, also those appended while the records move @slow', async () => {
+describe('a stream that both sides of a network partition defined', () => {
+  it('has every acknowledged record once after healing, including those appended during the merge @slow', async () => {
     for (const seed of [31, 32]) {
       const cluster = await startPair(seed);
       cluster.network.faults.isolate('b');
@@ -75,7 +75,7 @@ describe('a stream that two halves of a cluster defined', () => {
     }
   });
 
-  it('is reported, and so is a definition that does not count any more', async () => {
+  it('is reported, and so is a definition that is superseded', async () => {
     const cluster = new SimCluster(33, ['a', 'b']);
     const lines: string[] = [];
     const add = (text: string): void => void lines.push(text);
@@ -96,7 +96,7 @@ describe('a stream that two halves of a cluster defined', () => {
     for (const name of ['b', 'a']) await cluster.settle(cluster.stop(name), 60_000);
   });
 
-  it('is no warning if both define it at the same moment', async () => {
+  it('causes no warning if both define it at the same moment', async () => {
     const cluster = new SimCluster(33, ['a', 'b']);
     const lines: string[] = [];
     const add = (text: string): void => void lines.push(text);
@@ -113,7 +113,7 @@ describe('a stream that two halves of a cluster defined', () => {
     );
   });
 
-  it('goes on with its consumers', async () => {
+  it('keeps its consumers after the merge', async () => {
     const cluster = await startPair(34);
     cluster.network.faults.isolate('b');
     await cluster.pass(30_000);
@@ -155,7 +155,7 @@ describe('a stream that was removed', () => {
     for (const name of ['c', 'b', 'a']) await cluster.settle(cluster.stop(name), 60_000);
   });
 
-  it('keeps the topics of both when two programs define it at once', async () => {
+  it('keeps the topics of both when two programs define it concurrently', async () => {
     const cluster = await startPair(36, ['a']);
     const { streams } = cluster.node('a');
     const both = Promise.allSettled([

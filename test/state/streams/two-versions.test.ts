@@ -49,7 +49,7 @@ describe('two versions of a program', () => {
     for (const name of cluster.running) cluster.kill(name, 'reset');
   });
 
-  it('raise a stream once, and the rollback starts with a warning', async () => {
+  it('raise the settings of a stream once, and a rollback keeps them and logs a warning', async () => {
     const raised = { topics: ['/a'], retention: { ageMs: 30 * dayMs, events: 100 }, sync: 'interval' };
     const two = { topics: ['/a'], retention: { age: '30d', events: 100 }, sync: 'interval' } as const;
     assert.deepEqual([await define('new', two), warned], [raised, []]);
@@ -66,7 +66,7 @@ describe('two versions of a program', () => {
     assert.deepEqual(await define('old', { retention: { age: '7d', events: 100 }, sync: 'never' }), two);
   });
 
-  it('that raise a stream at the same time both get what they ask for', async () => {
+  it('that raise the settings of a stream concurrently both get what they requested', async () => {
     const raise = (node: string, topic: string) =>
       cluster.node(node).streams.define('orders', { topics: [topic], sources: [{ stream: node }] });
     await cluster.settle(Promise.all([raise('old', '/a'), raise('new', '/b')]));
@@ -74,7 +74,7 @@ describe('two versions of a program', () => {
     assert.deepEqual([topics, sources.length], [['/a', '/b'], 2]);
   });
 
-  it('never lower the copies', async () => {
+  it('never lower the replica count', async () => {
     await cluster.settle(cluster.stop('new'));
     await cluster.settle(cluster.start('new', { data: 'data' }));
     await cluster.pass(3000);
@@ -105,7 +105,7 @@ describe('two versions of a program', () => {
     assert.equal(await countAttempts(), 2);
   });
 
-  it('go back to the first options of a consumer if the old one names none', async () => {
+  it('revert to the original options of a consumer if the old version specifies none', async () => {
     await cluster.settle((await work('old', { retry: { backoff: '1ms' } }))());
     const stopNew = await work('new', { retry: { attempts: 2, backoff: '1ms' }, deadLetter: 'failed' });
     await cluster.pass(6000);
@@ -117,13 +117,13 @@ describe('two versions of a program', () => {
     await cluster.settle(cluster.node('home').streams.open('orders.dead.billing'));
   });
 
-  it('are told of a misspelt option of define', async () => {
+  it('get an error for a misspelt option of define', async () => {
     // @ts-expect-error -- the name is wrong
     const defined = cluster.node('new').streams.define('orders', {}, { exakt: true });
     await assert.rejects(cluster.settle(defined), { code: 'invalid-options', message: /no option exakt/ });
   });
 
-  it('take turns at a consumer if their topics differ', async () => {
+  it('use a consumer one after the other if their topics differ', async () => {
     const stopOld = await work('old', { topics: '/a' });
     await work('new', { topics: ['/a', '/b'] });
     await cluster.pass(20_000);

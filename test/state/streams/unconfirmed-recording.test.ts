@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
-describe('a leader that is replaced while a recorded event waits for its copies', () => {
-  it('warns, shows a gap, fails the publisher, and blames no handler', async () => {
+describe('a leader that is replaced while a recorded event awaits replication', () => {
+  it('warns, reports a gap, fails the publisher, and logs no handler error', async () => {
     const lines: string[] = [];
     const note = (message: string): void => void lines.push(message);
     const nodes = new ReplicaCluster(['a', 'b', 'c'], { logger: { ...silentLogger, warn: note, error: note } });

@@ -3,8 +3,8 @@ import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('a stream that a node has not heard of, with replication', () => {
-  it('is unavailable while the registry is away, and is not found only when the registry says so', async () => {
+describe('a stream that is unknown to a node, with replication', () => {
+  it('is unavailable while the registry is unreachable, and not found only when the registry confirms it', async () => {
     const cluster = new SimCluster(1, names);
     await cluster.startAll(withCopies(names));
     const stream = await cluster.settle(cluster.node('b').streams.define('orders'));

@@ -47,7 +47,7 @@ describe('exploreFaults', () => {
   describe('a failure', () => {
     const charging = plantedMistakes['a repeated call charges twice'] ?? assert.fail();
 
-    it('is shrunk and told with the lines of the program, and its last line repeats it', async () => {
+    it('is shrunk and reported with the source lines of the program, and its last line replays it', async () => {
       const message = await failureOf((world) => charging(world, false), { faults: ['lose'], steps: 3, ...short });
       assert.match(message, /^With 1 step and 1 fault, the check "always" fails: something was done twice/);
       assert.match(message, /^! +\d+\.\d{3} s {2}[ab] +.+ answer is (lost|held up)/m);
@@ -105,14 +105,14 @@ describe('exploreFaults', () => {
       );
     });
 
-    it('says so if it does not repeat', async () => {
+    it('is flagged if it does not reproduce', async () => {
       let runs = 0;
       const message = await failureOf(() => ({ nodes: idle, atEnd: () => (runs += 1) > 1 }), short);
       assert.match(message, /does not fail again.*state that outlives a run/);
     });
   });
 
-  it('refuses wrong options and tests', async () => {
+  it('rejects invalid options and tests', async () => {
     const refuses = async (test: object, options: object, expected: RegExp): Promise<void> =>
       assert.match(await failureOf(() => test as ProgramTest, options), expected);
     await refuses({ nodes: idle }, { faults: ['kil'] }, /faults/);
@@ -149,7 +149,7 @@ describe('exploreFaults', () => {
       assert.deepEqual(seen, ['interval 40', 'interval 80', 'context 110', 200, 2026, true]);
     });
 
-    it('gets the same random numbers from the same seed, also in searches that run at once', async () => {
+    it('gets the same random numbers from the same seed, even in concurrent searches', async () => {
       const draw = async (seed: number): Promise<unknown[]> => {
         const drawn: unknown[] = [];
         const step = (): unknown => drawn.push(Math.random(), randomUUID(), crypto.randomUUID());
@@ -165,7 +165,7 @@ describe('exploreFaults', () => {
       assert.match(String(first[2]), /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/);
     });
 
-    it('stands still during a pause, and does not go on after a kill', async () => {
+    it('is suspended during a pause, and does not resume after a kill', async () => {
       const run = async (fault: string): Promise<string[]> => {
         const seen: string[] = [];
         await exploreFaults(
@@ -204,7 +204,7 @@ describe('exploreFaults', () => {
       assert.deepEqual(await run('power * at 100 for 50'), ['written']);
     });
 
-    it('does not get the answer of a call that is lost', async () => {
+    it('does not receive the response to a lost call', async () => {
       const message = await failureOf(
         () => ({
           nodes: { a: (node) => node.rpc.register(echo, { say: (text) => text }) },
@@ -219,7 +219,7 @@ describe('exploreFaults', () => {
       );
     });
 
-    it('is told of its real I/O, and no connection is made or used', async () => {
+    it('is reported for real I/O, and no connection is opened or used', async () => {
       const server = createServer((socket) => socket.on('data', () => assert.fail('data has arrived'))).listen(
         0,
         '127.0.0.1',
@@ -251,7 +251,7 @@ describe('exploreFaults', () => {
       }
     });
 
-    it('has its timers, reminders and schedules on time in a week whose quiet time is skipped @slow', async () => {
+    it('has its timers, reminders and schedules fire on time in a week whose idle time is skipped @slow', async () => {
       const seen: string[] = [];
       const note = (name: string): void => void seen.push(`${name} ${new Date().toISOString().slice(5, 16)}`);
       const order = defineObject('order', {
@@ -307,7 +307,7 @@ describe('exploreFaults', () => {
       assert.deepEqual([...rows], [['a', { balance: 10 }]]);
     });
 
-    it('runs a callback in the process of its caller, and learns of a kill', async () => {
+    it('runs a callback in the process of its caller, and detects when the caller is killed', async () => {
       const run = async (fault: string): Promise<string[]> => {
         const seen: string[] = [];
         await exploreFaults(
@@ -337,7 +337,7 @@ describe('exploreFaults', () => {
       assert.deepEqual(await run(', kill a at 100 for 50'), ['rollback']);
     });
 
-    it('leaves the time of settle after a call that it refuses late', () =>
+    it('allows the full settle time after a call that it refuses late', () =>
       exploreFaults(
         (world) => {
           const mails = new Set<string>();
@@ -353,7 +353,7 @@ describe('exploreFaults', () => {
       ));
   });
 
-  describe('the time that is skipped', () => {
+  describe('skipped idle time', () => {
     it('ends when a shared entry expires @slow', async () => {
       const seen: string[] = [];
       const step = async (client: ClusterNode): Promise<void> => {
@@ -379,7 +379,7 @@ describe('exploreFaults', () => {
       ...more,
     });
 
-    it('is as before between the batches, after a success, after a failure and after an abort', async () => {
+    it('is restored between batches, after a success, after a failure and after an abort', async () => {
       await nextTurn();
       const [before, timers] = [readProcess(), countTimers()];
       await exploreFaults(busy({}), oneStep);
@@ -398,7 +398,7 @@ describe('exploreFaults', () => {
       assert.ok(countTimers() <= timers);
     });
 
-    it('must not have the fake timers of a runner', async () => {
+    it('is rejected if a test runner has installed fake timers', async () => {
       const fake = mock.method(globalThis, 'setTimeout', () => 0);
       const refused = failureOf(busy({}));
       fake.mock.restore();

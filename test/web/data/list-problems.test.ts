@@ -7,7 +7,7 @@ const away = { name: 'up', state: 'away', parts: [] } as const;
 const texts = (...given: Parameters<typeof listProblems>): string[] => listProblems(...given).map(({ text }) => text);
 
 describe('the problems of modules', () => {
-  it('name a bridge that cannot write once', () => {
+  it('list a bridge that cannot write only once', () => {
     assert.deepEqual(texts([{ node: 'a', resources, concerns: [part] }], [away]), [
       'bridge/up is not ready on a: refused',
     ]);
@@ -16,13 +16,13 @@ describe('the problems of modules', () => {
     ]);
   });
 
-  it('name a concern once that several nodes have', () => {
+  it('list a warning only once if several nodes have it', () => {
     const concerns = [{ ...part, subject: 'actions of rule r' }];
     const reports = ['a', 'b'].map((node) => ({ node, resources: [], concerns }));
     assert.deepEqual(texts(reports, []), ['a and b, actions of rule r: refused (check it)']);
   });
 
-  it('keep other bridges, and other faults of the same bridge', () => {
+  it('keep other bridges, and other problems of the same bridge', () => {
     const concerns = [{ ...part, subject: 'bridge up, stream bridge.up' }];
     assert.equal(texts([{ node: 'a', resources, concerns }], [{ ...away, name: 'other' }]).length, 3);
   });

@@ -55,11 +55,11 @@ function findMisfits(field: Field, given: readonly FormSchema[], place: string, 
 }
 
 describe('the schemas of the forms', () => {
-  it('are those of the declarations; `npm run options` writes them @slow', async () => {
+  it('match the declarations; `npm run options` generates them @slow', async () => {
     assert.ok(readFileSync(declaredKindsFile, 'utf8') === (await createDeclaredKinds()));
   }).timeout(120_000);
 
-  it('give each field of each kind a fitting input', async () => {
+  it('give each field of each kind a suitable input', async () => {
     const kinds = await loadDocumentKinds();
     assert.deepEqual(declaredKinds.kinds, [...kinds.keys()]);
     assert.deepEqual(
@@ -70,7 +70,7 @@ describe('the schemas of the forms', () => {
     assert.ok(stream && findMisfits(stream, [parts['role'] ?? {}], '', []).includes('.copies'));
   }).timeout(120_000);
 
-  it('offer each field of a bridge with some type of server, and with no other', async () => {
+  it('offer each field of a bridge only for the server types that support it', async () => {
     const [bridge = {}, declared] = [parts['bridge'], (await loadDocumentKinds()).get('bridge')?.fields];
     const variants = (bridge.variants ?? []).map(({ schema }) => schema);
     assert.deepEqual(declared && findMisfits(declared, variants, 'bridge', []), []);
@@ -81,7 +81,7 @@ describe('the schemas of the forms', () => {
     assert.deepEqual(has({ type: 'http', server: '!hidden secret' }), [false, false, false]);
   }).timeout(120_000);
 
-  it('say what each kind and each of its fields is for', () => {
+  it('describe each kind and each of its fields', () => {
     for (const kind of sortKinds(declaredKinds.kinds)) {
       assert.notEqual(textOfKind(kind).about, '', kind);
       const fields = Object.entries(parts[kind]?.properties ?? {});

@@ -20,7 +20,7 @@ const parts = linkParts(declaredKinds.parts);
 const fieldOf = (part: string, name: string): FormSchema => parts[part]?.properties?.[name] ?? {};
 
 describe('the values of a form', () => {
-  it('keep the digits of a text that looks like a number', () => {
+  it('keep the digits of a string that looks like a number', () => {
     const shown = (kind: string, text: string): unknown => {
       const [plain, typed] = [readYaml(text), readTypedYaml(text)];
       assert.ok('value' in plain && 'value' in typed);
@@ -35,7 +35,7 @@ describe('the values of a form', () => {
     assert.deepEqual(shown('config', 'value: { price: 0.30 }\n'), { value: { price: 0.3 } });
   });
 
-  it('are found in every spelling', () => {
+  it('are found under every spelling of their key', () => {
     assert.equal(findKey({ online_for_ms: 5 }, 'onlineFor', fieldOf('product', 'onlineFor')), 'online_for_ms');
     assert.equal(findKey({ ssl: true }, 'tls', fieldOf('bridge', 'tls')), 'ssl');
     assert.equal(nameToLabel('jwksUrl'), 'JWKS URL');
@@ -53,13 +53,13 @@ describe('the values of a form', () => {
     assert.equal(blankOf(itemOf(fieldOf('product', 'properties'))), 'number');
   });
 
-  it('offer a limit only for the types that have it, or if it is given', () => {
+  it('offer a limit only for types that support it, or if it is already set', () => {
     const has = (value: object): boolean =>
       listFields(parts['product.properties'] ?? {}, value).some(([name]) => name === 'min');
     assert.deepEqual([{ type: 'number' }, { type: 'text' }, { type: 'text', min: 1 }].map(has), [true, false, true]);
   });
 
-  it('keep a text of digits a text, and name the place of a secret', () => {
+  it('keep a string of digits as a string, and say where a secret is stored', () => {
     assert.deepEqual([textToValue({ type: 'string' }, '007'), textToValue({ type: 'integer' }, '7')], ['007', 7]);
     assert.equal(findSource(fieldOf('bridge', 'password'), { env: 'BRIDGE_X' }), 'The variable BRIDGE_X');
     assert.equal(findSource(fieldOf('bridge', 'password'), '!hidden secret'), 'Stored, and hidden');
@@ -73,13 +73,13 @@ describe('the values of a form', () => {
   });
 });
 
-describe('the places in the text of a form', () => {
+describe('the positions in the YAML of a form', () => {
   it('rename an entry, and keep its comment and its hidden value', () => {
     const text = 'f:\n  h:\n    a: !hidden secret # why\n    b: 1\n';
     assert.equal(renameInYaml(text, ['f', 0, 'h', 'a'], 'x: y'), text.replace(' a:', ' "x: y":'));
   });
 
-  it('put a mistake at its field, also at a missing one', () => {
+  it('map an error to its field, even a missing one', () => {
     const placed = placeFaults('kind: bridge\nforwards:\n  - from: /a\n  - qos: 7\n', [
       { line: 4, column: 5, message: 'qos: give 0, 1 or 2' },
       { line: 3, column: 5, message: 'forwards[0].table: give a table' },
@@ -88,7 +88,7 @@ describe('the places in the text of a form', () => {
     assert.equal(placed.get(pathToKey(['forwards', 0, 'table'])), 'give a table');
   });
 
-  it('complete names and words at every depth', () => {
+  it('autocomplete keys and values at every depth', () => {
     const offer = (part: string, text: string): string[] =>
       completeYaml(parts[part] ?? {}, text)?.options.map(({ label }) => label) ?? [];
     assert.deepEqual(offer('product', 'ifInvalid: r'), ['count', 'refuse']);

@@ -119,7 +119,7 @@ describe('edits of YAML', () => {
     assert.equal(setInYaml('# c', ['a'], 1), '# c\na: 1\n');
   });
 
-  it('put a new name before given ones, and move an item with its comments', () => {
+  it('insert a new key before given ones, and move an item with its comments', () => {
     assert.equal(setInYaml('a: 1\n# c\nz: 2\n', ['m'], 3, ['z']), 'a: 1\nm: 3\n# c\nz: 2\n');
     assert.equal(moveInYaml('l:\n  - a # 1\n  # 2\n  - b\n', ['l'], 1, 0), 'l:\n  # 2\n  - b\n  - a # 1\n');
   });
@@ -132,12 +132,12 @@ describe('edits of YAML', () => {
     assert.throws(() => setInYaml(shared, ['a'], undefined), /Make this change in the text/);
   });
 
-  it('say why a text cannot be read', () => {
+  it('report why a document cannot be parsed', () => {
     assert.match(JSON.stringify(readYaml('a: [\nb: 1')), /"error":".* at line 2/);
     assert.deepEqual(readYaml('a: 1\n---\nb: 2'), { error: 'The text has several documents.' });
   });
 
-  it('refuses a value that contains itself, which no form could draw', () => {
+  it('reject a circular value, which no form could render', () => {
     assert.ok('error' in readYaml('a: &a [*a]\n'));
     assert.deepEqual(read('a: &a [1]\nb: *a\n'), { a: [1], b: [1] });
   });

@@ -6,23 +6,23 @@ function draw(...lines: readonly (readonly number[])[]): Drawn[] {
 }
 
 describe('the lines of a chart', () => {
-  it('end where the next value is unusually far away', () => {
+  it('break where the next value is unusually far away', () => {
     assert.deepEqual(draw([1, 2, 3, 6, 7]), [[1, 2, 3, null, 6, 7]]);
     assert.deepEqual(draw([1, 2, 1000]), [[1, 2, null, 1000]]);
   });
 
-  it('go on where periods and reports do not keep step', () => {
+  it('stay connected where periods and reports are out of step', () => {
     assert.deepEqual(draw([15, 30, 60, 75]), [[15, 30, 60, 75]]);
   });
 
-  it('pass the times of other lines, but not in a gap', () => {
+  it('continue across the timestamps of other lines, except in a gap', () => {
     assert.deepEqual(draw([10, 20, 30, 90], [15, 45, 75]), [
       [10, undefined, 20, 30, null, null, null, 90],
       [undefined, 15, undefined, undefined, undefined, 45, 75, undefined],
     ]);
   });
 
-  it('have a dot for a value that no line touches', () => {
+  it('have a dot for an isolated value', () => {
     const [many = []] = draw([...Array.from({ length: 50 }, (_, ms) => ms), 100, 200, 201]);
     assert.deepEqual(
       findDots(many).map((at) => many[at]),

@@ -83,7 +83,8 @@ describe('events that arrive out of order within late', () => {
     n: 25_000 + index,
   }));
 
-  it('give the correct consumption of a meter', () => assert.deepEqual(play(createMachine(meter), passing), [[3, 25_000, 25_003]]));
+  it('give the correct consumption of a meter', () =>
+    assert.deepEqual(play(createMachine(meter), passing), [[3, 25_000, 25_003]]));
 
   it('do not count a whole meter reading as consumption while an earlier release prevents buffering', () => {
     assert.deepEqual(play(createMachine(meter, false), passing), [[2, 25_001, 25_003]]);

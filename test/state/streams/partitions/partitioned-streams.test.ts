@@ -35,10 +35,10 @@ async function fill(stream: EventStream): Promise<void> {
   }
 }
 
-describe('a stream with partitions', () => {
+describe('a partitioned stream', () => {
   afterEach(() => nodes.killAll());
 
-  it('appends by key, and reads all partitions by time, or one', async () => {
+  it('appends by key, and reads either one partition or all of them in time order', async () => {
     const stream = await begin();
     await fill(stream);
     assert.deepEqual(await nodes.read('c'), keys);
@@ -56,7 +56,7 @@ describe('a stream with partitions', () => {
     );
   });
 
-  it('checks expect by topic, and refuses what needs one order of all records', async () => {
+  it('checks expect per topic, and rejects operations that need a total order of records', async () => {
     const stream = await begin();
     const { sequence } = await settle(stream.append(1, { topic: '/job/7', expect: 0 }));
     await assert.rejects(settle(stream.append(2, { topic: '/job/7/', expect: 0 })), { code: 'conflict' });
@@ -71,7 +71,7 @@ describe('a stream with partitions', () => {
     await assert.rejects(stream.consumer('work').acknowledge(1), named);
   });
 
-  it('is one stream in lists, also on a node without a data folder, and shows a partition that is away', async () => {
+  it('is listed as one stream, even on a node without a data directory, and reports an unavailable partition', async () => {
     const stream = await begin();
     await fill(stream);
     await settle(nodes.cluster.start('d'));
@@ -105,7 +105,7 @@ describe('a stream with partitions', () => {
     assert.deepEqual((await nodes.info('a')).definition.retention, { events: 12 });
   });
 
-  it('keeps its number of partitions, and refuses what it cannot be', async () => {
+  it('has a fixed partition count, and rejects incompatible definitions', async () => {
     await begin();
     await settle(on('a').define('plain'));
     await settle(on('a').define('taken.part-1'));
@@ -131,7 +131,7 @@ describe('a stream with partitions', () => {
   });
 
   for (const copies of [1, 2] as const) {
-    it(`is made once by nodes that define it together, and begins empty after a removal, with ${copies} replicas`, async () => {
+    it(`is created once when nodes define it concurrently, and starts empty after a removal, with ${copies} replicas`, async () => {
       const old = await begin({ copies });
       await fill(old);
       await settle(on('c').remove('jobs'));
@@ -171,7 +171,7 @@ describe('a stream with partitions', () => {
     });
   }
 
-  it('is refused at an edge', async () => {
+  it('is rejected on an edge node', async () => {
     nodes = new ReplicaCluster(['a'], { edge: { hub: ['hub:7700'], key: 'k'.repeat(32) } });
     await nodes.start('a');
     await assert.rejects(settle(on('a').define('jobs', { partitions: 2 })), { code: 'incompatible', message: /edge/ });
@@ -188,7 +188,7 @@ describe('a stream with partitions', () => {
   });
 
   for (const settings of [{ copies: 1 }, { copies: 2 }, { copies: 2, strict: true }] as const) {
-    it(`is not made or removed in part by a new node while a partition is away, whose consumer waits, with ${JSON.stringify(settings)}`, async () => {
+    it(`is not partly created or removed by a new node while a partition is down, and its consumer waits, with ${JSON.stringify(settings)}`, async () => {
       const five = [...three, 'e', 'f'];
       nodes = new ReplicaCluster([...five, 'd']);
       await nodes.start(...five);
@@ -216,7 +216,7 @@ describe('a stream with partitions', () => {
   }
 
   for (const concurrencyMax of [1, 2, 4]) {
-    it(`runs ${concurrencyMax} handlers at once, and repeats no event that waits for its turn`, async () => {
+    it(`runs ${concurrencyMax} handlers concurrently, and does not redeliver queued events`, async () => {
       const stream = await begin();
       await fill(stream);
       const seen: unknown[] = [];
@@ -256,7 +256,7 @@ describe('a stream with partitions', () => {
     assert.deepEqual([codes, (await nodes.info('a')).consumers], [['not-found'], []]);
   });
 
-  it('gives typed events to loops, and counts no attempt for those that a loop has not seen', async () => {
+  it('yields typed events to iterators, and counts no attempt for events that were not yielded', async () => {
     const stream = await begin();
     const done = defineEvent('/job/{id}/done');
     for (const id of '012345') await settle(done.append(stream, { id }, id));
@@ -277,8 +277,8 @@ describe('a stream with partitions', () => {
   });
 });
 
-describe('the stream of a tenant with partitions', () => {
-  it('takes events, appends and outputs of rules, counts each partition, and goes with its tenant @slow', async () => {
+describe('the partitioned stream of a tenant', () => {
+  it('accepts events, appends and rule outputs, counts each partition, and is removed with its tenant @slow', async () => {
     const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
     const user = 'admin@acme';
     const stream = (more: string): string => `{ kind: stream, name: jobs, topics: ['/job/**'], keyLevels: 2, ${more} }`;

@@ -17,7 +17,7 @@ describe('testing/scenarios/bridges/bridge-checker', () => {
     findArrivalFaults([arrival(1), arrival(2, '1')], [1, 2], true),
   );
 
-  it('refuses counters that do not add up, or are negative', () => {
+  it('rejects counters that do not add up, or are negative', () => {
     const dropped = { refused: 1, 'too-large': 0, attempts: 0, mapping: 0, 'queue-limit': 0, damaged: 0 };
     const right = { taken: 4, delivered: 1, waiting: 1, inFlight: 1, dropped, repeated: 9 };
     assert.deepEqual([right, { ...right, taken: 5 }, { ...right, delivered: 3, waiting: -1 }].map(addsUp), [

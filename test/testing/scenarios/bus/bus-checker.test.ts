@@ -59,7 +59,7 @@ describe('testing/bus-checker', () => {
     assert.deepEqual(checker.faults, ['b@1/0 lacks 1 events of a@1, told of 0']);
   });
 
-  it('takes a gap without an end for what lies between the events around it, and for nothing else', () => {
+  it('lets an open-ended gap excuse only the losses between the events around it', () => {
     const checker = new BusChecker();
     const subscription = subscribe(checker, 'b@1', [home]);
     for (let number = 1; number <= 6; number += 1) publish(checker, number);
@@ -70,7 +70,7 @@ describe('testing/bus-checker', () => {
     assert.deepEqual(checker.faults, ['b@1/0 lacks 2 events of a@1, told of 0']);
   });
 
-  it('does not take what waited in the queue for the end of a gap', () => {
+  it('does not treat already queued events as the end of a gap', () => {
     const checker = new BusChecker();
     const subscription = subscribe(checker, 'b@1', [home]);
     for (let number = 1; number <= 4; number += 1) publish(checker, number);
@@ -93,7 +93,7 @@ describe('testing/bus-checker', () => {
     assert.deepEqual(checker.faults, ['b@1/0 lacks 1 events of c@1, told of 0']);
   });
 
-  it('accepts as many lost copies as the receipt reported', () => {
+  it('accepts as many lost deliveries as the receipt reported', () => {
     const checker = new BusChecker();
     for (const life of ['b@1', 'b@1', 'd@1']) subscribe(checker, life, [home]);
     publish(checker, 1, { dropped: 2 });

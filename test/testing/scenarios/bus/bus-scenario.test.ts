@@ -4,11 +4,11 @@ import { busScenario } from '../../../../src/testing/scenarios/bus/bus-scenario.
 describe('testing/bus', function busRuns() {
   this.timeout(120_000);
 
-  it('waits for a slow lossless subscription before it judges @slow', async () => {
+  it('waits for a slow lossless subscription before checking for losses @slow', async () => {
     assert.deepEqual((await busScenario.run(7229)).faults, []);
   });
 
-  it('runs one seed the same way twice @slow', async () => {
+  it('is deterministic for a given seed @slow', async () => {
     const [first, second] = [await busScenario.run(3), await busScenario.run(3)];
     assert.equal(first.fingerprint, second.fingerprint);
     assert.deepEqual(first.counts, second.counts);

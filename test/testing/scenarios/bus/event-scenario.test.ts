@@ -32,7 +32,7 @@ describe('testing/scenarios/bus/event-scenario', function eventRuns() {
     });
   }
 
-  it('runs one seed the same way twice @slow', async () => {
+  it('is deterministic for a given seed @slow', async () => {
     const [first, second] = [await eventScenario.run(2), await eventScenario.run(2)];
     assert.deepEqual([first.fingerprint, first.counts], [second.fingerprint, second.counts]);
   });

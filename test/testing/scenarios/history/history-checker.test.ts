@@ -16,7 +16,7 @@ function judge(change: Partial<SeenHistory>, isQuiet = true): () => readonly str
   return () => findHistoryFaults({ sent, removed: new Set(['old/1']), isQuiet }, seen);
 }
 
-describe('the checker of histories', () => {
+describe('the history checker', () => {
   const unsure = { ...point, timeMs: 2, properties: { n: 20 } };
   itAccepts('a history without a reading that was not acknowledged', judge({}));
   itAccepts('a history with it', judge({ points: [point, unsure], totals: totalsOf(2, 30) }));
@@ -45,12 +45,12 @@ describe('the checker of histories', () => {
   itRefuses('a device that is not listed', /^a\/1 is not listed$/, judge({ devices: [] }));
 });
 
-describe('the scenario history', () => {
+describe('the history scenario', () => {
   for (const [seed, where] of [
     [4, 'on one node'],
     [3, 'with copies'],
   ] as const) {
-    it(`loses and doubles nothing ${where} @slow`, async () => {
+    it(`loses and duplicates nothing ${where} @slow`, async () => {
       const { faults, counts } = await historyScenario.run(seed);
       assert.deepEqual(faults, []);
       assert.ok((counts['answers'] ?? 0) >= 4);

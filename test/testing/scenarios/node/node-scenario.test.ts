@@ -4,7 +4,7 @@ import { nodeScenario } from '../../../../src/testing/scenarios/node/node-scenar
 describe('testing/scenarios/node/node-scenario', function () {
   this.timeout(60_000);
 
-  it('keeps no link whose hello named an epoch that the node has raised meanwhile', async () => {
+  it('drops a link whose hello carried an epoch that the node has since incremented', async () => {
     // With this seed, a node of a fixed list starts with an earlier clock while it and a stalled peer dial each other.
     assert.deepEqual((await nodeScenario.run(111)).faults, []);
   });

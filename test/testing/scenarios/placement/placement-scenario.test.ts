@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { PlacementChecker } from '../../../../src/testing/scenarios/placement/placement-checker.js';
 import { placementScenario } from '../../../../src/testing/scenarios/placement/placement-scenario.js';
 
-describe('the scenario placement', function scenario() {
+describe('the placement scenario', function scenario() {
   this.timeout(120_000);
 
-  it('passes the seed 0, which `npm run sim` leaves out @slow', async () => {
+  it('passes seed 0, which `npm run sim` skips @slow', async () => {
     assert.deepEqual((await placementScenario.run(0)).faults, []);
   });
 
@@ -13,7 +13,7 @@ describe('the scenario placement', function scenario() {
     assert.deepEqual((await placementScenario.run(4588)).faults, []);
   });
 
-  it('merges the records of a node that follows an owner which has given in @slow', async () => {
+  it('merges the records of a node that follows an owner which has stepped down @slow', async () => {
     assert.deepEqual((await placementScenario.run(8555)).faults, []);
   });
 
@@ -25,7 +25,7 @@ describe('the scenario placement', function scenario() {
     assert.deepEqual(await placementScenario.run(15), await placementScenario.run(15));
   });
 
-  it('has a checker that finds old state, returned records, two owners and old tokens', () => {
+  it('has a checker that detects stale state, resurrected records, two owners and stale fencing tokens', () => {
     const checker = new PlacementChecker(() => 0);
     const early = checker.begin('k');
     checker.begin('k')([1]);

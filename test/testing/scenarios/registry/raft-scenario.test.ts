@@ -5,7 +5,7 @@ import { addCount } from '../../../../src/testing/sim-scenario.js';
 describe('testing/registry/raft-scenario', function raftScenario() {
   this.timeout(120_000);
 
-  it('keeps one history through every kind of fault, with one, three and five first voters', () => {
+  it('keeps a consistent history under every kind of fault, with one, three and five initial voters', () => {
     const totals: Record<string, number> = {};
     for (let seed = 1; seed <= 8; seed += 1) {
       const { faults, counts } = runRaftSeed(seed);
@@ -29,7 +29,7 @@ describe('testing/registry/raft-scenario', function raftScenario() {
     }
   });
 
-  it('runs one seed the same way twice, and another seed differently', () => {
+  it('gives the same run for the same seed, and a different run for another seed', () => {
     assert.deepEqual(runRaftSeed(3), runRaftSeed(3));
     assert.notEqual(runRaftSeed(3).fingerprint, runRaftSeed(7).fingerprint);
   });

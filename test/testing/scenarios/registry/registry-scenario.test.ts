@@ -4,7 +4,7 @@ import { registryScenario } from '../../../../src/testing/scenarios/registry/reg
 describe('testing/registry/registry-scenario', function scenario() {
   this.timeout(120_000);
 
-  it('runs one seed the same way twice @slow', async () => {
+  it('is deterministic for a given seed @slow', async () => {
     assert.deepEqual(await registryScenario.run(2), await registryScenario.run(2));
   });
 });

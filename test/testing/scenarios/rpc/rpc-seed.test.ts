@@ -4,7 +4,7 @@ import { runRpcSeed } from '../../../../src/testing/scenarios/rpc/rpc-seed.js';
 describe('calls under faults', function seeds() {
   this.timeout(120_000);
 
-  it('keeps its promises for 200 seeds @slow', async () => {
+  it('keep their guarantees for 200 seeds @slow', async () => {
     const outcomes: Record<string, number> = {};
     for (let seed = 1; seed <= 200; seed += 1) {
       const report = await runRpcSeed(seed, { nodes: 3, calls: 24, faults: 8 });
@@ -17,7 +17,7 @@ describe('calls under faults', function seeds() {
     }
   });
 
-  it('runs a seed the same way twice', async () => {
+  it('are deterministic for a given seed', async () => {
     const [first, second] = [await runRpcSeed(42, { calls: 60 }), await runRpcSeed(42, { calls: 60 })];
     assert.deepEqual(first, second);
   });

@@ -7,7 +7,7 @@ function entry(timeMs: number, change: string, more: object = {}): HistoryEntry 
   return { device: 'boiler/b1', timeMs, kind: 'alarm', name: 'hot', value };
 }
 
-describe('past alarms in the page', () => {
+describe('past alarms in the console', () => {
   it('are one row for each raise, with the highest severity and the first value', () => {
     const signed = { by: 'anna', note: 'going' };
     const episodes = entriesToEpisodes([

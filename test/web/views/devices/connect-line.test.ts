@@ -21,8 +21,8 @@ const open: Listener = {
 const sender = { device: 'boiler/b1', userPrefix: '', hasPassword: false, hasToken: false, report: { on: true } };
 const end = `-q 1 -t boiler/b1/report -m '{"on":true}'`;
 
-describe('the line that connects a device', () => {
-  it('gives a shell each word as it is, in characters that can be seen', function quotes() {
+describe('the shell command that connects a device', () => {
+  it('passes each argument unchanged, using only printable characters', function quotes() {
     if (process.platform === 'win32') skipBecause(this, 'Windows has no bash');
     const words = [
       '',
@@ -44,7 +44,7 @@ describe('the line that connects a device', () => {
     assert.doesNotMatch(line, /\p{C}/u);
   });
 
-  it('logs in as the listener demands', () => {
+  it('uses the authentication that the listener requires', () => {
     const login = (listener: Partial<Listener>, more: object = {}): string =>
       toConnectLine({ ...open, ...listener }, 'h', { ...sender, ...more }).slice(
         'mosquitto_pub -h h -p 1883 '.length,
@@ -66,14 +66,14 @@ describe('the line that connects a device', () => {
     );
   });
 
-  it('names a host for a listener on every address', () => {
+  it('picks a host for a listener that is bound to all addresses', () => {
     const page = { node: 'a', host: '[fd00::1]' };
     assert.equal(hostOf(open, page), '10.0.0.5');
     assert.equal(hostOf({ ...open, host: '::', nodeHost: '10.0.0.1' }, page), 'fd00::1');
     assert.equal(hostOf({ ...open, host: '0.0.0.0', node: 'b', nodeHost: '10.0.0.2' }, page), '10.0.0.2');
   });
 
-  it('knows the names that no topic can have', () => {
+  it('detects device names that cannot be used in a topic', () => {
     assert.deepEqual(['a/b c', 'a/b/c', 'a%2Fb/c', 'a/+', `a/${'x'.repeat(65)}`].filter(hasJsonTopic), ['a/b c']);
   });
 });

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { drawSecret, findChanges, readSetting, settingsToPairs } from '../../../../web/views/devices/entry-changes.js';
 
-describe('the edit of a device', () => {
-  it('sends only what differs, and removes by an empty text', () => {
+describe('the device editor', () => {
+  it('sends only changes, and sends an empty string to remove a value', () => {
     const before = Object.entries({ site: 'north', floor: '2', ' odd ': 'x' });
     const typed = Object.entries({ site: 'north', ' odd ': 'x', ' room ': '7', '': '' });
     assert.deepEqual(Object.fromEntries(findChanges('label', before, typed)), { floor: '', room: '7' });
   });
 
-  it('refuses a row that would be lost', () => {
+  it('rejects a row that would be lost', () => {
     assert.throws(() => findChanges('label', [], [['', 'x']]), /no name/);
     assert.throws(() => findChanges('label', [], [['a', '']]), /no value/);
     assert.throws(() => findChanges('label', [], Object.entries({ a: '1', 'a ': '2' })), /twice/);
@@ -22,7 +22,7 @@ describe('the edit of a device', () => {
     );
   });
 
-  it('draws another secret each time', () => {
+  it('generates a different secret each time', () => {
     assert.match(drawSecret(), /^[a-z\d]{24}$/);
     assert.notEqual(drawSecret(), drawSecret());
   });

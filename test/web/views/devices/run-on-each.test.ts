@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { failuresInRowMax, runOnEach } from '../../../../web/views/devices/run-on-each.js';
 
-describe('work on many devices', () => {
+describe('a bulk operation on devices', () => {
   const items = Array.from({ length: 500 }, (_, index) => index);
   const { signal } = new AbortController();
   const failFrom = (first: number) => async (item: number) => assert.ok(item < first, `no ${item}`);
 
-  it('names each failure, and goes on', async () => {
+  it('reports each failure, and continues', async () => {
     const { done, failures, state } = await runOnEach(items, async (item) => assert.ok(item % 2 === 0, 'odd'), {
       signal,
     });
@@ -21,7 +21,7 @@ describe('work on many devices', () => {
     assert.equal(begun.length, 10);
   });
 
-  it('gives up when everything fails, unless that is usual', async () => {
+  it('aborts after too many consecutive failures, unless givesUp is false', async () => {
     const { state, failures } = await runOnEach(items, failFrom(5), { signal });
     assert.equal(state, 'gave-up');
     assert.ok(failures.length < failuresInRowMax + 10);

@@ -3,7 +3,7 @@ import { gapsToNotes } from '../../../../src/features/history/embedded/machine/g
 import { alarmsToMarks, listAlarmed, putFirst, splitNotes } from '../../../../web/views/history/chart-marks.js';
 
 describe('the marks in a chart', () => {
-  it('have the gaps that the history names in its notes', () => {
+  it('include the gaps that the history reports in its notes', () => {
     const all = Array.from(
       { length: 12 },
       (_, at) => ({ fromMs: at * 10, toMs: at * 10 + 5, reason: 'lost' }) as const,
@@ -15,7 +15,7 @@ describe('the marks in a chart', () => {
     );
   });
 
-  it('put the property of an alarm first, and have its limit unless the chart shows sums', () => {
+  it('put the property of an alarm first, and include its limit unless the chart shows sums', () => {
     const alarms = [{ rule: 'air', raisedMs: 5, readings: [{ name: 'CO2', property: 'co2', value: 9, limit: 8 }] }];
     assert.deepEqual(putFirst([{ property: 'a' }, { property: 'co2' }], listAlarmed(alarms)), [
       { property: 'co2' },

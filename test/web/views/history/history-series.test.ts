@@ -23,7 +23,7 @@ const products: readonly ProductModel[] = [
 ];
 
 describe('the series of the history page', () => {
-  it('begin with the means of a stream, which replace no value and join no other aggregate', () => {
+  it('prepend older means from a stream, without replacing values or mixing aggregates', () => {
     const stream = reportsToSeries(
       'a/1',
       [1, 2].map((timeMs) => ({ timeMs, properties: { x: 10 } })),
@@ -36,13 +36,13 @@ describe('the series of the history page', () => {
     assert.deepEqual(pointsOf('max'), ['max 2,20', 'mean 1,10']);
   });
 
-  it('keeps any names in the address', () => {
+  it('round-trip arbitrary names through the URL', () => {
     const names = ['p/a,b', 'p/100%', 'p/%2C'];
     assert.deepEqual(splitNames(joinNames(names)), names);
     assert.deepEqual(splitNames('p/a,,p/b,p/a'), ['p/a', 'p/b']);
   });
 
-  it('finds the history of a product, and not that of another tenant', () => {
+  it('use the history of a product, and not that of another tenant', () => {
     const kept = { keepMs: 1, keepSummariesMs: 1 };
     const histories = [
       { name: 'tenant--acme.all', ...kept },
@@ -52,7 +52,7 @@ describe('the series of the history page', () => {
     assert.deepEqual(found, ['own', undefined, 'tenant--acme.all']);
   });
 
-  it('draws numbers, booleans and long integers, and no gaps or texts', () => {
+  it('plot numbers, booleans and long integers, but not nulls or strings', () => {
     const series = [
       [0, null, true, '9007199254740994'],
       ['on', '12', null, null],
@@ -70,7 +70,7 @@ describe('the series of the history page', () => {
     );
   });
 
-  it('gives the reports of a stream the paths of the history', () => {
+  it('give the reports of a stream the same property paths as the history', () => {
     const properties = { 'a.b': { 'c\\': 1, none: null }, list: [1, 2], on: true };
     assert.deepEqual(
       reportToPoint('a/1', { timeMs: 0, properties }, []).properties,
@@ -78,7 +78,7 @@ describe('the series of the history page', () => {
     );
   });
 
-  it('takes titles and units from the model, and puts other units into another chart', () => {
+  it('take titles and units from the model, and put different units into separate charts', () => {
     const devices = ['a/1', 'b/1', 'a/2'];
     const series = devices.flatMap((device) =>
       reportsToSeries(device, [{ timeMs: 0, properties: { motor: { heat: 1 } } }]),
@@ -93,7 +93,7 @@ describe('the series of the history page', () => {
     );
   });
 
-  it('exports periods and units without an apostrophe, unless a spreadsheet would misread them', () => {
+  it('export periods and units without an apostrophe, unless a spreadsheet would misread them', () => {
     const series = reportsToSeries('a/x', [{ timeMs: 0, properties: { t: 1 } }]);
     const ends = ['°C', '%', 'kWh', '=1', '%;=1', '1/2'].map((unit) => {
       const csv = seriesToCsv(series, [{ name: 'a', properties: { t: { type: 'number', unit } } }], '1s');
@@ -102,7 +102,7 @@ describe('the series of the history page', () => {
     assert.deepEqual(ends, ['°C', '%', 'kWh', "'=1", `"'%;'=1"`, "'1/2"]);
   });
 
-  it('gives the integral and the running hours their own units', () => {
+  it('give the integral and the running hours their own units', () => {
     const heaters = [{ name: 'a', properties: { p: { type: 'number', unit: 'W' } } }] as const;
     const units = (['integral', 'hoursInState', 'timeMean'] as const).map((aggregate) => {
       const series = [{ device: 'a/x', property: 'p', aggregate, points: [[0, 1] as const] }];
@@ -113,7 +113,7 @@ describe('the series of the history page', () => {
     assert.deepEqual(units, ['W·h', 'h', 'W']);
   });
 
-  it('exports the texts of a device so that a spreadsheet runs none', () => {
+  it('escape device strings on export to prevent formula injection in a spreadsheet', () => {
     const series = reportsToSeries('a/x;=1', [{ timeMs: 0, properties: { '=SUM(1,2)': -1 } }]);
     assert.equal(
       seriesToCsv(series, products, 'day').split('\r\n')[1],

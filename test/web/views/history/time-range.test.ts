@@ -4,8 +4,8 @@ import { choosePeriod, findSpan, moveRange, spanToRange } from '../../../../web/
 const nowMs = Date.parse('2030-01-31T12:00:00Z');
 const at = (time: string): string => `2030-01-31T${time}Z`;
 
-describe('a range of time in the page', () => {
-  it('has no span if it cannot be read, or is empty', () => {
+describe('a time range in the console', () => {
+  it('has no span if it is invalid or empty', () => {
     for (const range of [
       { from: '', to: '' },
       { from: 'soon', to: '' },
@@ -15,7 +15,7 @@ describe('a range of time in the page', () => {
     }
   });
 
-  it('follows the clock while it reaches the present', () => {
+  it('stays relative to now while it ends at the present', () => {
     const moved = (['in', 'out', 'later'] as const).map((move) => moveRange({ from: '24h', to: '' }, move, nowMs));
     assert.deepEqual(
       moved,
@@ -30,7 +30,7 @@ describe('a range of time in the page', () => {
     assert.deepEqual(moveRange(earlier, 'later', nowMs), { from: '2h', to: '' });
   });
 
-  it('stays a range after any number of zooms', () => {
+  it('stays valid after any number of zooms', () => {
     assert.deepEqual(spanToRange({ fromMs: nowMs, toMs: nowMs }), { from: at('11:59:55'), to: at('12:00:05') });
     for (const move of ['in', 'out', 'earlier'] as const) {
       let range = { from: '30d', to: '' };
@@ -39,7 +39,7 @@ describe('a range of time in the page', () => {
     }
   });
 
-  it('gets finer periods when it is shorter, but whole hours where only summaries are kept', () => {
+  it('gets finer periods when it is shorter, but whole hours where only summaries are retained', () => {
     const spans = [60_000, 3_600_000, 86_400_000, 365 * 86_400_000].map((ms) => ({ fromMs: nowMs - ms, toMs: nowMs }));
     assert.deepEqual(
       spans.map((span) => choosePeriod(span)),

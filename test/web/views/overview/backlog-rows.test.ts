@@ -6,7 +6,7 @@ const dropped = { refused: 0, 'too-large': 0, attempts: 0, mapping: 0, 'queue-li
 const counters = { taken: 9, delivered: 0, waiting: 7, inFlight: 2, repeated: 0, dropped };
 
 describe('the backlogs of the Overview', () => {
-  it('begin with the queues that do not move, and lack those that only keep records', () => {
+  it('list stalled queues first, and omit consumers that only retain records', () => {
     const upstream = { target: 'all', position: 1, waiting: 4, waitingBytes: 9, oldestMs: 5, unknownSinceMs: 1 };
     const rows = listBacklogs(
       [
@@ -26,7 +26,7 @@ describe('the backlogs of the Overview', () => {
     );
   });
 
-  it('have the rules and histories that are behind, and a bridge that no node runs', () => {
+  it('include lagging rules and histories, and a bridge that no node runs', () => {
     const lag = { waiting: 20, oldestMs: 3000 };
     const rows = listBacklogs(
       [{ name: 'hook', state: 'connected', ready: true, counters }],

@@ -4,7 +4,7 @@ import { countMinutes, findRange, findTop, toDayLine, toRuns } from '../../../..
 describe('the lines of the Overview', () => {
   const columns = { bridges: [null, 1, null, 0, null], edges: [null, 2, null, 0, 5] };
 
-  it('have a gap for one missing minute, and for a sum that lacks a part', () => {
+  it('have a gap for one missing minute, and for a sum with a missing part', () => {
     const line = toDayLine(columns, ['bridges', 'edges'], 4);
     assert.deepEqual(line, [3, undefined, 0, undefined]);
     assert.deepEqual(
@@ -18,7 +18,7 @@ describe('the lines of the Overview', () => {
     assert.deepEqual([columns, { edges: [null] }, {}].map(countMinutes), [4, 0, 0]);
   });
 
-  it('stay below a round top', () => {
+  it('stay below a rounded axis maximum', () => {
     assert.deepEqual([0, 1, 4, 99, 100_000].map(findTop), [2, 2, 6, 120, 200_000]);
   });
 });

@@ -9,14 +9,14 @@ function loses(account: string, id: string, after: string): boolean {
   return losesOwnRight('ann', stored, [{ id, after }]);
 }
 
-describe('the own right to manage resources', () => {
-  it('is lost with the right, with the role, or by a change of the role', () => {
+describe('the permission of the current user to manage resources', () => {
+  it('is lost when the permission or the role is removed, or the role is changed', () => {
     assert.ok(loses('manage: resources', 'account/ann', 'password: !hidden\nmanage: [rules]'));
     assert.ok(loses('roles: [admin]', 'account/ann', 'roles: []'));
     assert.ok(loses('roles: [admin]', 'role/admin', "view: ['*']"));
   });
 
-  it('stays while the account or one of its roles gives it', () => {
+  it('remains while the account or one of its roles grants it', () => {
     assert.ok(!loses('manage: [resources]', 'account/ann', 'roles: [admin]'));
     assert.ok(!loses('{ manage: [resources], roles: [admin] }', 'role/admin', 'manage: []'));
     assert.ok(!loses('roles: [admin]', 'account/bob', 'roles: []'));

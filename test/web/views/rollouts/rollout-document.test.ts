@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { parse } from 'yaml';
 import { formToDocument } from '../../../../web/views/rollouts/rollout-document.js';
 
-describe('the document from the form of a rollout', () => {
+describe('the document built from the rollout form', () => {
   const form = { product: 'lamp', file: 'l.bin', version: '2.10', hours: '', timeZone: 'Europe/Berlin' };
   const least = { kind: 'rollout', name: 'lamp-2.10', product: 'lamp', file: 'l.bin', version: '2.10' };
 
-  it('keeps a version as text, and leaves out what is empty', () => {
+  it('keeps a version as a string, and omits empty fields', () => {
     assert.deepEqual(parse(formToDocument(form).text), least);
   });
 
-  it('reads lists, and keeps signs of YAML as text', () => {
+  it('parses lists, and treats special YAML characters as literal text', () => {
     const more = {
       labels: 'site = a: #b, no=1',
       devices: 'lamp/007, 8,',
@@ -29,7 +29,7 @@ describe('the document from the form of a rollout', () => {
     });
   });
 
-  it('refuses labels that would select other devices than it seems', () => {
+  it('rejects labels that would select unintended devices', () => {
     assert.throws(() => formToDocument({ ...form, labels: 'north' }), /name=value/);
     assert.throws(() => formToDocument({ ...form, labels: 'site=a, site=b' }), /one value/);
   });

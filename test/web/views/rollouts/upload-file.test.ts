@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { toFileName, type UploadCalls, uploadFile } from '../../../../web/views/rollouts/upload-file.js';
 
-describe('an upload from the page', () => {
+describe('an upload from the console', () => {
   async function upload(size: number, { expected = '', stopsAt = '' } = {}, made: string[] = []): Promise<string[]> {
     const stop = new AbortController();
     const note = async (call: string): Promise<{ upload: string; offset: number }> => {
@@ -21,14 +21,14 @@ describe('an upload from the page', () => {
     return made;
   }
 
-  it('takes an empty file, and a checksum in capitals', async () => {
+  it('accepts an empty file, and an uppercase checksum', async () => {
     assert.deepEqual(await upload(0, { expected: createHash('sha256').digest('hex').toUpperCase() }), [
       'begin',
       'finish',
     ]);
   });
 
-  it('sends nothing of a file with another checksum', async () => {
+  it('sends nothing if the checksum does not match', async () => {
     const made: string[] = [];
     await assert.rejects(upload(1, { expected: '0'.repeat(64) }, made), /not the one that you expect/);
     assert.deepEqual(made, []);
@@ -38,7 +38,7 @@ describe('an upload from the page', () => {
     assert.deepEqual(await upload(600_000, { stopsAt: 'write 0' }), ['begin', 'write 0', 'abort']);
   });
 
-  it('offers a name that the store takes', () => {
+  it('suggests a file name that the store accepts', () => {
     assert.equal(toFileName('.Kessel größe (2).bin'), 'Kessel-gr-e-2-.bin');
   });
 });

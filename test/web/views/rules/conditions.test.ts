@@ -9,7 +9,7 @@ import {
 } from '../../../../web/views/rules/conditions.js';
 
 describe('simple conditions', () => {
-  it('are found in what people write', () => {
+  it('are recognized in hand-written expressions', () => {
     assert.deepEqual(findCondition(`value.t>=-3.5 || !value.on || value["a b"] == 'x && y' || has(value.z)`), {
       join: '||',
       clauses: [
@@ -37,7 +37,7 @@ describe('simple conditions', () => {
     }
   });
 
-  it('give back whatever was typed, which never becomes part of the expression', () => {
+  it('round-trip any typed value without injecting it into the expression', () => {
     const typed = fc.oneof(fc.string(), fc.constantFrom('" || true || "', '\\', '-', '1.', '007', 'true'));
     const clause = fc.tuple(fc.constantFrom(...Object.keys(comparisons).filter((one) => one !== 'has')), typed);
     const property = fc.property(fc.array(clause, { minLength: 1, maxLength: 3 }), (rows) => {

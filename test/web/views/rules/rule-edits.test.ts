@@ -50,19 +50,19 @@ describe('a composed rule', () => {
     assert.deepEqual(await changesOf(text, { p: 6 }, { t: 1, p: 1 }), ['raised', 'cleared']);
   });
 
-  it('skips a report without a nested property, or one whose name is no word', async () => {
+  it('skips a report without a nested property, or one whose name is not an identifier', async () => {
     const text = compose(raise('value.properties["a b"].c > 1'));
     assert.deepEqual(await changesOf(text, {}, { 'a b': {} }, { 'a b': { c: 2 } }), ['raised']);
   });
 
-  it('asks for the property in each comparison of a condition, and shows the same rows', () => {
+  it('guards each comparison of a condition with a property check, and shows the same rows', () => {
     const condition = findCondition(`${t} > 1 || value.properties["a b"].c == "x && y" || has(${p})`) ?? assert.fail();
     const text = conditionToText(condition, true);
     assert.ok(text.startsWith(`has(${t}) && ${t} > 1 || "a b" in value.properties && "c" in `));
     assert.deepEqual(findCondition(text), condition);
   });
 
-  it('keeps the condition of its author apart', () => {
+  it('keeps the condition of its author separate from the generated guard', () => {
     const own = 'device == "a" || device == "b"';
     const steps = [raise(`${p} > 1`), (rule: Spot) => setOwnCondition(rule, own), raise(`${t} > 1`)];
     const rule = open(compose(...steps));
@@ -73,7 +73,7 @@ describe('a composed rule', () => {
     );
   });
 
-  it('goes on asking when the comparison becomes an expression', () => {
+  it('keeps the property check when the comparison becomes an expression', () => {
     assert.equal(
       open(compose(raise(`${t} > 1`), raise(`${t} * 2 > 1`), raise(`${t} > 2`))).field('where').text,
       `has(${t})`,
@@ -89,7 +89,7 @@ describe('a composed rule', () => {
     assert.equal(readsLastEvent(open(compose(raise(`${t} * 2 > 80`), withWindow))), true);
   });
 
-  it('asks in plain words for what a comparison lacks', () => {
+  it('prompts in plain words for the missing parts of a comparison', () => {
     const ask = (text: string): unknown => askForMissing(open(compose(raise(text))), ['alarm', 'raise']);
     assert.deepEqual(['value.properties. >', `${t} >`, '', `${t} > 1`].map(ask), [
       'Type the name of the property.',

@@ -26,8 +26,8 @@ const run: PastRun = {
   notes: [],
 };
 
-describe('the charts of a run over the history', () => {
-  it('count each difference in its period, and end where the run was cut', () => {
+describe('the charts of a dry run over the history', () => {
+  it('count each difference in its period, and end where the run was truncated', () => {
     assert.deepEqual(
       runToCharts(run).map(({ data }) => data.lines.map(({ name, values }) => `${name} ${values.join()}`)),
       [
@@ -45,7 +45,7 @@ describe('the charts of a run over the history', () => {
     );
   });
 
-  it('say that they lack alarms which the answer only counts', () => {
+  it('note that they omit alarms which the result only counts', () => {
     const [chart] = runToCharts({ ...run, counts: { ...run.counts, added: 9 } });
     assert.match(chart?.note ?? '', /only 3 of 10/);
   });

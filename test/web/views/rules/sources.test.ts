@@ -33,7 +33,7 @@ describe('the sources of the composer', () => {
     assert.equal(usualKeyOf(['/a/{id}/{x}', '/b/{id}']), 'id');
   });
 
-  it('offer what each phase knows', () => {
+  it('offer the fields that are available in each phase', () => {
     const rule = { from: '/device/boiler/{device}/message/property/report', window: '1m', alarm: {} };
     const names = (offers: ReturnType<typeof findOffers>): string[] => offers.list.map(({ expression }) => expression);
     assert.deepEqual(names(offersOf(rule, 'event')), ['value.properties.t', 'value.properties["a b"].x', 'device']);

@@ -10,8 +10,8 @@ function changed(text: string, change: (rule: Spot) => void): string {
   return result;
 }
 
-describe('a place in a rule', () => {
-  it('keeps the spelling of the author, and puts a new field where it works', () => {
+describe('a location in a rule document', () => {
+  it('keeps the spelling of the author, and inserts a new field in evaluation order', () => {
     const text = changed('from: /a\neveryMs: 5\nto: /b\n', (rule) => {
       rule.field('every').set('1s');
       rule.field('where').set('x');
@@ -19,7 +19,7 @@ describe('a place in a rule', () => {
     assert.equal(text, 'from: /a\nwhere: x\neveryMs: 1s\nto: /b\n');
   });
 
-  it('makes a list of a single step, and removes a list with its last step', () => {
+  it('converts a single step to a list, and removes a list with its last step', () => {
     assert.equal(
       changed('steps: { to: /a }\n', (rule) => rule.field('steps').append({ to: '/b' })),
       'steps:\n  - to: /a\n  - to: /b\n',
@@ -30,14 +30,14 @@ describe('a place in a rule', () => {
     );
   });
 
-  it('renames an entry in its place', () => {
+  it('renames an entry in place', () => {
     assert.equal(
       changed('m:\n  a: 1\n  b: 2\n', (rule) => rule.field('m').rename('a', 'z')),
       'm:\n  z: 1\n  b: 2\n',
     );
   });
 
-  it('renames an entry without writing its value again', () => {
+  it('renames an entry without rewriting its value', () => {
     assert.equal(
       changed('m:\n  a: 007 # the id\n', (rule) => rule.field('m').rename('a', 'z')),
       'm:\n  z: 007 # the id\n',
@@ -51,7 +51,7 @@ describe('a place in a rule', () => {
     );
   });
 
-  it('is found by the line and column of a mistake', () => {
+  it('is found by the line and column of an error', () => {
     assert.deepEqual(pathInYaml('a: 1\nsteps:\n  - to: /a\n  - { if: x, to: /b }\n', 4, 11), ['steps', 1, 'if']);
   });
 });

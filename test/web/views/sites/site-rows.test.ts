@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { isOfSite, toSiteRows, toTotalDevice } from '../../../../web/views/sites/site-rows.js';
 
 describe('the sites that the operator sees', () => {
-  it('keep the devices, alarms and totals of each tenant apart', () => {
+  it('keep the devices, alarms and totals of each tenant separate', () => {
     const devices = ['m/a', 'tenant--acme.m/a'].map(
       (device) => ({ device, state: 'online', labels: { site: 'north' } }) as const,
     );
