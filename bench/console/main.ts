@@ -187,7 +187,7 @@ async function wantValues(): Promise<void> {
   await node.devices.want('site=site-7-a', { volts: 240 });
   const { queries } = await loadDevices(node);
   const end = performance.now() + 120_000;
-  while (!queries.hasWantedStates) {
+  while (!queries.hasCurrentDesiredStates) {
     assert.ok(performance.now() < end, 'the devices did not get their wanted states');
     await pause(200);
   }

@@ -62,11 +62,11 @@ function toCommand(operation: Operation, cli: PlainCommand): Command {
     run: async (work, input) => {
       const asker = { name: undefined, deviceScope: undefined };
       const sent = await (cli.send === undefined ? operation.send(input, asker) : cli.send(input, work));
-      if (cli.show !== undefined) return cli.show(work, await work.ask(wire, sent), input);
+      if (cli.show !== undefined) return cli.show(work, await work.call(wire, sent), input);
       let isEmpty = true;
       for await (const row of wire.method.kind === 'stream'
         ? work.follow(wire, sent)
-        : [await work.ask(wire, sent)].flat()) {
+        : [await work.call(wire, sent)].flat()) {
         work.print(row, cli.lines?.(row) ?? toJson(row));
         isEmpty = false;
       }

@@ -143,7 +143,7 @@ async function checkResources(file: string, extensions: NodeExtensions): Promise
 /** Detects the type of a file: the one whose fields match most top-level keys of the first document. */
 async function findType(file: string): Promise<FileType> {
   const documents = [...parseYaml(await readText(file), { merge: true })];
-  const [fault] = documents.flatMap((document) => document.findFault() ?? []);
+  const [fault] = documents.flatMap((document) => document.findError() ?? []);
   if (fault !== undefined) {
     throw new ClusterError('invalid-options', `${file}:${fault.line}:${fault.column}: ${fault.message}`);
   }

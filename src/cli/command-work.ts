@@ -50,8 +50,8 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
     typed,
     timeoutMs,
     key,
-    askConsole: (path, body, options) =>
-      openConsole(options?.outlastsInterrupt === true ? new AbortController().signal : undefined).ask(
+    requestConsole: (path, body, options) =>
+      openConsole(options?.outlastsInterrupt === true ? new AbortController().signal : undefined).request(
         path,
         body,
         timeoutMs,

@@ -81,7 +81,7 @@ function openFile(file: string): YamlDocument | undefined {
     ]);
   }
   const documents = [...parseYaml(content.text)];
-  const [fault] = documents.flatMap((document) => document.findFault() ?? []);
+  const [fault] = documents.flatMap((document) => document.findError() ?? []);
   if (fault !== undefined) throw refusal(file, [fault]);
   const [first, second] = documents.filter(({ isEmpty }) => !isEmpty);
   if (second === undefined) return first;

@@ -110,10 +110,10 @@ async function* checkCluster(
 async function askConsole(login: Login, terminal: Terminal): Promise<readonly Finding[]> {
   try {
     const client = openClient(login, terminal);
-    const findings = await client.ask<Finding[]>('doctor', undefined, 10_000);
+    const findings = await client.request<Finding[]>('doctor', undefined, 10_000);
     // A node of release 0.1.0 does not compare versions, but it returns the service tags that contain them.
     if (!findings.some(({ check }) => check === versionsCheck)) {
-      const instances = await client.ask<readonly ServiceInstance[]>('services', undefined, 10_000);
+      const instances = await client.request<readonly ServiceInstance[]>('services', undefined, 10_000);
       findings.push(compareVersions(instances.filter(({ service }) => service.name === nodeServiceName)));
     }
     return findings.map((finding) => Object.assign(finding, { check: `${finding.check} at ${login.url}` }));

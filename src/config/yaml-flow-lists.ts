@@ -10,7 +10,7 @@ export class FlowLists {
   readonly #seen = new WeakMap<CST.Token, number>();
 
   /** Converts the finished items of all open flow sequences on the parser's stack. */
-  settle(stack: readonly CST.Token[]): void {
+  convertFinishedItems(stack: readonly CST.Token[]): void {
     for (const token of stack) {
       if (token.type !== 'flow-collection' || token.start.type !== 'flow-seq-start') continue;
       const { items } = token;

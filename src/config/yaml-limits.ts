@@ -62,7 +62,7 @@ export function* parseWithin(
       yield done;
     }
     if (!isFull(1 + token.length / 64)) continue;
-    lists.settle(parser.stack);
+    lists.convertFinishedItems(parser.stack);
     yield;
   }
   yield* parser.end();

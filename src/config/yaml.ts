@@ -192,7 +192,7 @@ export class YamlDocument {
    * Returns why the document is not valid YAML. The message never quotes the file. `allowsTags` accepts unknown tags,
    * for files that other programs also read.
    */
-  findFault({ allowsTags = false } = {}): PlacedFault | undefined {
+  findError({ allowsTags = false } = {}): PlacedFault | undefined {
     const { errors, warnings } = this.tree;
     const tag = warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED' && !allowsTags);
     const fault = toFault(errors[0]) ?? toLostValue(this.#survey) ?? toFault(tag);

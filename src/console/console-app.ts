@@ -131,7 +131,7 @@ export class ConsoleApp {
    * Handles a request. Never rejects. If `pending` is given, the body is read from it, and only when the request needs
    * it.
    */
-  async answer(request: ConsoleRequest, pending?: PendingBody): Promise<Answer> {
+  async respond(request: ConsoleRequest, pending?: PendingBody): Promise<Answer> {
     const { logger, metrics } = this.#parts;
     const answer = await this.#answer(request, pending).catch((error: unknown) => {
       const failed = errorToAnswer(error);
@@ -319,7 +319,7 @@ export class ConsoleApp {
       record: (change, kind) => audit.record({ ...caller.author, from: request.from, ...change }, kind),
       caller,
       options,
-      ask: (wire, input, usual) => ask(node.rpc, wire, input, withTrace({ ...usual, ...options() }, trace)),
+      invoke: (wire, input, usual) => ask(node.rpc, wire, input, withTrace({ ...usual, ...options() }, trace)),
       body: () => readJson(request),
       // The IETF draft puts the key in quotes, and most clients do not.
       idempotencyKey: readHeader(request, 'idempotency-key')?.replace(/^"(.*)"$/, '$1'),

@@ -99,7 +99,7 @@ export class HttpListener {
     if (origin !== undefined) {
       for (const [name, value] of Object.entries(originToHeaders(origin))) response.setHeader(name, value);
     }
-    const answer = await this.#app.answer(asked, {
+    const answer = await this.#app.respond(asked, {
       read: (bytesMax) => body.read(bytesMax),
       onLogin: () => this.#port.onLogin(request.socket),
     });

@@ -105,7 +105,7 @@ export class LiveFeed {
         ? writeAnswerJson(clock, { atMs, topic, value, headers, source })
         : toEventEnds(atMs, event).join(known);
     if (known === undefined && typeof json === 'string') {
-      written.keep(event, this, json, () => toEventEnds(atMs, event));
+      written.store(event, this, json, () => toEventEnds(atMs, event));
     }
     if (typeof json === 'string') this.#sendEvent(this.#toWanted(json));
     else void this.#sendLong(json);

@@ -36,7 +36,7 @@ export const operations = [
     summary: 'summarize devices, connections, reports per second, alarms and backlogs, for the areas that you may view',
     http: 'GET /api/fleet',
     right: requireSomeView,
-    answer: async (_input, { fleet, caller }: OwnRequest) => pickFigures(await fleet.readPresent(), figuresOf(caller)),
+    answer: async (_input, { fleet, caller }: OwnRequest) => pickFigures(await fleet.readCurrent(), figuresOf(caller)),
   }),
   defineOperation({
     summary: 'get the same summary for each minute of the last 24 hours',

@@ -22,7 +22,7 @@ export class WrittenValue {
    * Caches the value's part of `text`, the JSON of a whole message. `toEnds` returns the JSON before and after the
    * value.
    */
-  keep(event: BusEvent, reader: object, text: string, toEnds: () => JsonEnds): void {
+  store(event: BusEvent, reader: object, text: string, toEnds: () => JsonEnds): void {
     if (text.length <= sharedTextLength) return;
     const [before, after] = toEnds();
     // The prefix does not match if the value has no JSON form, because its field is then omitted.

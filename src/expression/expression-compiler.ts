@@ -110,7 +110,7 @@ export class ExpressionCompiler {
   }
 
   /** The device attributes that the compiled expressions use. */
-  get usedFacts(): readonly string[] {
+  get usedAttributes(): readonly string[] {
     return [...(this.#scope.offered?.used.keys() ?? [])];
   }
 
@@ -173,7 +173,7 @@ export class ExpressionCompiler {
    * Returns a function that names a field of `value` that `text` needs and that is missing from a message. See
    * `findLack`.
    */
-  toLack(text: string, isInAnyBranch: boolean, unknownIf: UnknownIf): RuleValue<string | undefined> {
+  toMissingFieldFinder(text: string, isInAnyBranch: boolean, unknownIf: UnknownIf): RuleValue<string | undefined> {
     let run: RuleValue<string | undefined> | undefined;
     return (message) => (run ??= findLack(this.parse(text), ['value'], isInAnyBranch, unknownIf))(message);
   }

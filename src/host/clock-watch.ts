@@ -111,7 +111,7 @@ export class ClockWatch {
       const [wallMs] = bytesToTimes(answer);
       // After a pause of this process, a stale response can arrive before its timeout fires.
       if (wallMs === undefined || clock.now() - askedAt > soonMs) return this.#alarm.set(after(clock.now(), soonMs));
-      this.#check.hear(addressToMachine(address), wallMs);
+      this.#check.recordVote(addressToMachine(address), wallMs);
       this.#report();
     });
   }
@@ -129,7 +129,7 @@ export class ClockWatch {
    */
   #store(isLast: boolean): void {
     if (this.#parts.isTimeFake?.() === true) return;
-    const { wallMs, believedMs, nextMs, servedMs } = this.#check.memory;
+    const { wallMs, believedMs, nextMs, servedMs } = this.#check.savedState;
     const doubtMs = wallMs - believedMs;
     const stored = this.#stored ?? { wallMs: -Infinity, doubtMs };
     const isRecent = Math.abs(wallMs - stored.wallMs) < (doubtMs === 0 ? probationMs : calmMs);

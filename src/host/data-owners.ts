@@ -90,7 +90,7 @@ export class DataOwners {
   }
 
   /** Returns the revisions whose discarded data this node still retains, oldest first. */
-  listKeptRevisions(id: string): readonly number[] {
+  listRetainedRevisions(id: string): readonly number[] {
     return this.listGraces(id).flatMap(({ limits, revision }) =>
       limits === undefined || this.isDiskLow() ? [] : revision,
     );
@@ -98,7 +98,9 @@ export class DataOwners {
 
   /** True for a deleted resource whose grace period has ended. */
   isGone(id: string): boolean {
-    return !this.exists(id) && (this.source?.gracesOf(id).length ?? 0) > 0 && this.listKeptRevisions(id).length === 0;
+    return (
+      !this.exists(id) && (this.source?.gracesOf(id).length ?? 0) > 0 && this.listRetainedRevisions(id).length === 0
+    );
   }
 
   /** True if a rollback has restored the resource to a state before this revision. */

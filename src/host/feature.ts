@@ -14,7 +14,7 @@ export interface FeatureHost<Options = unknown> extends HostNode {
   readonly clusterParts: ClusterParts;
   readonly storage: OpenStorage | undefined;
   /** Cancelled by `stop()`, to end a start that is still waiting for other nodes. */
-  readonly stopAsked: CancelToken;
+  readonly stopRequested: CancelToken;
   /** Aborted when the shutdown begins. */
   readonly stopping: AbortSignal;
   /** Starts a feature once, after the features in its `needs`. The node stops it before them. */

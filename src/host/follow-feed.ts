@@ -31,7 +31,7 @@ export class FollowFeed {
   }
 
   send(topic: string, create: () => object): void {
-    if (!this.followers.wants(topic)) return;
+    if (!this.followers.matches(topic)) return;
     if (!this.#budget.take(this.#deps.clock.now())) return this.#omit();
     const entry = { ...create(), ...(this.#omitted === 0 ? {} : { omitted: this.#omitted }) };
     this.#omitted = 0;

@@ -98,7 +98,7 @@ export class GossipedMap<Entry> {
   }
 
   /** Applies a change on all nodes. Returns the peers that did not confirm it. */
-  async spread(entry: Entry): Promise<readonly string[]> {
+  async broadcast(entry: Entry): Promise<readonly string[]> {
     const peers = this.#findPeers();
     const sent = Promise.allSettled(peers.map((node) => this.#parts.send(node, entry)));
     await this.take([entry]);

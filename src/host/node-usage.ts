@@ -25,7 +25,7 @@ export const usageOf = perNode('usage', (host): Usage => {
     const clear = concernsOf(host).raise({ check: 'memory', kind: 'stopped', subject: 'heap', message: why, remedy });
     const check = (): void => {
       hasConcern = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner) || usage.hasHeavyRecords();
-      if (hasConcern && !host.stopAsked.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
+      if (hasConcern && !host.stopRequested.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
       else clear();
     };
     check();

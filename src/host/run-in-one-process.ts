@@ -12,7 +12,7 @@ import { lockFolder } from '../io/nodejs/folder-lock.js';
 export interface OneProcessOptions {
   /** A directory that only the competing processes use. It holds the locks. */
   readonly folder: string;
-  readonly needsOne: (document: ResourceDocument) => boolean;
+  readonly needsLock: (document: ResourceDocument) => boolean;
   readonly start: (document: ResourceDocument) => Promise<RunningResource>;
 }
 
@@ -64,9 +64,9 @@ class LockedResource implements RunningResource {
   }
 
   async #apply(document: ResourceDocument): Promise<void> {
-    const { needsOne, start } = this.#options;
+    const { needsLock, start } = this.#options;
     const hadLock = this.#unlock !== undefined;
-    if (needsOne(document) && !hadLock && !(await this.#lock(document.name))) {
+    if (needsLock(document) && !hadLock && !(await this.#lock(document.name))) {
       await this.#running?.stop('replaced');
       this.#running = undefined;
       this.#waiting = document;
@@ -80,7 +80,7 @@ class LockedResource implements RunningResource {
       throw error;
     }
     this.#waiting = undefined;
-    if (!needsOne(document)) await this.#release();
+    if (!needsLock(document)) await this.#release();
   }
 
   async #lock(name: string): Promise<boolean> {

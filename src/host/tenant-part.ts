@@ -15,7 +15,7 @@ export interface TenantSearch {
   /** The tenants whose items are searched for. */
   readonly tenants: ReadonlySet<string>;
   /** True if the search includes this owner's items, so that a `TenantPart` can skip work. */
-  wants(tenant: string | undefined): boolean;
+  includes(tenant: string | undefined): boolean;
   /** Reports an item that only this node reports. Its `bytes` count toward the tenant's storage. */
   own(what: string, tenant: string | undefined, remove: RemoveThing, bytes?: number): void;
   /** Reports an item that several nodes report, such as a registry key. Only one of them may pass its `bytes`. */
@@ -24,7 +24,7 @@ export interface TenantSearch {
    * Marks the search as incomplete, with the reason why items may have been missed. The removal of a tenant does not
    * finish before a complete search.
    */
-  doubt(why: string): void;
+  markIncomplete(why: string): void;
 }
 
 /**

@@ -133,7 +133,7 @@ export class HandlerDrain {
       // Wait only for work that has already started, because this node's gateways and timers may keep its handlers busy
       // indefinitely.
       const early = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
-      await this.#wait(() => !early.some(({ isLive }) => isLive) && !events.hasEarly && this.#areOthersDone());
+      await this.#wait(() => !early.some(({ isLive }) => isLive) && !events.hasEarlierWork && this.#areOthersDone());
       await this.#await(drained);
       await this.#wait(() => streams.list().length === 0, graceEndsAt - clock.now());
     } finally {

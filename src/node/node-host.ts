@@ -65,7 +65,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   readonly environment: NodeEnvironment;
   readonly options: Options;
   readonly startup: NodeStartup;
-  readonly stopAsked = new CancelSource();
+  readonly stopRequested = new CancelSource();
   readonly #handlers: HandlerDrain;
   readonly #stopSignal = new AbortController();
   readonly #steps: StopSteps;
@@ -250,11 +250,11 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       this.#reportLoss(this.#storage?.loss);
       this.#clockWatch = new ClockWatch(this, this.environment);
       markNewFolder(this);
-      const parts = await startParts(this.environment, this.options, this.stopAsked, usageOf(this));
+      const parts = await startParts(this.environment, this.options, this.stopRequested, usageOf(this));
       this.#parts = parts;
       this.#unwatchEnded = watchEndedMembers(parts, this.environment);
       this.#clockWatch.start(parts.links, parts.address);
-      parts.membership.listenFault((fault) => this.#endReplaced(fault));
+      parts.membership.listenError((fault) => this.#endReplaced(fault));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       raiseCertificateConcerns(parts, concernsOf(this));
       parts.guesses.listen(({ way, ...refused }) => {
@@ -262,7 +262,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       });
       this.#meter = serveGuests(parts, this.environment, auditOf(this));
       for (const { onLinked } of this.#declared) onLinked?.(this);
-      await whenSettled(parts, this.environment.clock, this.stopAsked);
+      await whenSettled(parts, this.environment.clock, this.stopRequested);
       for (const { onJoined } of this.#declared) await onJoined?.(this);
     } catch (error) {
       await this.#abandon();
@@ -271,7 +271,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       throw this.options.data === undefined ? error : withAdvice(error, folderAdvice);
     }
     // The pending `stop()` shuts the parts down.
-    if (this.stopAsked.cancelled) throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
+    if (this.stopRequested.cancelled)
+      throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
     this.#state = 'running';
     watchHealth(this);
     for (const { onRunning } of this.#declared) onRunning?.(this);
@@ -390,7 +391,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   async #stop(): Promise<void> {
     const starting = this.#starting;
     this.#state = starting === undefined ? 'stopped' : 'stopping';
-    this.stopAsked.cancel();
+    this.stopRequested.cancel();
     this.startup.stop();
     // A failed start has left nothing to stop, and its error went to its own caller.
     await Promise.allSettled([starting]);

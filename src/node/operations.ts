@@ -162,8 +162,8 @@ export const operations = [
     audit: ['topic'],
     recorded: { isFrequent: true },
     right: mayRequest,
-    answer: (input, { node, ask, caller, trace }) =>
-      ask(nodeWires.request, signed(withTrace(input, trace), caller), {
+    answer: (input, { node, invoke, caller, trace }) =>
+      invoke(nodeWires.request, signed(withTrace(input, trace), caller), {
         node: node.name,
         timeoutMs: (input.timeoutMs ?? 10_000) + 1000,
       }),
@@ -217,8 +217,8 @@ export const operations = [
     input: atNode,
     wire: nodeWires.members,
     http: 'GET /api/members',
-    answer: async (input, { node, ask }) => {
-      const members = await ask(nodeWires.members, undefined, { node: input.node ?? node.name });
+    answer: async (input, { node, invoke }) => {
+      const members = await invoke(nodeWires.members, undefined, { node: input.node ?? node.name });
       return withVersions(members, node.rpc.instances(servedContract.name));
     },
     commands: ['members'],
@@ -257,7 +257,7 @@ export const operations = [
     input: aboutTopic,
     wire: nodeWires.explain,
     http: 'GET /api/explain',
-    answer: (input, { node, ask }) => ask(nodeWires.explain, input, { node: input.node ?? node.name }),
+    answer: (input, { node, invoke }) => invoke(nodeWires.explain, input, { node: input.node ?? node.name }),
     commands: ['explain'],
   }),
   defineOperation({
@@ -281,7 +281,7 @@ export const operations = [
     input: atNode,
     wire: nodeWires.stats,
     http: 'GET /api/stats',
-    answer: (input, { node, ask }) => ask(nodeWires.stats, { rowsMax: 100 }, { node: input.node ?? node.name }),
+    answer: (input, { node, invoke }) => invoke(nodeWires.stats, { rowsMax: 100 }, { node: input.node ?? node.name }),
     commands: ['top'],
     differs: 'the 100 busiest rows of each list',
   }),
@@ -304,7 +304,7 @@ export const operations = [
     input: levelQueryFields,
     wire: nodeWires.logLevels,
     http: 'GET /api/log/levels',
-    answer: (input, { node, ask }) => ask(nodeWires.logLevels, input, { node: node.name }),
+    answer: (input, { node, invoke }) => invoke(nodeWires.logLevels, input, { node: node.name }),
     commands: ['log level'],
   }),
   defineOperation({
@@ -314,7 +314,7 @@ export const operations = [
     http: 'POST /api/log/level',
     right: ['manage', 'cluster'],
     audit: ['level', 'node'],
-    answer: (input, { node, ask }) => ask(nodeWires.setLogLevel, input, { node: node.name }),
+    answer: (input, { node, invoke }) => invoke(nodeWires.setLogLevel, input, { node: node.name }),
     commands: ['log level'],
   }),
   defineCommand({
@@ -330,8 +330,8 @@ export const operations = [
         level === undefined ? undefined : { level: read(wantedLevel, level, { path: ['level'] }), durationMs };
       const asked =
         change === undefined
-          ? work.ask(nodeWires.logLevels, at)
-          : work.ask(nodeWires.setLogLevel, { ...change, ...at });
+          ? work.call(nodeWires.logLevels, at)
+          : work.call(nodeWires.setLogLevel, { ...change, ...at });
       printLogLevels(work, await asked);
     },
   }),

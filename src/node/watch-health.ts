@@ -17,7 +17,7 @@ const mebibyte = 0x10_0000;
  * runs.
  */
 export function watchHealth(host: FeatureHost): void {
-  const { parts, stopAsked } = host;
+  const { parts, stopRequested } = host;
   const concerns = concernsOf(host);
   concerns.addCheck(
     () => [...checkExpiry(parts), ...checkEarlyUse(parts), ...checkCertificateFiles(parts)],
@@ -25,8 +25,8 @@ export function watchHealth(host: FeatureHost): void {
   );
   concerns.addCheck(() => checkDisk(host), 'disk');
   concerns.addCheck(() => checkStartup(host), 'resource');
-  stopAsked.listen(showHealth(parts, concerns));
-  stopAsked.listen(showCertificates(parts));
+  stopRequested.listen(showHealth(parts, concerns));
+  stopRequested.listen(showCertificates(parts));
 }
 
 function listValidOthers({ name, others = [] }: Validity, nowMs: number): readonly Validity[] {

@@ -2,7 +2,7 @@ import type { Random } from '../base/random.js';
 import { SimCluster } from './sim-cluster.js';
 import { addCount, type SimOutcome, toOutcome } from './sim-scenario.js';
 
-/** A kind of fault that `ChaosRun.strike` injects. It is also the name of the fault's counter. */
+/** A kind of fault that `ChaosRun.inject` injects. It is also the name of the fault's counter. */
 export type Strike = 'kills' | 'powerFailures' | 'partitions' | 'losses' | 'clockJumps' | 'stalls';
 
 /**
@@ -13,7 +13,7 @@ export class ChaosRun {
   readonly cluster: SimCluster;
   readonly random: Random;
   /** The violations found so far, not the injected faults. The run passes if this stays empty. */
-  readonly faults: string[] = [];
+  readonly violations: string[] = [];
   readonly #names: readonly string[];
   readonly #counts: Record<string, number>;
 
@@ -41,7 +41,7 @@ export class ChaosRun {
     try {
       return await this.cluster.settle(promise, maxMs);
     } catch (error) {
-      this.faults.push(`${what}: ${String(error)}`);
+      this.violations.push(`${what}: ${String(error)}`);
       return undefined;
     }
   }
@@ -50,7 +50,7 @@ export class ChaosRun {
    * Injects a fault into one machine. `losses` instead affects the whole network, and heals its partitions. A node that
    * is down is not killed again.
    */
-  strike(kind: Strike, name: string): void {
+  inject(kind: Strike, name: string): void {
     const { cluster, random } = this;
     const { faults } = cluster.network;
     if ((kind === 'kills' || kind === 'powerFailures') && this.missing.includes(name)) return;
@@ -81,7 +81,7 @@ export class ChaosRun {
   }
 
   /** Calls `look` every `periodMs` until it finds no violations. Returns those that remain after `maxMs`. */
-  async untilRight(
+  async untilNoViolations(
     periodMs: number,
     maxMs: number,
     look: () => Promise<readonly string[]>,
@@ -100,7 +100,7 @@ export class ChaosRun {
   }
 
   outcome(moreCounts: SimOutcome['counts'] = {}): SimOutcome {
-    return toOutcome(this.cluster.simulator, this.faults, { ...this.#counts, ...moreCounts });
+    return toOutcome(this.cluster.simulator, this.violations, { ...this.#counts, ...moreCounts });
   }
 }
 

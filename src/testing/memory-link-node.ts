@@ -115,12 +115,12 @@ export class MemoryLinkNode implements Links, MemoryLinkOwner {
   }
 
   /** Adds a new link, and notifies the listeners that it is up. */
-  raise(link: MemoryLink): void {
+  onLinkUp(link: MemoryLink): void {
     this.#links.set(link.peer.name, link);
     this.#listeners.tell({ kind: 'up', link });
   }
 
-  lower(link: Link, reason: LinkEnd): void {
+  onLinkDown(link: Link, reason: LinkEnd): void {
     if (this.#links.get(link.peer.name) !== link) return;
     this.#links.delete(link.peer.name);
     this.#listeners.tell({ kind: 'down', link, reason });

@@ -39,7 +39,7 @@ export interface MemoryLinkOwner {
   readonly name: string;
   findAcceptor(kind: StreamKind): StreamAcceptor | undefined;
   /** Removes a link that has ended, and notifies the listeners if they were notified of its start. */
-  lower(link: Link, reason: LinkEnd): void;
+  onLinkDown(link: Link, reason: LinkEnd): void;
 }
 
 type Frame =

@@ -84,8 +84,8 @@ export class MemoryLinks {
     this.#nodes.set(name, node);
     if (role === 'peer') {
       for (const other of others.filter((one) => one.role === 'peer')) {
-        node.membership.tell('joined', memoryMember(other.id, other.address));
-        this.#clock.afterTurn(() => other.membership.tell('joined', memoryMember(id, node.address)));
+        node.membership.update('joined', memoryMember(other.id, other.address));
+        this.#clock.afterTurn(() => other.membership.update('joined', memoryMember(id, node.address)));
       }
     }
     if (this.#options.autoLink) for (const other of others) this.connect(name, other.id.name);
@@ -98,7 +98,7 @@ export class MemoryLinks {
     this.#nodes.delete(name);
     for (const link of node.links()) link.close(how === 'left' ? 'left' : 'reset');
     for (const other of this.#nodes.values()) {
-      this.#clock.afterTurn(() => other.membership.tell(how, memoryMember(node.id, node.address)));
+      this.#clock.afterTurn(() => other.membership.update(how, memoryMember(node.id, node.address)));
     }
   }
 
@@ -186,14 +186,14 @@ export class MemoryLinks {
     const leftEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(right, left), left, this.#rules);
     const rightEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(left, right), right, this.#rules);
     MemoryLink.join(leftEnd, rightEnd);
-    left.raise(leftEnd);
-    right.raise(rightEnd);
+    left.onLinkUp(leftEnd);
+    right.onLinkUp(rightEnd);
   }
 
   #ended(link: MemoryLink, reason: LinkEnd): void {
     this.violations += link.violations;
     const node = this.#nodes.get(link.owner.name);
-    link.owner.lower(link, reason);
+    link.owner.onLinkDown(link, reason);
     if (node === undefined || node !== link.owner) return;
     if (this.#stopped || this.#options.reconnectMs === 0) return;
     if (!this.#nodes.has(link.peer.name)) return;
@@ -215,7 +215,7 @@ export class MemoryLinks {
       for (const from of peers) {
         for (const to of peers) {
           const cut = this.#cuts.has(pairKey(from.id.name, to.id.name));
-          if (from !== to && !cut) to.membership.hear(from.membership);
+          if (from !== to && !cut) to.membership.receiveDigests(from.membership);
         }
       }
       this.#gossipLater();

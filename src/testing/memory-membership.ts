@@ -65,7 +65,7 @@ export class MemoryMembership implements Membership {
   }
 
   /** Adds or changes a member, and notifies the listeners. `left` and `failed` remove it. */
-  tell(kind: MemberEvent['kind'], member: Member): void {
+  update(kind: MemberEvent['kind'], member: Member): void {
     if (kind === 'left' || kind === 'failed') {
       if (this.#members.get(member.name)?.epoch !== member.epoch) return;
       this.#members.delete(member.name);
@@ -77,12 +77,12 @@ export class MemoryMembership implements Membership {
   }
 
   /** Notifies the listeners without changing the members, like a late update about an earlier epoch. */
-  tellOnly(event: MemberEvent): void {
+  notifyOnly(event: MemberEvent): void {
     this.#listeners.tell(event);
   }
 
   /** Gives this node the table digests of another one, like a round of gossip. */
-  hear(other: MemoryMembership): void {
+  receiveDigests(other: MemoryMembership): void {
     for (const [name, source] of other.#sources) {
       this.#sources.get(name)?.heard(other.#self, source.own());
     }

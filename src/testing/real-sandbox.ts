@@ -17,7 +17,7 @@ export interface Sandboxed {
   /** Runs the next event. */
   step(): void;
   /** Returns the source location of the program code that is running, if the run records locations. */
-  findPlace(): string | undefined;
+  findSourceLine(): string | undefined;
   /** Reports that a process has used real I/O, which cannot be simulated. */
   onRealIo(owner: SimProcess, what: string): void;
   /** Reports an exception or a rejection that would end a real process. */
@@ -198,7 +198,7 @@ export class Sandbox {
    */
   #takeTimeout(timeout: RealTimeout): void {
     const { _idleTimeout: delayMs, _onTimeout: callback, _repeat: repeatMs, _timerArgs: args = [] } = timeout;
-    const [owner, context, place] = [this.owner, captureContext(), this.#run.findPlace()];
+    const [owner, context, place] = [this.owner, captureContext(), this.#run.findSourceLine()];
     const isPending = (): boolean => readField(timeout, '_onTimeout') === callback;
     const fire = (): void => {
       if (repeatMs === null) {
@@ -232,7 +232,7 @@ export class Sandbox {
     };
     this.#immediates += 1;
     this.#run.time.setTimer(
-      { owner: this.owner, place: this.#run.findPlace(), isPending: () => true, fire },
+      { owner: this.owner, place: this.#run.findSourceLine(), isPending: () => true, fire },
       immediateMs,
     );
   }

@@ -34,9 +34,9 @@ describe(`the fleet statistics in a cluster with a node of ${earlyRelease}`, fun
     const { fleet } = serveConsole(node);
     await eventually('there is a rate', async () => {
       await device.publishAsync('room/r1/report', '{"heat":1}', { qos: 1 });
-      return ((await fleet.readPresent()).reports ?? 0) > 0;
+      return ((await fleet.readCurrent()).reports ?? 0) > 0;
     });
-    const { devices, connections, bridges } = await fleet.readPresent();
+    const { devices, connections, bridges } = await fleet.readCurrent();
     assert.deepEqual([devices, connections, bridges], [1, 1, 0]);
   });
 });

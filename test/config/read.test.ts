@@ -50,7 +50,7 @@ const sample = fields({
 function readText(yaml: string, options: ReadOptions = {}): Resolved<typeof sample> {
   const [document] = parseYaml(yaml);
   assert.ok(document);
-  assert.equal(document.findFault(), undefined);
+  assert.equal(document.findError(), undefined);
   const { value, typed } = document.values((name) => `content of ${name}\n`);
   try {
     return read(sample, value, { from: 'file', typed, withoutDefaults: true, variables: {}, ...options });

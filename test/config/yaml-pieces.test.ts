@@ -11,7 +11,7 @@ const many = (length: number, make: (at: number) => string): string =>
 
 /** All that readers take from a document. */
 function describeDocument(document: YamlDocument): unknown {
-  if (document.findFault() !== undefined) return 'wrong';
+  if (document.findError() !== undefined) return 'wrong';
   const places: string[] = [];
   visit(document.tree, (_key, node) => void (isNode(node) && places.push(`${node.range?.join()} ${node.tag}`)));
   return { ...document.values(), places, files: document.namedFiles() };
@@ -38,7 +38,7 @@ describe('YAML that is parsed in slices', function () {
   };
   for (const [name, text] of Object.entries(texts)) {
     it(`gives the same tree for ${name}`, () => {
-      for (const document of parseYaml(text)) assert.equal(document.findFault(), undefined);
+      for (const document of parseYaml(text)) assert.equal(document.findError(), undefined);
       assert.ok(compare(text) >= 2);
     });
   }
@@ -63,8 +63,8 @@ describe('YAML that is parsed in slices', function () {
       const text = many(2000, (at) => (at === 700 ? wrong : `k${at}: 1\n`));
       const sliced = [...parseYamlInSlices(text)].find((step) => step !== undefined);
       const [whole] = parseYaml(text);
-      assert.notEqual(sliced?.findFault(), undefined);
-      assert.deepEqual(sliced?.findFault(), whole?.findFault());
+      assert.notEqual(sliced?.findError(), undefined);
+      assert.deepEqual(sliced?.findError(), whole?.findError());
     }
   });
 

@@ -13,8 +13,8 @@ describe('the YAML reader', () => {
   it('finds a duplicate key in any map, without the slow check of the parser', () => {
     const document = parseOne('a: 1\nb: [{ a: 1, c: 2, "c": 3 }]\na: 2');
     assert.equal(document.tree.options.uniqueKeys, false);
-    assert.deepEqual(document.findFault(), { line: 2, column: 19, message: 'Map keys must be unique' });
-    assert.equal(parseOne('a: { a: 1 }\nb: { a: 1 }').findFault(), undefined);
+    assert.deepEqual(document.findError(), { line: 2, column: 19, message: 'Map keys must be unique' });
+    assert.equal(parseOne('a: { a: 1 }\nb: { a: 1 }').findError(), undefined);
   });
 
   it('reads what another program wrote, with any line ending @slow', () => {
@@ -23,7 +23,7 @@ describe('the YAML reader', () => {
       fc.property(values, fc.constantFrom('\n', '\r\n', '\r'), (value, end) => {
         const json = JSON.stringify(value);
         const document = parseOne(stringify(JSON.parse(json)).replaceAll('\n', end));
-        assert.equal(document.findFault(), undefined);
+        assert.equal(document.findError(), undefined);
         assert.deepEqual(document.values().value, JSON.parse(json));
       }),
       { seed: 1 },
@@ -63,7 +63,7 @@ describe('the YAML reader', () => {
     fc.assert(
       fc.property(fc.string({ unit: pieces, maxLength: 10 }), (text) => {
         for (const document of parseYaml(`b: 1\n${text}`)) {
-          const fault = document.findFault();
+          const fault = document.findError();
           if (fault === undefined) assert.ok(document.values().value !== undefined);
           else assert.ok(fault.line <= text.split('\n').length + 1 && !fault.message.includes('zzz'), fault.message);
         }
@@ -73,13 +73,13 @@ describe('the YAML reader', () => {
   });
 
   it('checks many aliases in one pass, each against the last anchor before it', () => {
-    assert.equal(parseOne(`a: &a 1\nb: [${'*a, '.repeat(15_000)}]`).findFault(), undefined);
-    assert.equal(parseOne('a: &a [&a 1, *a]').findFault(), undefined);
-    assert.equal(parseOne('a: &a [*a]').findFault()?.column, 8);
-    assert.equal(parseOne('a: *a\nb: &a 1').findFault()?.line, 1);
+    assert.equal(parseOne(`a: &a 1\nb: [${'*a, '.repeat(15_000)}]`).findError(), undefined);
+    assert.equal(parseOne('a: &a [&a 1, *a]').findError(), undefined);
+    assert.equal(parseOne('a: &a [*a]').findError()?.column, 8);
+    assert.equal(parseOne('a: *a\nb: &a 1').findError()?.line, 1);
   });
 
   it('says that a placeholder in braces needs quotes', () => {
-    assert.match(parseOne('users: { anna: ${PASSWORD} }').findFault()?.message ?? '', /needs quotes/);
+    assert.match(parseOne('users: { anna: ${PASSWORD} }').findError()?.message ?? '', /needs quotes/);
   });
 });

@@ -23,7 +23,7 @@ describe('the console on a simulated clock', function simulated() {
     const headers = { host: 'localhost', 'content-type': 'application/json', cookie: '' };
     const send = (path: string, more: Partial<ConsoleRequest> = {}, pending?: PendingBody): Promise<Answer> =>
       cluster.settle(
-        app.answer(
+        app.respond(
           {
             method: 'GET',
             path,

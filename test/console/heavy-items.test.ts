@@ -36,7 +36,7 @@ async function start() {
   const { app } = await openConsole(cluster.node('a'), { authenticate: () => ({ name: 'ann', mayChange: true }) });
   const ask = (path: string, body?: object, gone = new CancelSource()) => {
     const url = new URL(`http://localhost/api/${path}`);
-    return app.answer({
+    return app.respond({
       method: body === undefined ? 'GET' : 'POST',
       path: url.pathname,
       query: url.searchParams,

@@ -28,7 +28,7 @@ async function serve(
   use: (ask: (count: number) => Promise<Socket>, clock: Simulator) => Promise<void>,
 ): Promise<void> {
   let open = 0;
-  const app = { answer: async () => ((open -= 1), answer()) } as unknown as ConsoleApp;
+  const app = { respond: async () => ((open -= 1), answer()) } as unknown as ConsoleApp;
   const port = { findClient: () => 'test' } as unknown as ConsolePort;
   const clock = new Simulator({ seed: 1 });
   const server = createServer(new HttpListener(app, { clock, logger: silentLogger }, port, unread).handle).listen(

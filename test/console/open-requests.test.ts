@@ -46,7 +46,7 @@ async function start(ownHeap?: typeof readHeap) {
       body: textToBytes(body === undefined ? '' : JSON.stringify(body)),
       gone,
     };
-    void app.answer(request).then((given) => (answer = given));
+    void app.respond(request).then((given) => (answer = given));
     await cluster.pass(10);
     return answer;
   };

@@ -43,7 +43,7 @@ async function start() {
   await cluster.pass(1000);
   const send = (path: string, login: object, body?: object, app = apps[1]): Promise<Answer> => {
     assert.ok(app !== undefined);
-    return cluster.settle(app.answer(toRequest(path, login, body)));
+    return cluster.settle(app.respond(toRequest(path, login, body)));
   };
   const logins = {
     password: async () => ({ login: basic(password), end: undefined }),
@@ -146,7 +146,7 @@ describe('live data of the console', () => {
     serveConsole(cluster.node('viewer')).sessions.listen(() => void (heard += 1));
     cluster.kill('home', 'silent');
     const cookies = Array.from({ length: 50 }, (_, at) => `scalebus=${String(at).padStart(64, '0')}.home`);
-    const strangers = cookies.map(async (cookie) => apps[1]?.answer(toRequest('logout', { cookie }, {})));
+    const strangers = cookies.map(async (cookie) => apps[1]?.respond(toRequest('logout', { cookie }, {})));
     await send('logout', login, {});
     await cluster.settle(Promise.all(strangers));
     assert.deepEqual([live.isOpen, heard], [false, 11]);

@@ -114,7 +114,7 @@ const kinds: Record<string, () => Promise<Planned>> = {
     const rule = `name: r\nfrom: /in/{id}\neach: id\nalarm: { raise: value > 0, for: ${delayMs}ms }`;
     const rules = new SimRules(1, ['a'], { node: { data }, rules: (clock) => textToRules(rule, clock) });
     await rules.start('a');
-    await rules.calm();
+    await rules.awaitStable();
     const { cluster } = rules;
     const { bus } = cluster.node('a');
     const raised: string[] = [];

@@ -120,7 +120,7 @@ const uses: Record<string, () => Promise<Use>> = {
     const rule = 'name: r\nfrom: /in/{id}\neach: id\nalarm: { raise: value > 0 }';
     const rules = doubting(new SimRules(1, ['a'], { node: { data }, rules: (clock) => textToRules(rule, clock) }));
     await rules.start('a');
-    await rules.calm();
+    await rules.awaitStable();
     const { cluster } = rules;
     const alarms = clusterAlarms(cluster.node('a'));
     return {

@@ -45,7 +45,7 @@ describe('the readiness of a node', function readiness() {
       assert.deepEqual([publisher.state, publisher.acknowledged.size, idle.state], ['away', 0, 'connected']);
       cluster.network.faults.heal();
       await cluster.until(() => reasonOf(cluster, 'a') === 'ready');
-      await brokers.calm();
+      await brokers.untilStable();
     });
     assert.deepEqual(ofMajority, ['ready']);
     await connect(brokers, 'a', publisher);

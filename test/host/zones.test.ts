@@ -34,7 +34,7 @@ describe('nodes with a zone tag', function zones() {
     const ranking = new Ranking(names.map((name) => ({ name, host: name, zone: name.charAt(0), isSettled: true })));
     for (let slot = 0; slot < 256; slot += 1) {
       const owner = ranking.firstOf(slot) ?? '';
-      const copies = ranking.copiesOf(slot, owner).map(({ name }) => name);
+      const copies = ranking.followersOf(slot, owner).map(({ name }) => name);
       assert.deepEqual([toZones([owner, ...copies.slice(0, 2)]), copies.length], ['xyz', 5]);
     }
   });

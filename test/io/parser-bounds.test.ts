@@ -110,7 +110,7 @@ describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
       assertLinear(bytes.length, () => {
         for (const piece of cut(bytes, size)) {
           if (framer.push(piece, take) !== 'more') return;
-          assert.ok(framer.heldBytes <= 2005);
+          assert.ok(framer.bufferedBytes <= 2005);
         }
       });
     });

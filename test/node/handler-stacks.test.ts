@@ -209,7 +209,7 @@ describe('the stack of a handler that throws', () => {
     await start();
     const listeners = new UserListeners<number>(node.parts.logger, 'members');
     listeners.add(otherBug);
-    for (const event of [1, 2]) listeners.tell(event);
+    for (const event of [1, 2]) listeners.notify(event);
     assert.equal(count('otherBug ('), 1);
   });
 

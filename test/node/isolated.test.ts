@@ -22,9 +22,9 @@ describe('a node with the option isolated', () => {
     const services = actionServicesOf(host);
     const refusal = { code: 'unavailable', message: /option isolated/ };
     const request = { method: 'GET', url: 'no address', headers: {}, body: undefined, timeoutMs: 1000 };
-    await assert.rejects(services.fetch(request, host.stopAsked), refusal);
+    await assert.rejects(services.fetch(request, host.stopRequested), refusal);
     const login = { server: 'no address', user: undefined, password: undefined };
     const mail = { ...login, from: '', to: [], subject: '', text: '', id: undefined, timeoutMs: 1000 };
-    await assert.rejects(services.sendMail(mail, host.stopAsked), refusal);
+    await assert.rejects(services.sendMail(mail, host.stopRequested), refusal);
   });
 });

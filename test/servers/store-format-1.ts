@@ -29,7 +29,7 @@ async function writeZnodes(port: number): Promise<void> {
     '/keys/a/b': `{${entry}}`,
     '/changes/1': `[{"revision":1,"changes":[{"type":"put",${entry}}]}]`,
   };
-  for (const [path, text] of Object.entries(znodes)) await client.call(client.creation(`/old${path}`, text));
+  for (const [path, text] of Object.entries(znodes)) await client.call(client.createOperation(`/old${path}`, text));
   client.close();
 }
 

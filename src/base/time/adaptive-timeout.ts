@@ -28,7 +28,7 @@ export class AdaptiveTimeout {
   }
 
   /** Records that the call sent at `sentMs` has just received its response. */
-  answered(sentMs: number): void {
+  recordResponse(sentMs: number): void {
     const nowMs = this.#clock.now();
     const neededMs = Math.min(Math.ceil(margin * (nowMs - sentMs)), growthMax * this.#usualMs);
     if (neededMs <= this.#usualMs || neededMs < this.at(nowMs)) return;

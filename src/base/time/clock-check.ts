@@ -131,7 +131,7 @@ export class ClockCheck {
     return differ(own, this.#believedMs) ? toFault('downtime', this.#believedMs) : undefined;
   }
 
-  get memory(): ClockMemory {
+  get savedState(): ClockMemory {
     const aheadMs = this.aheadMs();
     const now = this.#checkedAt;
     const { baseMs, since } = this.#next ?? { baseMs: this.#ownMs, since: now };
@@ -177,7 +177,7 @@ export class ClockCheck {
     return isLater(sinceMs, this.#stampMs + this.#checkedAt - doubtMs) ? 0 : doubtMs;
   }
 
-  /** Resumes from the `memory` of the last run. */
+  /** Resumes from the `savedState` of the last run. */
   restore({ wallMs, believedMs, nextMs, servedMs }: ClockMemory): void {
     const now = this.#clock.now();
     const gapMs = this.#clock.wallMs() - wallMs;
@@ -194,7 +194,7 @@ export class ClockCheck {
   }
 
   /** Records the current wall time of another machine as its vote. */
-  hear(machine: string, wallMs: number): void {
+  recordVote(machine: string, wallMs: number): void {
     this.#check();
     const at = this.#checkedAt;
     if (wallMs < unsetMs) this.#votes.delete(machine);

@@ -27,7 +27,7 @@ export class HoconBlock {
   /** Reads a string. An empty string counts as missing. */
   text(name: string): string | undefined {
     const content = this.#take(name)?.content;
-    if (typeof content === 'object') throw this.fault(name, 'a string');
+    if (typeof content === 'object') throw this.createError(name, 'a string');
     return content === '' ? undefined : content;
   }
 
@@ -35,13 +35,13 @@ export class HoconBlock {
     const text = this.text(name);
     if (text === undefined) return undefined;
     if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
-    throw this.fault(name, `an integer from ${least} to ${most}`);
+    throw this.createError(name, `an integer from ${least} to ${most}`);
   }
 
   flag(name: string): boolean | undefined {
     const text = this.text(name);
     if (text !== undefined && !/^(?:true|false|on|off|yes|no|0|1)$/i.test(text)) {
-      throw this.fault(name, 'true or false');
+      throw this.createError(name, 'true or false');
     }
     return text === undefined ? undefined : /^(?:true|on|yes|1)$/i.test(text);
   }
@@ -49,14 +49,14 @@ export class HoconBlock {
   /** Reads a duration with its unit. A bare number means seconds. */
   time(name: string): string | undefined {
     const text = this.text(name)?.replace(/^\d+$/, '$&s');
-    if (text !== undefined && !/^\d+(?:ms|[smhd])$/.test(text)) throw this.fault(name, 'a time, such as 60s');
+    if (text !== undefined && !/^\d+(?:ms|[smhd])$/.test(text)) throw this.createError(name, 'a time, such as 60s');
     return text;
   }
 
   /** Reads one string or a list of strings. */
-  texts(name: string): readonly string[] {
+  strings(name: string): readonly string[] {
     return this.#items(name).map(({ content }) => {
-      if (typeof content !== 'string') throw this.fault(name, 'an array of strings');
+      if (typeof content !== 'string') throw this.createError(name, 'an array of strings');
       return content;
     });
   }
@@ -64,7 +64,7 @@ export class HoconBlock {
   block(name: string): HoconBlock | undefined {
     const content = this.#take(name)?.content;
     if (content === undefined) return undefined;
-    if (!(content instanceof Map)) throw this.fault(name, 'a block in braces');
+    if (!(content instanceof Map)) throw this.createError(name, 'a block in braces');
     return this.#open(name, content);
   }
 
@@ -72,20 +72,20 @@ export class HoconBlock {
   blocks(name: string, short: string): readonly HoconBlock[] {
     return this.#items(name).map((item) => {
       if (typeof item.content === 'string') return this.#open(name, new Map([[short, item]]));
-      if (!(item.content instanceof Map)) throw this.fault(name, 'a list of blocks in braces');
+      if (!(item.content instanceof Map)) throw this.createError(name, 'a list of blocks in braces');
       return this.#open(name, item.content);
     });
   }
 
   /** Reports a field as skipped, if the block has it. */
-  leaveOut(name: string, why: string): void {
+  skip(name: string, why: string): void {
     const line = this.#take(name)?.line;
     if (line !== undefined) this.#leftOut.push({ file: this.#file, line, option: this.#path + name, why });
   }
 
   /** Skips the whole block, and reports only the field `name`, which is the cause. */
-  leaveOutAll(name: string, why: string): void {
-    this.leaveOut(name, why);
+  skipAll(name: string, why: string): void {
+    this.skip(name, why);
     for (const other of this.names()) this.#read.add(other);
   }
 
@@ -93,12 +93,12 @@ export class HoconBlock {
    * Lists all skipped fields, including those of nested blocks. `findReason` gets the path of each field that was never
    * read.
    */
-  listLeftOut(findReason: (name: string) => string): readonly LeftOut[] {
-    for (const name of this.names()) if (!this.#read.has(name)) this.leaveOut(name, findReason(this.#path + name));
-    return [...this.#leftOut, ...this.#inner.flatMap((block) => block.listLeftOut(findReason))];
+  listSkipped(findReason: (name: string) => string): readonly LeftOut[] {
+    for (const name of this.names()) if (!this.#read.has(name)) this.skip(name, findReason(this.#path + name));
+    return [...this.#leftOut, ...this.#inner.flatMap((block) => block.listSkipped(findReason))];
   }
 
-  fault(name: string, expected: string): ClusterError {
+  createError(name: string, expected: string): ClusterError {
     const { line = 1 } = this.#fields.get(name) ?? this.#fields.values().next().value ?? {};
     return new ClusterError('invalid-options', `${this.#file}:${line}: ${this.#path}${name}: expected ${expected}`);
   }

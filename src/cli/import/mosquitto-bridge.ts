@@ -13,7 +13,7 @@ export function convertBridge(section: ConfSection, names: Set<string>, note: No
   const addresses = section.take('address', 'addresses');
   const usesKeys = section.take('bridge_psk', 'bridge_identity') !== undefined;
   if (addresses === undefined || routes.length === 0 || usesKeys) {
-    section.leaveOut(`its bridge ${usesKeys ? 'needs pre-shared keys' : 'has no address or no topic'}`);
+    section.skip(`its bridge ${usesKeys ? 'needs pre-shared keys' : 'has no address or no topic'}`);
     return undefined;
   }
   const name = drawName(section.take('connection')?.value() ?? '', names);
@@ -37,11 +37,11 @@ export function convertBridge(section: ConfSection, names: Set<string>, note: No
 }
 
 function readServers(line: ConfLine, scheme: string): readonly string[] {
-  if (line.words.length === 0) throw line.fault('HOST:PORT');
+  if (line.words.length === 0) throw line.createError('HOST:PORT');
   return line.words.map((word) => {
     // mosquitto writes an IPv6 address without brackets, and always with a port.
     const address = findAddress(word.replace(/^([\da-f]*:[\da-f:.]*):(\d+)$/i, '[$1]:$2'), 1883);
-    if (address === undefined || !/^[\w.:-]+$/.test(address.host)) throw line.fault('HOST:PORT');
+    if (address === undefined || !/^[\w.:-]+$/.test(address.host)) throw line.createError('HOST:PORT');
     return `${scheme}://${addressToText(address)}`;
   });
 }
@@ -51,15 +51,15 @@ function readRoute(line: ConfLine): readonly { readonly direction: string; reado
   const words = line.words.map((word) => (word === '""' ? '' : word));
   const [pattern = '', given = 'out', level, localPrefix = '', remotePrefix = ''] = words;
   const direction = given.toLowerCase();
-  if (!['out', 'in', 'both'].includes(direction)) throw line.fault('out, in or both after the topic');
+  if (!['out', 'in', 'both'].includes(direction)) throw line.createError('out, in or both after the topic');
   const qos = level === undefined ? 0 : line.number(0, 2, 2);
   const [localTopic = '', remoteTopic = ''] = [localPrefix, remotePrefix].map((prefix) => prefix + pattern);
   if (/[+#]/.test(localPrefix + remotePrefix) || localTopic === '' || remoteTopic === '') {
-    throw line.fault('a topic filter, and prefixes without wildcards');
+    throw line.createError('a topic filter, and prefixes without wildcards');
   }
   const why = findRouteFault(localTopic, remoteTopic);
   if (why === undefined) return [{ direction, item: { localTopic, remoteTopic, qos } }];
-  line.leaveOut(why);
+  line.skip(why);
   return [];
 }
 
@@ -75,13 +75,13 @@ function readTls(section: ConfSection, name: string, note: Note): object | undef
     section.take(one)?.path(),
   );
   const insecure = section.take('bridge_insecure');
-  if (insecure?.flag() === true) insecure.leaveOut('give the name in the certificate of the server as tls.servername');
+  if (insecure?.flag() === true) insecure.skip('give the name in the certificate of the server as tls.servername');
   const trustsSystem = section.take('bridge_tls_use_os_certs')?.flag() === true;
   if (trustsSystem) {
     note(`bridge ${name}: it trusts tls.ca or else the authorities of Node.js, and not those of the system`);
   }
   if (ca === undefined && !trustsSystem && !section.lines.some(({ option }) => option === 'bridge_capath')) {
-    for (const line of section.takeAll('bridge_certfile', 'bridge_keyfile')) line.leaveOut('its bridge has no TLS');
+    for (const line of section.takeAll('bridge_certfile', 'bridge_keyfile')) line.skip('its bridge has no TLS');
     return undefined;
   }
   return toTlsFiles(name, [ca, cert, key], note);

@@ -62,7 +62,7 @@ function convert(lines: readonly ConfLine[]): Imported {
   if (hasBridges) files.set('bridges.yaml', bridges);
   const leftOut = lines.flatMap((line) => {
     const { outcome, option } = line;
-    return outcome === 'taken' ? [] : line.toLeftOut(outcome?.why ?? findReason(option) ?? 'this option is not known');
+    return outcome === 'taken' ? [] : line.toSkipped(outcome?.why ?? findReason(option) ?? 'this option is not known');
   });
   return { files, leftOut, notes: [...notes] };
 }
@@ -83,13 +83,13 @@ function toSections(lines: readonly ConfLine[]): Sections {
     if (option === 'connection') bridges.push(new ConfSection());
     const owners = { first, all, listener: listeners.at(-1) ?? first, bridge: bridges.at(-1) };
     const owner = owners[findOwner(option, isPerListener)];
-    if (owner === undefined) line.leaveOut('it stands before the first connection');
+    if (owner === undefined) line.skip('it stands before the first connection');
     else owner.lines.push(line);
   }
   all.take('per_listener_settings');
   if (listeners.length === 0 || first.take('port', 'bind_address') !== undefined) listeners.unshift(first);
   else {
-    first.leaveOut('it stands before the first listener; mosquitto may open port 1883 for it, and this file does not');
+    first.skip('it stands before the first listener; mosquitto may open port 1883 for it, and this file does not');
   }
   return { all, listeners, bridges, isPerListener };
 }
@@ -128,7 +128,7 @@ function readListenerLimits(listeners: readonly ImportedListener[], shared: Conf
     const lines = listeners.map(({ section }) => (owner ?? section).take(option));
     const values = lines.map((line) => line && read(line));
     if (new Set(values).size <= 1) return values[0];
-    for (const line of lines) line?.leaveOut('here it would count for all listeners, and they differ in it');
+    for (const line of lines) line?.skip('here it would count for all listeners, and they differ in it');
     return undefined;
   };
   return {
@@ -173,7 +173,7 @@ const packetBytesMost = 268_435_455;
 function readExpiry(line: ConfLine | undefined): string | number {
   if (line === undefined) return -1;
   const [, amount, unit = ''] = /^([1-9]\d{0,3})([hdwmy])$/.exec(line.words[0] ?? '') ?? [];
-  if (amount === undefined) throw line.fault('a number with h, d, w, m or y, such as 14d');
+  if (amount === undefined) throw line.createError('a number with h, d, w, m or y, such as 14d');
   const days = Number(amount) * ({ w: 7, m: 30, y: 365 }[unit] ?? 1);
   if (unit === 'h') return `${amount}h`;
   return days > 36_500 ? -1 : `${days}d`;

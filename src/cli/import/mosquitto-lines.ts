@@ -34,7 +34,7 @@ export class ConfLine {
 
   choice<const Word extends string>(...allowed: readonly Word[]): Word {
     const found = allowed.find((word) => word === this.words[0]);
-    if (found === undefined) throw this.fault(allowed.join(' or '));
+    if (found === undefined) throw this.createError(allowed.join(' or '));
     return found;
   }
 
@@ -45,12 +45,12 @@ export class ConfLine {
   number(least: number, most = 0xffff_ffff, at = 0): number {
     const word = this.words[at] ?? '';
     if (/^-?\d+$/.test(word) && Number(word) >= least && Number(word) <= most) return Number(word);
-    throw this.fault(`an integer from ${least} to ${most}`);
+    throw this.createError(`an integer from ${least} to ${most}`);
   }
 
   /** Returns the whole rest of the line, which is how mosquitto reads names and paths. */
   value(): string {
-    if (this.text === '') throw this.fault('a value');
+    if (this.text === '') throw this.createError('a value');
     return this.text;
   }
 
@@ -58,17 +58,17 @@ export class ConfLine {
     return resolve(this.#folder, text);
   }
 
-  leaveOut(why: string): void {
+  skip(why: string): void {
     this.outcome = { why };
   }
 
-  toLeftOut(why: string): LeftOut {
+  toSkipped(why: string): LeftOut {
     // Do not print a line that does not start like an option: it may be the second half of a password.
     const option = /^[a-z][a-z\d_.]{0,63}$/.test(this.option) ? this.option : 'this line';
     return { file: this.#file, line: this.#number, option, why };
   }
 
-  fault(expected: string): ClusterError {
+  createError(expected: string): ClusterError {
     return new ClusterError('invalid-options', `${this.#file}:${this.#number}: ${this.option}: expected ${expected}`);
   }
 }
@@ -88,8 +88,8 @@ export class ConfSection {
     return found;
   }
 
-  leaveOut(why: string): void {
-    for (const line of this.lines) line.leaveOut(why);
+  skip(why: string): void {
+    for (const line of this.lines) line.skip(why);
   }
 }
 
@@ -107,7 +107,7 @@ export async function readConfLines(source: SourceFile, files: SourceFiles): Pro
     const names = (await files.list(line.path())).filter((name) => name.endsWith('.conf'));
     for (const name of names.toSorted(compareNames)) {
       const path = join(line.path(), name);
-      if (path === source.path) throw line.fault('a folder without this file');
+      if (path === source.path) throw line.createError('a folder without this file');
       for (const included of toLines(await files.read(path))) lines.push(included);
     }
   }

@@ -23,14 +23,14 @@ export function convertListener(
   const needsCertificate = section.take('require_certificate')?.flag() === true;
   const tls = readTls(section, needsCertificate);
   if (typeof tls === 'string') {
-    section.leaveOut(tls);
+    section.skip(tls);
     return undefined;
   }
   const byCertificate = usesIdentity(section) && tls !== undefined;
   const isWebSocket = section.take('protocol')?.choice('mqtt', 'websockets') === 'websockets';
   const url = readUrl(section, `${isWebSocket ? 'ws' : 'mqtt'}${tls === undefined ? '' : 's'}`);
   if (url.startsWith('unix:') && (isWebSocket || tls !== undefined)) {
-    section.leaveOut('a Unix socket has neither TLS nor WebSocket here');
+    section.skip('a Unix socket has neither TLS nor WebSocket here');
     return undefined;
   }
   const mountPoint = readMountPoint(section.take('mount_point'), note);
@@ -70,13 +70,13 @@ function readTls(section: ConfSection, needsCertificate: boolean): object | stri
   if (cert === undefined || key === undefined) {
     if (section.take('psk_hint') !== undefined) return 'its listener needs pre-shared keys, which are not available';
     const isPlain = (cert ?? key) === undefined && !needsCertificate;
-    for (const line of [ca, crl]) line?.leaveOut('its listener has no certfile');
+    for (const line of [ca, crl]) line?.skip('its listener has no certfile');
     return isPlain ? undefined : 'its listener lacks certfile or keyfile';
   }
   const own = { cert: cert.path(), key: key.path() };
   if (!needsCertificate) {
     if (usesIdentity(section)) return 'its listener takes users from certificates, but has no require_certificate';
-    for (const line of [ca, crl]) line?.leaveOut('without require_certificate no client is asked for a certificate');
+    for (const line of [ca, crl]) line?.skip('without require_certificate no client is asked for a certificate');
     return own;
   }
   if (ca === undefined) return 'its listener needs the authorities of its clients in one file, as cafile';
@@ -88,7 +88,7 @@ function readUrl(section: ConfSection, scheme: string): string {
   if (listener === undefined) return `${scheme}://${readFirstAddress(section)}`;
   const [port, given] = [listener.number(0, 65_535), listener.words[1]];
   if (port > 0) return `${scheme}://${toAddress(listener, chooseHost(section, given), port)}`;
-  if (given === undefined) throw listener.fault('the path of a socket after the port 0');
+  if (given === undefined) throw listener.createError('the path of a socket after the port 0');
   return `unix:${listener.path(given)}`;
 }
 
@@ -103,20 +103,20 @@ function readFirstAddress(section: ConfSection): string {
 function chooseHost(section: ConfSection, given: string | undefined): string {
   const isIpv6 = section.take('socket_domain')?.choice('ipv4', 'ipv6') === 'ipv6';
   const device = section.take('bind_interface');
-  device?.leaveOut('ITS LISTENER IS ON LOOPBACK NOW; put the address of this interface into its url');
+  device?.skip('ITS LISTENER IS ON LOOPBACK NOW; put the address of this interface into its url');
   return device === undefined ? (given ?? (isIpv6 ? '::' : '0.0.0.0')) : '127.0.0.1';
 }
 
 function toAddress(line: ConfLine, host: string, port: number): string {
   const address = addressToText({ host, port });
   if (/^[\w.:%-]+$/.test(host) && findAddress(address) !== undefined) return address;
-  throw line.fault('a host name or an IP address');
+  throw line.createError('a host name or an IP address');
 }
 
 function readMountPoint(line: ConfLine | undefined, note: (text: string) => void): string | undefined {
   const prefix = line?.value();
   if (line === undefined || prefix === undefined) return undefined;
-  if (/[+#]|^\$/.test(prefix)) throw line.fault('the beginning of a topic, without wildcards and $');
+  if (/[+#]|^\$/.test(prefix)) throw line.createError('the beginning of a topic, without wildcards and $');
   if (prefix.endsWith('/')) return prefix;
   note(`a mount point must end with a slash, so the topics of mount_point ${prefix} now begin with ${prefix}/`);
   return `${prefix}/`;
@@ -126,7 +126,7 @@ function usesIdentity(section: ConfSection): boolean {
   if (section.take('use_identity_as_username')?.flag() === true) return true;
   const subject = section.take('use_subject_as_username');
   if (subject?.flag() !== true) return false;
-  subject.leaveOut('the user is now the common name of the certificate; change the users in the ACL file');
+  subject.skip('the user is now the common name of the certificate; change the users in the ACL file');
   return true;
 }
 
@@ -138,7 +138,7 @@ function readLogins(
   const file = shared.take('password_file')?.path();
   const anonymous = shared.take('allow_anonymous');
   const isWanted = anonymous?.flag() ?? isLocalOnly;
-  if (hasPlugin && isWanted) anonymous?.leaveOut('the plugin that limited such clients is missing');
+  if (hasPlugin && isWanted) anonymous?.skip('the plugin that limited such clients is missing');
   const open = isWanted && !hasPlugin ? { allowAnonymous: true } : undefined;
   if (file !== undefined) return { logins: [{ kind: 'password-file', file }], ...open };
   if (open !== undefined) return open;

@@ -46,7 +46,7 @@ function convert(source: SourceFile): Imported {
   if (bridges.length > 0) {
     notes.add('run scalebus apply -f bridges.yaml; the node needs a registry and a data directory');
   }
-  const leftOut = top.listLeftOut(
+  const leftOut = top.listSkipped(
     (option) => reasons.find(([pattern]) => pattern.test(option))?.[1] ?? 'a bridge has no such setting',
   );
   return {
@@ -75,7 +75,7 @@ interface Target {
 function convertBridge(block: HoconBlock, target: Target): object | undefined {
   const { name, note } = target;
   if (block.flag('enable') === false) {
-    block.leaveOutAll('enable', 'its bridge is disabled');
+    block.skipAll('enable', 'its bridge is disabled');
     return undefined;
   }
   // Older files have the connection settings in a separate block.
@@ -84,7 +84,7 @@ function convertBridge(block: HoconBlock, target: Target): object | undefined {
   const forwards = block.blocks('forwards', 'local_topic').flatMap(readForward);
   const subscription = block.blocks('subscription', 'remote_topic').flatMap(readSubscription);
   if (server === undefined || forwards.length + subscription.length === 0) {
-    block.leaveOutAll('server', 'its bridge has no address or no topic that can be used');
+    block.skipAll('server', 'its bridge has no address or no topic that can be used');
     return undefined;
   }
   const clientId = link.text('clientid');
@@ -112,17 +112,18 @@ function convertBridge(block: HoconBlock, target: Target): object | undefined {
 }
 
 function readServers(block: HoconBlock): readonly string[] {
-  if (!block.names().includes('server')) throw block.fault('server', 'an address, such as mqtt-tcp://broker:1883');
+  if (!block.names().includes('server'))
+    throw block.createError('server', 'an address, such as mqtt-tcp://broker:1883');
   const isHybrid = block.flag('hybrid_bridging') === true;
-  if (!isHybrid) block.leaveOut('hybrid_servers', 'hybrid_bridging is off');
+  if (!isHybrid) block.skip('hybrid_servers', 'hybrid_bridging is off');
   const addresses = ['server', 'backup_server', ...(isHybrid ? ['hybrid_servers'] : [])].flatMap((name) => {
-    const all = block.texts(name);
+    const all = block.strings(name);
     const usable = all.filter((address) => !address.startsWith('mqtt-quic:'));
-    if (usable.length < all.length) block.leaveOut(name, 'Node.js has no QUIC; add the TLS port of that server');
+    if (usable.length < all.length) block.skip(name, 'Node.js has no QUIC; add the TLS port of that server');
     if (usable.every((address) => /^(?:(?:tls\+)?mqtt-tcp|mqtts?|tcp|ssl|tls):\/\/[^\s/@]+\/?$/.test(address))) {
       return usable;
     }
-    throw block.fault(name, 'an address, such as mqtt-tcp://broker:1883');
+    throw block.createError(name, 'an address, such as mqtt-tcp://broker:1883');
   });
   return [...new Set(addresses)];
 }
@@ -133,14 +134,14 @@ function readServers(block: HoconBlock): readonly string[] {
  */
 function readTls(block: HoconBlock, servers: readonly string[], { name, folder, note }: Target): object | undefined {
   const secure = servers.filter((address) => /^(?:tls|ssl|mqtts)/.test(address));
-  if (secure.length === 0) block.leaveOut('ssl', 'no address of its bridge has TLS');
+  if (secure.length === 0) block.skip('ssl', 'no address of its bridge has TLS');
   const ssl = secure.length === 0 ? undefined : block.block('ssl');
   if (ssl === undefined) return undefined;
   if (secure.length < servers.length) {
     note(`bridge ${name}: tls counts for all its servers; write a plain one as { server: ADDRESS, tls: false }`);
   }
   if (ssl.flag('verify_peer') === false) {
-    ssl.leaveOut('verify_peer', 'the certificate of the server is checked; tls.verify turns that off');
+    ssl.skip('verify_peer', 'the certificate of the server is checked; tls.verify turns that off');
   }
   const paths = ['cacertfile', 'certfile', 'keyfile'].map((field) => {
     const path = ssl.text(field);
@@ -192,7 +193,7 @@ function readSubscription(block: HoconBlock): readonly object[] {
 
 function readRoute(block: HoconBlock, filterField: string, own: Readonly<Record<string, unknown>>): readonly object[] {
   const filter = block.text(filterField) ?? '';
-  if (parseFilter(filter) === undefined) throw block.fault(filterField, 'an MQTT topic filter');
+  if (parseFilter(filter) === undefined) throw block.createError(filterField, 'an MQTT topic filter');
   const route = withoutUndefined({
     [filterField === 'local_topic' ? 'localTopic' : 'remoteTopic']: filter,
     ...own,
@@ -202,6 +203,6 @@ function readRoute(block: HoconBlock, filterField: string, own: Readonly<Record<
     retain: block.text('retain') === '2' ? undefined : block.flag('retain'),
   });
   if (!Object.values(route).some((value) => /[{}]/.test(String(value)))) return [route];
-  block.leaveOutAll(filterField, 'a brace in a topic would begin an expression');
+  block.skipAll(filterField, 'a brace in a topic would begin an expression');
   return [];
 }

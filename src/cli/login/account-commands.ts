@@ -17,15 +17,15 @@ export const accountCommands: readonly Entry[] = [
       ...rightFlags,
       devices: flag('--device <SELECTOR>', 'limit it to these devices, such as boiler/*', list(anyText)),
     }),
-    run: async ({ terminal, ask, print }, input) => {
+    run: async ({ terminal, call, print }, input) => {
       const typed = await terminal.readSecret(`Password of ${input.name}`, 'new');
       // Escape `${`, which starts a variable in a document.
       const document = { kind: 'account', ...input, password: typed.replaceAll('${', () => '$${') };
       const sources = [{ file: `account ${input.name}`, text: JSON.stringify(document) }];
-      if ((await ask(diff, sources))[0]?.action !== 'created') {
+      if ((await call(diff, sources))[0]?.action !== 'created') {
         throw new ClusterError('conflict', `the account ${input.name} exists: change it with scalebus get and apply`);
       }
-      const done = await ask(apply, sources);
+      const done = await call(apply, sources);
       print(done, `account/${input.name} created`);
     },
   }),
@@ -34,7 +34,7 @@ export const accountCommands: readonly Entry[] = [
     summary: 'change your own password; the old and the new one come from prompts or standard input',
     run: async (work) => {
       const old = await work.terminal.readSecret('Old password');
-      await work.askConsole('password', { old, password: await work.terminal.readSecret('New password', 'new') });
+      await work.requestConsole('password', { old, password: await work.terminal.readSecret('New password', 'new') });
       work.terminal.note('the password is changed, and your tokens have ended; use scalebus login');
     },
   }),

@@ -34,8 +34,8 @@ export class ConsoleClient {
    * Sends a GET, or a POST if there is a body, to a path below `api/`. The response is trusted to have the type of its
    * operation.
    */
-  ask<Answer>(path: string, body: object | undefined, timeoutMs: number): Promise<Answer>;
-  async ask(path: string, body: object | undefined, timeoutMs: number): Promise<unknown> {
+  request<Answer>(path: string, body: object | undefined, timeoutMs: number): Promise<Answer>;
+  async request(path: string, body: object | undefined, timeoutMs: number): Promise<unknown> {
     const late = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs) + graceMs, waitMaxMs));
     try {
       return await this.#readJson(await this.#send(path, body, late));

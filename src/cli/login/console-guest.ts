@@ -34,14 +34,14 @@ export async function connectConsole(
     options: GuestCallOptions = {},
   ): Promise<unknown> => {
     const { node, timeoutMs = usualMs } = options;
-    return decode(await client.ask('relay', { ...toCall(service, method, input), node, timeoutMs }, timeoutMs));
+    return decode(await client.request('relay', { ...toCall(service, method, input), node, timeoutMs }, timeoutMs));
   };
   async function* follow(call: object, signal?: AbortSignal): AsyncIterable<unknown> {
     for await (const item of client.items('relay', { ...call, isStream: true }, signal)) yield decode(item);
   }
   const own = guestContract.name;
   // Behind a load balancer the next request may reach another node, so later calls name this node explicitly.
-  const { node } = (await client.ask<{ readonly node: string } | null>('session', undefined, usualMs)) ?? {};
+  const { node } = (await client.request<{ readonly node: string } | null>('session', undefined, usualMs)) ?? {};
   const askHost = (method: string, input?: unknown, waitMs = usualMs): Promise<unknown> =>
     invoke(own, method, input, { ...(node !== undefined && { node }), timeoutMs: waitMs });
   const followHost = (method: string, input: unknown, signal?: AbortSignal): AsyncIterable<unknown> =>

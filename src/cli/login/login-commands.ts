@@ -62,7 +62,7 @@ export const loginCommands: readonly Entry[] = [
         const remedy = 'type it at the prompt, or pipe it to standard input';
         throw new ClusterError('invalid-options', `token create needs the password of your account: ${remedy}`);
       }
-      const made = await work.askConsole<NewToken>('tokens/create', { ...wish, password });
+      const made = await work.requestConsole<NewToken>('tokens/create', { ...wish, password });
       work.print(made, made.token);
       for (const right of made.missingRights ?? []) {
         work.terminal.note(`warning: --${right} has no effect until ${made.user} has that permission too`);
@@ -75,14 +75,14 @@ export const loginCommands: readonly Entry[] = [
     usage: 'token ls',
     summary: 'list the tokens',
     run: async (work) => {
-      for (const one of await work.askConsole<readonly TokenInfo[]>('tokens')) work.print(one, tokenToLine(one));
+      for (const one of await work.requestConsole<readonly TokenInfo[]>('tokens')) work.print(one, tokenToLine(one));
     },
   }),
   defineNodeCommand({
     usage: 'token revoke <id>',
     summary: 'revoke a token and close everything that it has open',
     run: async (work, { id }) => {
-      await work.askConsole('tokens/revoke', { id: idOf(id) });
+      await work.requestConsole('tokens/revoke', { id: idOf(id) });
       work.print({ revoked: idOf(id) }, `revoked ${idOf(id)}`);
     },
   }),
@@ -94,7 +94,7 @@ async function logIn({ terminal, print }: Work, url: string, user: string, lifeM
   const password = await terminal.readSecret(`Password of ${user}`);
   const basic = `Basic ${btoa(String.fromCharCode(...textToBytes(`${user}:${password}`)))}`;
   const client = new ConsoleClient(url, basic, terminal);
-  const { token, ...info } = await client.ask<NewToken>('tokens/create', { label: 'login', lifeMs }, answerMs);
+  const { token, ...info } = await client.request<NewToken>('tokens/create', { label: 'login', lifeMs }, answerMs);
   saveLogin(path, { url, token });
   print({ url, ...info }, `logged in at ${url} as ${user}, until ${timeToText(info.expiresMs)}`);
 }
@@ -107,7 +107,7 @@ async function logOut({ terminal }: Work): Promise<void> {
   const login = readLogin(terminal.env);
   if (login === undefined) return terminal.note('nobody is logged in');
   try {
-    await openClient(login, terminal).ask('tokens/revoke', { id: idOf(login.token) }, answerMs);
+    await openClient(login, terminal).request('tokens/revoke', { id: idOf(login.token) }, answerMs);
   } catch (error) {
     // An unauthorized token has already expired or been revoked.
     if (readField(error, 'code') !== 'unauthorized') throw error;

@@ -39,10 +39,10 @@ export class DevDevices {
    * Starts the devices, or restarts them if their file, their product or the brokers have changed. If the file has an
    * error, the old devices keep running.
    */
-  async update({ ask, terminal }: GuestWork, brokers: readonly string[]): Promise<void> {
+  async update({ call, terminal }: GuestWork, brokers: readonly string[]): Promise<void> {
     const stamp = stampOf([layout.simulation]);
     const fleets = existsSync(layout.simulation) ? await readFleets(stamp) : [];
-    const models = fleets.length === 0 ? [] : await ask(productsWire, undefined);
+    const models = fleets.length === 0 ? [] : await call(productsWire, undefined);
     const plans = fleets.map((fleet) => {
       const product = models.find(({ name }) => name === fleet.product);
       if (product !== undefined) return { fleet, product };
@@ -58,7 +58,7 @@ export class DevDevices {
       const { name } = product;
       const entry = { labels: { simulated: 'true' }, secrets: { password: this.#password } };
       const devices = Array.from({ length: fleet.count }, (_, at) => `sim-${at + 1}`);
-      for (const id of devices) await ask(putWire, { device: `${name}/${id}`, entry });
+      for (const id of devices) await call(putWire, { device: `${name}/${id}`, entry });
       const simulation = await simulateDevices({
         ...fleet,
         product,

@@ -16,20 +16,20 @@ const readyMaxMs = 20_000;
  * are in no file.
  */
 export async function applyResources(
-  { ask, terminal }: GuestWork,
+  { call, terminal }: GuestWork,
   codeKey: string | undefined,
   pauseInStart: () => Promise<boolean>,
 ): Promise<void> {
   const sources = await readResourceFiles(listYamlFiles('.', layout.resources), codeKey);
   for (const doubt of sources.flatMap(findDoubts)) terminal.note(doubt);
   if (sources.length > 0) {
-    const commit = await ask(apply, sources);
+    const commit = await call(apply, sources);
     for (const line of commitToLines(commit)) terminal.line(line);
-    const askStatus = () => ask(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
+    const askStatus = () => call(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
     for (const line of await findTroubles(askStatus, pauseInStart)) terminal.note(line);
   }
   const { drafts } = await readSources(sources, () => '');
-  for (const { id } of (await ask(resourceWires.get, {})).filter((one) => mayBeOfProject(one))) {
+  for (const { id } of (await call(resourceWires.get, {})).filter((one) => mayBeOfProject(one))) {
     if (!drafts.has(id)) terminal.line(`${id} is in no file, and runs on. To end it: npx scalebus delete ${id}`);
   }
 }

@@ -143,7 +143,11 @@ export class ClientWorker {
     for (let failures = 0, untilMs = leaseEndMs; clock.now() < untilMs; await this.#pause(failures++)) {
       if (this.#isStopping) untilMs = Math.min(untilMs, clock.now() + stopMs);
       try {
-        const { tasks } = await this.#requests.ask<{ tasks: [SettledTask] }>('work/settle', body, this.#leaseMs / 3);
+        const { tasks } = await this.#requests.request<{ tasks: [SettledTask] }>(
+          'work/settle',
+          body,
+          this.#leaseMs / 3,
+        );
         const [{ status, error }] = tasks;
         if (error !== undefined) this.#report(new ClusterError('remote', error));
         if (status !== 'retry') return status === 'ok' ? 'held' : 'lost';

@@ -20,14 +20,14 @@ const [batchRunsMax, batchBytesMax] = [10_000, 1_000_000];
 export function createClient(url: string, options: ClusterClientOptions = {}): ClusterClient {
   const requests = new ConsoleRequests(url, options, holdProcess(new NodeClock()));
   const post = async <Answer>(path: readonly string[], body: unknown): Promise<Answer> =>
-    requests.ask(
+    requests.request(
       `${path.map((part) => encodeURIComponent(part)).join('/')}?timeoutMs=${requests.timeoutMs}`,
       toBody(body),
     );
   return {
     startJob: async (name, run) => (await post<{ isNew: boolean }>(['jobs', 'start'], { ...run, name })).isNew,
     startJobs: (name, all) => startInBatches(all, (runs) => post(['jobs', 'start-many'], { name, runs })),
-    jobInfo: (name, id) => requests.ask(`jobs/info?${new URLSearchParams({ name, id }).toString()}`, undefined),
+    jobInfo: (name, id) => requests.request(`jobs/info?${new URLSearchParams({ name, id }).toString()}`, undefined),
     append: (stream, value, own) => post(['streams', stream, 'append'], { ...own, value }),
     publish: (topic, value, own) => post(['publish'], { ...own, topic, value }),
     call: (service, method, input) => post(['services', service, method], input),

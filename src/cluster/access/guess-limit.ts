@@ -103,7 +103,7 @@ interface Keys {
 
 /**
  * Throttles the guessing of secrets, across all entry points of one node. An entry point wraps its credential check in
- * `guard`, or calls `allows` before the check and `note` after it.
+ * `guard`, or calls `allows` before the check and `recordResult` after it.
  *
  * Wrong secrets are counted per minute for each address, each account, and each *pair* of the two. Each client of a
  * pair also has a token bucket. A pair is throttled at its limit in `pairMax`. For a pair that has never logged in, the
@@ -175,7 +175,7 @@ export class GuessLimit {
   }
 
   /** Records whether the secret of an attempt was correct. */
-  note(login: LoginTry, isRight: boolean): void {
+  recordResult(login: LoginTry, isRight: boolean): void {
     this.#note(login, this.#toKeys(login), isRight);
   }
 

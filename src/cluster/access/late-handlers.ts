@@ -38,7 +38,7 @@ export class LateHandlers {
   }
 
   /** Fast pre-check: while this is false, `findRefusal` never refuses. */
-  get isShort(): boolean {
+  get isNearLimit(): boolean {
     return this.#all >= this.#ownerBytesMax;
   }
 

@@ -63,7 +63,7 @@ export class LeftDevices {
    * Charges a device to its owner for the current period. Repeats are detected by hash, so a collision leaves a device
    * uncounted.
    */
-  see(owner: string, device: string, bytes: number): void {
+  markSeen(owner: string, device: string, bytes: number): void {
     const hash = hashText(device, hashText(owner));
     const [at, bit] = [(hash >>> 3) % marksBytes, 1 << (hash & 7)];
     const marks = (this.#recent.marks ??= new Uint8Array(marksBytes));
@@ -96,7 +96,7 @@ export class LeftDevices {
     own.count -= 1;
     if (own.count === 0) this.#registered.delete(own.owner);
     this.#registeredBytes -= own.deviceBytes;
-    this.see(own.owner, device, own.deviceBytes);
+    this.markSeen(own.owner, device, own.deviceBytes);
   }
 
   /**

@@ -49,7 +49,7 @@ export class RecordBytes {
   #largestBytes = 0;
 
   /** True if some records may not grow. */
-  get isShort(): boolean {
+  get isNearLimit(): boolean {
     return this.#share >= sharesMax.asked;
   }
 

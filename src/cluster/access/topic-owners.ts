@@ -59,7 +59,7 @@ export class TopicOwners {
     const declared = owners.filter(({ isAnnounced }) => isAnnounced !== true);
     this.#entries = declared.map((owner) => {
       const device = new DeviceTemplate(owner.device);
-      const senders = owner.senders?.map((one) => new DeviceTemplate(one)) ?? (device.isOne ? [device] : []);
+      const senders = owner.senders?.map((one) => new DeviceTemplate(one)) ?? (device.isSingleDevice ? [device] : []);
       return { owner, device, senders, filter: templateToFilter(owner.topic), pattern: templateToPattern(owner.topic) };
     });
   }
@@ -87,7 +87,7 @@ export class TopicOwners {
    */
   claims(topic: string): boolean {
     const { entry } = this.#find(topic);
-    return entry?.device.isOne === true && !/^[+#]/.test(entry.filter);
+    return entry?.device.isSingleDevice === true && !/^[+#]/.test(entry.filter);
   }
 
   /**
@@ -95,7 +95,10 @@ export class TopicOwners {
    */
   isSharedWith(has: (device: string) => boolean, topic: string): boolean {
     const { entry, names } = this.#find(topic);
-    return entry?.device.isOne === false && entry.senders.some((one) => !one.isOne || has(one.write(names)));
+    return (
+      entry?.device.isSingleDevice === false &&
+      entry.senders.some((one) => !one.isSingleDevice || has(one.render(names)))
+    );
   }
 
   /**
@@ -120,7 +123,7 @@ export class TopicOwners {
       if (!filtersOverlap(entry.filter, filter)) continue;
       const found = entry.pattern.exec(filter);
       const names = Object.entries(found?.groups ?? {}).filter(([, value]) => !/[+#]/.test(value));
-      devices.push(entry.device.write(Object.fromEntries(names)));
+      devices.push(entry.device.render(Object.fromEntries(names)));
       if (found !== null && matchesFilter(entry.filter, filter)) break;
     }
     return devices;
@@ -128,7 +131,9 @@ export class TopicOwners {
 
   /** Checks whether some entry names this specific device as a sender. */
   hasSender(device: string): boolean {
-    return this.#entries.some(({ senders }) => senders.some((one) => one.isOne && one.match(device) !== undefined));
+    return this.#entries.some(({ senders }) =>
+      senders.some((one) => one.isSingleDevice && one.match(device) !== undefined),
+    );
   }
 
   mayPublish(device: string, topic: string): boolean {
@@ -141,7 +146,7 @@ export class TopicOwners {
    */
   mayRead(device: string, topic: string): boolean {
     const { entry, names } = this.#find(topic);
-    const isReader = (one: DeviceTemplate): boolean => one.isOne && one.has(device, names);
+    const isReader = (one: DeviceTemplate): boolean => one.isSingleDevice && one.has(device, names);
     return entry !== undefined && (isReader(entry.device) || entry.senders.some(isReader));
   }
 
@@ -164,14 +169,16 @@ export class TopicOwners {
     if (this.#last?.topic === topic) return this.#last;
     const entry = this.#entries.find(({ pattern }) => pattern.test(topic));
     const names = entry?.pattern.exec(topic)?.groups ?? {};
-    this.#last = { topic, entry, names, device: entry?.device.write(names) };
+    this.#last = { topic, entry, names, device: entry?.device.render(names) };
     return this.#last;
   }
 }
 
 function takesParent({ owner: { parentProduct }, device }: Entry, parent: string): boolean {
   return (
-    parentProduct !== undefined && device.isOne && (parentProduct === '*' || parent.startsWith(`${parentProduct}/`))
+    parentProduct !== undefined &&
+    device.isSingleDevice &&
+    (parentProduct === '*' || parent.startsWith(`${parentProduct}/`))
   );
 }
 
@@ -199,14 +206,14 @@ export class ClusterTopics {
 /** A template for `product/id`, with placeholders that are filled from a topic. */
 class DeviceTemplate {
   /** True if the template has no `*`, and so names a single device. */
-  readonly isOne: boolean;
+  readonly isSingleDevice: boolean;
   readonly #parts: readonly [product: string, id: string];
   readonly #names: readonly string[];
   readonly #pattern: RegExp;
 
   constructor(text: string) {
     const [product = '*', id = '*'] = text.split(/\/(.*)/s);
-    this.isOne = product !== '*' && id !== '*';
+    this.isSingleDevice = product !== '*' && id !== '*';
     this.#parts = [product, id];
     this.#names = Array.from(text.matchAll(namePattern), ([, name = '']) => name);
     this.#pattern = new RegExp(`^${partToPattern(product)}/${partToPattern(id)}$`, 's');
@@ -216,7 +223,7 @@ class DeviceTemplate {
    * Fills in the template. An unknown part stays empty. No device has such a name, so only a selector with `*` matches
    * it.
    */
-  write(names: Names): string {
+  render(names: Names): string {
     const [product = '', id = ''] = this.#parts.map((part) => {
       const isKnown = part !== '*' && this.#names.every((name) => name in names || !part.includes(`{${name}}`));
       return isKnown ? fill(part, names) : '';
@@ -225,8 +232,8 @@ class DeviceTemplate {
   }
 
   has(device: string, names: Names): boolean {
-    const own = this.write(names);
-    if (this.isOne) return own === device;
+    const own = this.render(names);
+    if (this.isSingleDevice) return own === device;
     return this.#parts[0] === '*' || (this.#parts[1] === '*' && device.startsWith(own));
   }
 

@@ -246,7 +246,7 @@ export class Usage {
   /** Checks whether device records are putting pressure on the memory or the state store. */
   hasHeavyRecords(): boolean {
     this.#readShares();
-    return this.records.isShort;
+    return this.records.isNearLimit;
   }
 
   /** Returns the reason why a device record may not grow, if there is one, and reports it. */
@@ -271,7 +271,7 @@ export class Usage {
    * Checks whether an owner's connections may retain more memory. They may as long as the heap allows the owner new
    * connections.
    */
-  hasCapacityToKeep(owner: string): boolean {
+  hasCapacityToRetain(owner: string): boolean {
     return !this.#isShortFor(owner, 'connections');
   }
 
@@ -500,7 +500,7 @@ export class Holding {
    */
   keep(bytes: number): boolean {
     const needsCapacity = bytes > 0 && this.#keptBytes + bytes > freeKeptBytes;
-    if (needsCapacity && !this.usage.hasCapacityToKeep(this.payer.owner)) return false;
+    if (needsCapacity && !this.usage.hasCapacityToRetain(this.payer.owner)) return false;
     this.#keptBytes += bytes;
     this.add('connections', 0, bytes);
     return true;
@@ -547,8 +547,8 @@ export class Holding {
   }
 
   /** Charges the record of a device, which outlives this holding. */
-  leave(device: string, bytes: number): void {
-    if (this.#tally !== undefined) this.usage.left.see(this.payer.owner, device, bytes);
+  chargeLeftover(device: string, bytes: number): void {
+    if (this.#tally !== undefined) this.usage.left.markSeen(this.payer.owner, device, bytes);
   }
 
   /** Releases all charges. Idempotent. */

@@ -29,7 +29,7 @@ export const hasTopic: unique symbol = Symbol.for('scalebus.hasTopic');
 
 /** Receives the responses of one source. */
 export interface AnswerSink {
-  onAnswer(value: unknown, headers: Readonly<Record<string, string>>): void;
+  onResponse(value: unknown, headers: Readonly<Record<string, string>>): void;
   /** Called exactly once, last, with an error if the source failed. MAY be called before `ask` returns. */
   onEnd(error: ClusterError | undefined): void;
 }

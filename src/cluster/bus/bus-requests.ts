@@ -46,7 +46,7 @@ export interface BusRequestsDeps {
 
 /**
  * Request and response on the bus. `BusCore` calls it to send this node's requests, and the cluster layer calls
- * `answerFor` with the requests of other nodes.
+ * `serveRemote` with the requests of other nodes.
  *
  * A request goes to every matching responder outside a group, and to one member of each group. The requester chooses
  * the node for each group, and that node chooses its member. Responders on suspected nodes are used only if no other
@@ -110,7 +110,7 @@ export class BusRequests {
       const answer = await pending.next();
       if (answer !== undefined) return answer;
       throw (
-        pending.lastFault ?? new ClusterError('no-responders', `the responders of ${topic} ended without an answer`)
+        pending.lastError ?? new ClusterError('no-responders', `the responders of ${topic} ended without an answer`)
       );
     } finally {
       this.#end(pending);
@@ -136,7 +136,7 @@ export class BusRequests {
         answered = true;
         yield answer;
       }
-      if (!answered && !closed.cancelled && pending.lastFault !== undefined) throw pending.lastFault;
+      if (!answered && !closed.cancelled && pending.lastError !== undefined) throw pending.lastError;
     } finally {
       this.#end(pending);
     }
@@ -146,7 +146,7 @@ export class BusRequests {
    * Serves a request from another node, with one member of each group that this node was chosen for, and with the
    * responders outside groups.
    */
-  answerFor(request: BusRequest, source: string, sink: AnswerSink): AnswerSource {
+  serveRemote(request: BusRequest, source: string, sink: AnswerSink): AnswerSource {
     const responders = this.#choose(request.topic, { ...request, foreign: true });
     if (request.isQuestion === true) {
       const isHere = responders.some((responder) => has(responder, request.topic));
@@ -228,7 +228,7 @@ export class BusRequests {
       .filter((responder) => has(responder, topic))
       .map((responder) => ({
         node: self.name,
-        ask: (sink) => responder.answer(event, new LocalAnswers(sink, origin, checkValues), timeoutMs),
+        ask: (sink) => responder.handle(event, new LocalAnswers(sink, origin, checkValues), timeoutMs),
       }));
     for (const responder of remote) {
       const groups = winners.get(responder.node) ?? [];
@@ -246,7 +246,7 @@ export class BusRequests {
     const wanting = this.#trie
       .find(topic)
       .match.filter((responder) => (ask.foreign ? responder.options.broker : responder.options.local))
-      .filter((responder) => responder.filter.only === undefined || responder.filter.wants(topic));
+      .filter((responder) => responder.filter.only === undefined || responder.filter.accepts(topic));
     const chosen = ask.plain ? wanting.filter((responder) => responder.options.group === undefined) : [];
     for (const name of ask.groups) {
       const members = wanting.filter((responder) => responder.options.group?.name === name);
@@ -303,10 +303,10 @@ interface LocalAsk {
 }
 
 function toTarget(outlet: Outlet, responder: RemoteResponder, request: BusRequest): RequestTarget {
-  const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.ask(responder, request, sink) };
+  const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.sendRequest(responder, request, sink) };
   if (!responder.isUnsure || request.groups.length > 0) return target;
   const question = { ...request, value: null, headers: noHeaders, isQuestion: true };
-  return { ...target, question: (sink) => outlet.ask(responder, question, sink) };
+  return { ...target, question: (sink) => outlet.sendRequest(responder, question, sink) };
 }
 
 /**
@@ -353,13 +353,13 @@ function answerAll(
   }
   const order: number[] = [];
   const sources = responders.map((responder, index) =>
-    responder.answer(
+    responder.handle(
       event,
       {
-        onAnswer: (value, headers) => {
+        onResponse: (value, headers) => {
           answered = true;
           order.push(index);
-          sink.onAnswer(value, headers);
+          sink.onResponse(value, headers);
         },
         onEnd: (error) => {
           lastError = error ?? lastError;

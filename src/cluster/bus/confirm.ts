@@ -15,7 +15,7 @@ export interface ConfirmDeps {
 
 /** Publishes and waits until all nodes have confirmed, or until the deadline. Every error becomes a rejection. */
 export function publishConfirmed(
-  publisher: Pick<Publisher, 'publishHere' | 'publishWatched'>,
+  publisher: Pick<Publisher, 'publishLocal' | 'publishWatched'>,
   deps: ConfirmDeps,
   { topic, value, choose }: { readonly topic: string; readonly value: unknown; readonly choose?: ChooseBypassed },
   options: ConfirmOptions,
@@ -25,7 +25,7 @@ export function publishConfirmed(
     const { clock, deadlines, self } = deps;
     const { level = 'delivered', timeoutMs = 5000 } = options;
     const done = level === 'handled' ? new Barrier() : undefined;
-    const receipt = choose === undefined ? publisher.publishHere(topic, value, options, done) : undefined;
+    const receipt = choose === undefined ? publisher.publishLocal(topic, value, options, done) : undefined;
     if (receipt !== undefined) return new LocalConfirmation(deps, receipt, done, resolve).begin(timeoutMs);
     const confirmation = new Confirmation(self, level, done, choose);
     confirmation.begin(publisher.publishWatched(topic, value, options, confirmation));

@@ -26,7 +26,7 @@ export function createBypass(deps: BypassDeps): BusBypass {
       checkRunning();
       const send = (given: ConfirmOptions): Receipt | Promise<ConfirmReport> =>
         options.level === undefined
-          ? publisher.publishPast(topic, value, given, choose)
+          ? publisher.publishWithBypass(topic, value, given, choose)
           : publishConfirmed(publisher, deps, { topic, value, choose }, given);
       const { tracing } = core;
       const sent = tracing ? traceSend(tracing, { operation: 'publish', topic, options }, send) : send(options);
@@ -37,7 +37,7 @@ export function createBypass(deps: BypassDeps): BusBypass {
       checkRunning();
       return publishConfirmed(
         {
-          publishHere: () => undefined,
+          publishLocal: () => undefined,
           publishWatched: (_topic, _value, _options, watch) => publisher.passOn(event, group, except, watch),
         },
         deps,

@@ -72,7 +72,7 @@ export function buildPlan(subscribers: readonly Subscriber[], topic: string | un
   const wanting =
     topic === undefined
       ? subscribers
-      : subscribers.filter(({ filter }) => filter.only === undefined || filter.wants(topic));
+      : subscribers.filter(({ filter }) => filter.only === undefined || filter.accepts(topic));
   const [only] = wanting;
   if (wanting.length === 1 && only?.isPlain === true) return new OnePlan(only);
   if (wanting.every(({ options }) => options.local && options.broker && !hasOwnLane(options))) {

@@ -39,7 +39,7 @@ export class Followers {
     this.onChange?.();
   }
 
-  wants(topic: string): boolean {
+  matches(topic: string): boolean {
     const segments = topicToSegments(topic);
     for (const patterns of this.#patterns.values()) {
       for (const pattern of patterns) if (matchesSegments(pattern.segments, segments)) return true;

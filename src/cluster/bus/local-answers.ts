@@ -19,8 +19,8 @@ export class LocalAnswers implements AnswerSink {
     this.#checkValues = checkValues;
   }
 
-  onAnswer(value: unknown, headers: Readonly<Record<string, string>>): void {
-    this.#sink.onAnswer(this.#checkValues ? toReceived(value) : value, headers);
+  onResponse(value: unknown, headers: Readonly<Record<string, string>>): void {
+    this.#sink.onResponse(this.#checkValues ? toReceived(value) : value, headers);
   }
 
   onEnd(error: ClusterError | undefined): void {

@@ -68,7 +68,7 @@ export class LocalDelivery {
     for (const pattern of filter.patterns) this.#trie.add(pattern, subscriber);
     for (const pattern of old.patterns) if (!kept.has(pattern.text)) this.#trie.remove(pattern, subscriber);
     // Invalidate cached plans, because an unchanged pattern may have a different `only` or other captures.
-    this.#trie.touch();
+    this.#trie.invalidate();
   }
 
   /** Chooses the member of a group on this node that gets an event. */

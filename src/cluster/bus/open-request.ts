@@ -67,7 +67,7 @@ export class OpenRequest {
   }
 
   /** The last error of a target. An error from a handler takes precedence over later errors of other kinds. */
-  get lastFault(): ClusterError | undefined {
+  get lastError(): ClusterError | undefined {
     return this.#lastFault;
   }
 
@@ -143,7 +143,7 @@ export class OpenRequest {
     };
     this.#unsure += 1;
     this.#silent.add(target.node);
-    this.#keep(index, question({ onAnswer: () => undefined, onEnd }));
+    this.#keep(index, question({ onResponse: () => undefined, onEnd }));
   }
 
   /** Ends the request when no target can respond any more. */
@@ -163,7 +163,7 @@ export class OpenRequest {
 
   #sinkFor(node: string, index: number): AnswerSink {
     return {
-      onAnswer: (value, headers) => {
+      onResponse: (value, headers) => {
         if (this.#over) return;
         const metadata = { headers, source: node, expiresAt: undefined, packed: takePackedPart(value) };
         this.#answers.push({ event: new SharedEvent(this.#options.topic, value, metadata), source: index });

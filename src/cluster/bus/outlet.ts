@@ -26,7 +26,7 @@ export interface Outlet {
   /** Returns the linked nodes that respond to requests on a topic. */
   findResponders(topic: string): readonly RemoteResponder[];
   /** Sends a request to one node. `sink` gets the responses, and exactly one call of `onEnd`. */
-  ask(node: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource;
+  sendRequest(node: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource;
   subscribed(subscriber: Subscriber): void;
   /** Announces the new filter of a subscription. `before` is the previous filter. */
   updated(subscriber: Subscriber, before: SubscriptionFilter): void;

@@ -143,7 +143,7 @@ export class Publisher {
    * The fast path of a confirmed publish. Does nothing and returns `undefined` if the event involves hooks, groups or
    * other nodes.
    */
-  publishHere(topic: string, value: unknown, options: PublishOptions, done: Barrier | undefined): Receipt | undefined {
+  publishLocal(topic: string, value: unknown, options: PublishOptions, done: Barrier | undefined): Receipt | undefined {
     // A value function may add subscriptions while it runs.
     if (this.#hooked || typeof value === 'function') return undefined;
     const found = this.#delivery.find(topic);
@@ -156,7 +156,7 @@ export class Publisher {
   }
 
   /** Publishes an event that skips the receivers that `choose` selects. See `BusBypass.publish`. */
-  publishPast(topic: string, value: unknown, options: PublishOptions, choose: ChooseBypassed): Receipt {
+  publishWithBypass(topic: string, value: unknown, options: PublishOptions, choose: ChooseBypassed): Receipt {
     checkHookedOptions(options);
     const draft = this.#admit(topic, value, options);
     if (draft === undefined) return emptyReceipt;

@@ -20,7 +20,7 @@ import type { SubscriptionFilter } from './subscription-filter.js';
 import type { SubscriberHost } from './subscriber.js';
 
 /**
- * One handler registered with `respond` on this node. `BusRequests` calls `answer` for each request, whether it comes
+ * One handler registered with `respond` on this node. `BusRequests` calls `handle` for each request, whether it comes
  * from this node or another.
  *
  * There is no queue: a request either starts or is refused with `overloaded`, at `concurrencyMax` or when abandoned
@@ -28,7 +28,7 @@ import type { SubscriberHost } from './subscriber.js';
  * items of its async iterable as far as the requester has granted credit.
  *
  * Invariants:
- * - The sink is never called synchronously from `answer`.
+ * - The sink is never called synchronously from `handle`.
  * - The sink gets exactly one `onEnd`, unless the requester cancels first.
  * - A handler counts in `inFlight` until it settles, even if its requester has gone. It is then also charged to
  *   `LateHandlers`.
@@ -96,7 +96,7 @@ export class Responder {
   }
 
   /** Runs the handler for one request. The sink never gets a response before this method returns. */
-  answer(event: SharedEvent, sink: AnswerSink, timeoutMs: number): AnswerSource {
+  handle(event: SharedEvent, sink: AnswerSink, timeoutMs: number): AnswerSource {
     const run = new AnswerRun(this.#host.clock, sink, this.#onStream);
     this.received += 1;
     const refusal = this.#findRefusal(event);
@@ -115,7 +115,7 @@ export class Responder {
     if (this.inFlight >= concurrencyMax) {
       return new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrencyMax} requests`);
     }
-    if (this.#late?.isShort !== true) return undefined;
+    if (this.#late?.isNearLimit !== true) return undefined;
     // A request names no login, so all requesters share one budget.
     const isSmall = this.inFlight < smallCountMax && toLiveBytes(event.value, smallBytes, true) <= smallBytes;
     return isSmall ? undefined : this.#late.findRefusal(this.#toWork(event));
@@ -330,7 +330,7 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
     if (this.#ended) return;
     this.#credit -= 1;
     this.itemCount += 1;
-    this.#sink.onAnswer(value, {});
+    this.#sink.onResponse(value, {});
   }
 
   /** A method, because TypeScript assumes that a field does not change during an `await`. */

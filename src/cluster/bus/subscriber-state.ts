@@ -20,7 +20,7 @@ export class SubscriberState {
   /** Extra queue slots for events from dedicated lanes, beyond `queueMax`. */
   laneCapacity = 0;
   /** The part of `laneCapacity` that is set aside for lanes that have no credit yet. */
-  laneCapacityKept = 0;
+  laneCapacityWithheld = 0;
   /** Queue slots reserved for events in transit. */
   reserved = 0;
   /** Set only with `measureEvery`. */
@@ -36,13 +36,13 @@ export class SubscriberState {
    * Cached callbacks of the last event that no publisher waits for. Further events on the same topic reuse them, to
    * avoid allocating closures.
    */
-  ending: Ending | undefined;
+  settleCallbacks: Ending | undefined;
   /** The promise that the last handler returned. Cleared when any handler's promise settles. */
   lastResult: unknown;
   /** The further events whose handlers also returned `lastResult`. */
-  sharing: Sharing | undefined;
+  sharedResult: Sharing | undefined;
   /** Number of drops not yet reported to `onDropped`. */
-  droppedUntold = 0;
+  droppedUnreported = 0;
   /** When a full queue was last logged. */
   warnedAt: MonotonicMs | undefined;
   capacityWaiters: (() => void)[] | undefined;

@@ -161,7 +161,7 @@ export class Subscriber implements SubscriptionStats {
 
   /** True if a local publisher may add one more event. Slots set aside for lanes do not count. */
   get hasCapacity(): boolean {
-    return this.capacity > (this.#state?.laneCapacityKept ?? 0);
+    return this.capacity > (this.#state?.laneCapacityWithheld ?? 0);
   }
 
   /**
@@ -259,7 +259,7 @@ export class Subscriber implements SubscriptionStats {
     // Only a native promise can be shared: `#await` wraps that of a subclass, so its first event would finish after the
     // others.
     if (result === state.lastResult && isNativePromise(result)) {
-      const sharing = (state.sharing ??= this.#share(result));
+      const sharing = (state.sharedResult ??= this.#share(result));
       sharing.topics.push(event.topic);
       sharing.barriers.push(done);
     } else this.#await(result, event.topic, done);
@@ -269,16 +269,18 @@ export class Subscriber implements SubscriptionStats {
   #await(result: unknown, topic: string, barrier: Barrier | undefined): void {
     const { state } = this;
     state.lastResult = result;
-    state.sharing = undefined;
+    state.sharedResult = undefined;
     const { onHandled, onFailed } =
-      barrier === undefined && state.ending?.topic === topic ? state.ending : this.#createEnding(topic, barrier);
+      barrier === undefined && state.settleCallbacks?.topic === topic
+        ? state.settleCallbacks
+        : this.#createEnding(topic, barrier);
     // A promise of another library may throw in `then`, or settle twice.
     void (isNativePromise(result) ? result : Promise.resolve(result)).then(onHandled, onFailed);
   }
 
   #createEnding(topic: string, barrier: Barrier | undefined): Ending {
     const { state } = this;
-    const onHandled = barrier === undefined ? state.ending?.onHandled : undefined;
+    const onHandled = barrier === undefined ? state.settleCallbacks?.onHandled : undefined;
     const ending: Ending = {
       topic,
       onHandled: onHandled ?? this.#toOnHandled(barrier),
@@ -288,7 +290,7 @@ export class Subscriber implements SubscriptionStats {
         this.#fail(topic, error, barrier);
       },
     };
-    if (barrier === undefined) state.ending = ending;
+    if (barrier === undefined) state.settleCallbacks = ending;
     return ending;
   }
 
@@ -326,7 +328,7 @@ export class Subscriber implements SubscriptionStats {
    */
   #forget(): void {
     const { state } = this;
-    state.lastResult = state.sharing = undefined;
+    state.lastResult = state.sharedResult = undefined;
   }
 
   #succeed(done: Barrier | undefined): void {
@@ -425,7 +427,7 @@ export class Subscriber implements SubscriptionStats {
 
   #isStale(waiting: Waiting): boolean {
     if (waiting.expiresAt !== undefined && this.#host.clock.now() > waiting.expiresAt) return true;
-    return waiting.revision !== this.revision && !this.filter.wants(waiting.event.topic);
+    return waiting.revision !== this.revision && !this.filter.accepts(waiting.event.topic);
   }
 
   #drop(waiting: Waiting): void {
@@ -450,12 +452,12 @@ export class Subscriber implements SubscriptionStats {
     this.#host.dropped?.add();
     const { onDropped } = this.options;
     if (onDropped === undefined) return;
-    state.droppedUntold += 1;
-    if (state.droppedUntold > 1) return;
+    state.droppedUnreported += 1;
+    if (state.droppedUnreported > 1) return;
     // Report once per turn, so that many drops cause few calls.
     this.#host.clock.afterTurn(() => {
-      const count = state.droppedUntold;
-      state.droppedUntold = 0;
+      const count = state.droppedUnreported;
+      state.droppedUnreported = 0;
       this.#callListener(() => onDropped(count));
     });
   }

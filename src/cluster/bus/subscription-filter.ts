@@ -21,7 +21,7 @@ export interface SubscriptionFilter {
    * Checks whether the subscription gets a topic. The index calls this when `only` is set, and the queue after an
    * update.
    */
-  wants(topic: string): boolean;
+  accepts(topic: string): boolean;
 }
 
 /** Parses and validates the patterns that a caller passes. Throws `invalid-topic`. */
@@ -75,10 +75,10 @@ class OnePattern implements SubscriptionFilter {
   }
 
   matching(topic: string): readonly string[] {
-    return this.wants(topic) ? [this.#text] : [];
+    return this.accepts(topic) ? [this.#text] : [];
   }
 
-  wants(topic: string): boolean {
+  accepts(topic: string): boolean {
     return topic === this.#text || matchesPattern(this.#text, topicToSegments(topic));
   }
 }
@@ -101,7 +101,7 @@ class Patterns implements SubscriptionFilter {
     return this.patterns.filter((pattern) => matchesPattern(pattern.text, segments)).map(({ text }) => text);
   }
 
-  wants(topic: string): boolean {
+  accepts(topic: string): boolean {
     const segments = topicToSegments(topic);
     const only = this.only;
     for (const pattern of this.patterns) {

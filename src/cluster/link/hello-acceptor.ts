@@ -112,7 +112,7 @@ export class HelloAcceptor {
     const proof = splitProof(bytes)?.proof ?? emptyBytes;
     const keys = this.#findKeys();
     const key = keys && findProvedKey(secrets, keys, 'dialer', { ...this.#said, proof });
-    guesses.note(login, key !== undefined);
+    guesses.recordResult(login, key !== undefined);
     if (key === undefined) {
       refuseHello(stream, message.dialerFirst ? 'wrong-key' : 'unauthorized');
       return;

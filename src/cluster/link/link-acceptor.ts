@@ -111,7 +111,7 @@ export class LinkAcceptor {
   }
 
   /** Collects the state of the existing link to a node, for `judgeHello`. */
-  present(name: string, isDialing: boolean): PresentLink {
+  describeLink(name: string, isDialing: boolean): PresentLink {
     const linkEpoch = this.#deps.hub.findLink(name)?.peer.epoch;
     return { linkEpoch, knownEpoch: this.#deps.membership.findMember(name)?.epoch, isDialing };
   }
@@ -161,7 +161,7 @@ export class LinkAcceptor {
       hello.refuse('stale');
       return;
     }
-    const present = this.present(peer.name, this.#owner.isDialing(peer.name));
+    const present = this.describeLink(peer.name, this.#owner.isDialing(peer.name));
     const verdict: HelloVerdict = judgeHello(self, message, present);
     switch (verdict) {
       case 'hold':
@@ -191,7 +191,7 @@ export class LinkAcceptor {
       cancelTimer();
       if (this.#held.get(name) === release) this.#held.delete(name);
       if (link.isEnded) return;
-      const verdict = judgeHello(this.#deps.hello.self, hello.message, this.present(name, false));
+      const verdict = judgeHello(this.#deps.hello.self, hello.message, this.describeLink(name, false));
       if (verdict === 'take' || verdict === 'replace') {
         hello.welcome();
         this.#bringUp(link, hello.peer, true);

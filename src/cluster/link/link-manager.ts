@@ -109,7 +109,7 @@ export class LinkManager implements Links {
       membership: deps.membership,
       logger: deps.logger,
       welcome: (link, peer, insists) => this.#onWelcome(link, peer, insists),
-      wayChanged: (peer) => this.direct.redial(peer),
+      onRouteChanged: (peer) => this.direct.redial(peer),
     });
     this.direct = new DirectLinks(this.#dialDeps, (peer) => this.watch.findRelay(peer));
     this.#exchanger = new Exchanger(this.#dialDeps, options);
@@ -219,7 +219,7 @@ export class LinkManager implements Links {
       onHello: (link, stream) => this.#acceptor.onHello(link, stream),
       onMoved: () => this.#drain.check(),
       onTick: (link) => {
-        if (link.takeHeardFlag()) this.#report(link.peer, 'heard', link.quietMs);
+        if (link.takeReceivedFlag()) this.#report(link.peer, 'heard', link.quietMs);
       },
       onEnded: (link, reason) => this.#onEnded(link, reason),
     };
@@ -363,7 +363,7 @@ export class LinkManager implements Links {
     const claim = { name: this.self.name, epoch: peer.epoch, insists };
     // Apply the tie-break as the acceptor did. This node sent the hello, so the claim has this node's name, but the
     // peer's epoch.
-    const verdict = judgeHello(peer, claim, this.#acceptor.present(peer.name, false));
+    const verdict = judgeHello(peer, claim, this.#acceptor.describeLink(peer.name, false));
     if (verdict === 'duplicate' || verdict === 'stale') {
       link.close('replaced');
       return;

@@ -37,7 +37,7 @@ export interface LinkWatchDeps {
    */
   readonly welcome: (link: RsocketLink, peer: LinkPeer, insists: boolean) => void;
   /** Called when the route to a member has changed between direct and relayed. */
-  readonly wayChanged: (name: string) => void;
+  readonly onRouteChanged: (name: string) => void;
 }
 
 /** Called when the link to a member is relayed. The returned function is called when that has ended. */
@@ -49,7 +49,7 @@ interface Way {
   /** `link.receivedBytes` at the last check. */
   receivedBytes: number;
   /** Checks since data last arrived on the link, or since there has been no link. */
-  quietLooks: number;
+  quietChecks: number;
   /** Checks until the direct route is retried. */
   directLooks: number;
   /** True if the last test connection showed that this node can dial the member directly. */
@@ -89,7 +89,7 @@ export class LinkWatch {
     this.#deps = deps;
     this.#linkless = new LinklessWatch({
       ...deps,
-      hasUpdates: () => this.#hasUpdates(),
+      hasNewData: () => this.#hasUpdates(),
       redial: () => this.#redialSilent(),
     });
     this.#relay = new Relay(deps.dial, (name) => (this.#isSound(name) ? this.#findMember(name)?.address : undefined));
@@ -136,10 +136,11 @@ export class LinkWatch {
    * How long a KEEPALIVE to a member has been without a response. Returns 0 unless another member responds, because
    * this node itself may be the cause.
    */
-  measureUnansweredMs(name: string): number {
+  measureUnresponsiveMs(name: string): number {
     const way = this.#ways.get(name);
-    if (way === undefined || way.quietLooks <= pingLooks || this.#hasUpdate(name, way) || !this.#hasSoundLink) return 0;
-    return (way.quietLooks - pingLooks) * this.#deps.dial.hello.options.watchMs;
+    if (way === undefined || way.quietChecks <= pingLooks || this.#hasUpdate(name, way) || !this.#hasSoundLink)
+      return 0;
+    return (way.quietChecks - pingLooks) * this.#deps.dial.hello.options.watchMs;
   }
 
   /**
@@ -151,7 +152,7 @@ export class LinkWatch {
     const { hub } = this.#deps.dial;
     if (way === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
     // There is no hurry for a member that has been unreachable for some time, or whose epoch is unknown.
-    if (way.quietLooks >= silentLooks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
+    if (way.quietChecks >= silentLooks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
     if (way.link !== undefined) this.#measure(name, way);
     this.#findRelayedWay(name, way, 0);
   }
@@ -166,7 +167,7 @@ export class LinkWatch {
 
   /** True if periodic checks are needed. With a single other member there is no relay to use. */
   get #isNeeded(): boolean {
-    if (this.#linkless.isAbsent) return true;
+    if (this.#linkless.isInOutage) return true;
     return this.#ways.size >= 2 || [...this.#ways.values()].some(({ via }) => via !== undefined);
   }
 
@@ -185,11 +186,11 @@ export class LinkWatch {
 
   #lookAtAll(): void {
     let quietLooks = Infinity;
-    for (const way of this.#ways.values()) quietLooks = Math.min(quietLooks, way.quietLooks);
+    for (const way of this.#ways.values()) quietLooks = Math.min(quietLooks, way.quietChecks);
     // With only two nodes, neither can determine which one is cut off.
     const isUnanswered = this.#ways.size >= 2 && quietLooks > pingLooks;
     const members = isUnanswered ? [...this.#ways.keys()].flatMap((name) => this.#findMember(name) ?? []) : undefined;
-    this.#linkless.look({ isHeard: quietLooks === 0, isSilent: quietLooks >= silentLooks, unanswering: members });
+    this.#linkless.onCheck({ isHeard: quietLooks === 0, isSilent: quietLooks >= silentLooks, unanswering: members });
   }
 
   /** True if any link has received data since the last check. */
@@ -206,17 +207,17 @@ export class LinkWatch {
     const link = this.#deps.dial.hub.findLink(name);
     if (link !== way.link) {
       // Losing a relayed link does not mean that the direct route works, so treat the route as silent right away.
-      way.quietLooks = link === undefined && way.via !== undefined ? silentLooks - 1 : 0;
+      way.quietChecks = link === undefined && way.via !== undefined ? silentLooks - 1 : 0;
       if (link !== undefined) this.#setWay(name, way, link, undefined);
       way.link = link;
     }
     const isHeard = link !== undefined && link.receivedBytes !== way.receivedBytes;
     // Report the recovery now. The link itself would do so up to two seconds later.
-    if (isHeard && way.quietLooks >= reportLooks) this.#report(link.peer, 'heard');
+    if (isHeard && way.quietChecks >= reportLooks) this.#report(link.peer, 'heard');
     way.receivedBytes = link?.receivedBytes ?? 0;
-    way.quietLooks = isHeard ? 0 : way.quietLooks + 1;
+    way.quietChecks = isHeard ? 0 : way.quietChecks + 1;
     way.directLooks -= 1;
-    if (way.quietLooks === pingLooks) link?.engine.keepAlive();
+    if (way.quietChecks === pingLooks) link?.engine.keepAlive();
     this.#tellListener(name, way);
   }
 
@@ -229,9 +230,9 @@ export class LinkWatch {
   }
 
   #decide(name: string, way: Way): void {
-    if (way.quietLooks >= reportLooks && way.link !== undefined) this.#reportSilent(way.link.peer, way.quietLooks);
+    if (way.quietChecks >= reportLooks && way.link !== undefined) this.#reportSilent(way.link.peer, way.quietChecks);
     const waitLooks = isWinner(this.#deps.dial.hub.self.name, name) ? 0 : yieldLooks;
-    const lateLooks = way.quietLooks - silentLooks - waitLooks;
+    const lateLooks = way.quietChecks - silentLooks - waitLooks;
     if (lateLooks >= 0) this.#findRelayedWay(name, way, lateLooks);
     else if (way.via !== undefined && way.link !== undefined && way.directLooks <= 0 && way.attempt === undefined) {
       if (waitLooks === 0 || way.canDial) this.#dial(name, way, undefined);
@@ -261,7 +262,7 @@ export class LinkWatch {
   }
 
   #isSilent(name: string, way: Way): boolean {
-    return way.quietLooks >= silentLooks && !this.#hasUpdate(name, way);
+    return way.quietChecks >= silentLooks && !this.#hasUpdate(name, way);
   }
 
   /**
@@ -350,7 +351,7 @@ export class LinkWatch {
   }
 
   #setWay(name: string, way: Way, link: RsocketLink, via: string | undefined): void {
-    const { dial, logger, wayChanged } = this.#deps;
+    const { dial, logger, onRouteChanged } = this.#deps;
     const wasRelayed = way.via !== undefined;
     way.clear?.();
     Object.assign(way, { ...createWay(), link, via, attempt: way.attempt, turn: way.turn });
@@ -361,14 +362,14 @@ export class LinkWatch {
       for (const one of dial.hub.connections) if (one !== link && one.peer.name === name) one.close('silent');
       this.#lookLater();
     } else if (wasRelayed) logger.info('the link is direct again', { node: name });
-    if (via !== undefined || wasRelayed) wayChanged(name);
+    if (via !== undefined || wasRelayed) onRouteChanged(name);
   }
 
   /** True if the link to a member is direct and has received data recently. */
   #isSound(name: string): boolean {
     const way = this.#ways.get(name);
     const isLinked = this.#deps.dial.hub.findLink(name)?.peer.role === 'peer';
-    return isLinked && way !== undefined && way.via === undefined && way.quietLooks <= pingLooks;
+    return isLinked && way !== undefined && way.via === undefined && way.quietChecks <= pingLooks;
   }
 
   #findMember(name: string): Member | undefined {
@@ -383,7 +384,7 @@ function createWay(): Way {
     clear: undefined,
     attempt: undefined,
     receivedBytes: 0,
-    quietLooks: 0,
+    quietChecks: 0,
     directLooks: retryLooks,
     canDial: false,
     turn: 0,

@@ -22,7 +22,7 @@ export interface LinklessWatchDeps {
   readonly membership: Membership;
   readonly logger: Logger;
   /** True if any link has received data since the last check. */
-  readonly hasUpdates: () => boolean;
+  readonly hasNewData: () => boolean;
   /** Replaces the links that are still silent. Called after a new connection has succeeded. */
   readonly redial: () => void;
 }
@@ -70,11 +70,11 @@ export class LinklessWatch {
   }
 
   /** True during an outage. Checks must then continue even if no members are left. */
-  get isAbsent(): boolean {
+  get isInOutage(): boolean {
     return this.#absence !== undefined;
   }
 
-  look({ isHeard, isSilent, unanswering }: LinksLook): void {
+  onCheck({ isHeard, isSilent, unanswering }: LinksLook): void {
     const absence = this.#absence;
     this.#wasLinked ||= isHeard;
     if (absence === undefined) {
@@ -103,7 +103,7 @@ export class LinklessWatch {
 
   #isIgnored(member: Member): boolean {
     const absence = this.#absence;
-    if (absence === undefined || this.#deps.hasUpdates()) return false;
+    if (absence === undefined || this.#deps.hasNewData()) return false;
     const { clock } = this.#deps.dial;
     absence.firstGossipAt ??= clock.now();
     if (!absence.isSilent || clock.now() - absence.firstGossipAt < graceMs) return false;

@@ -419,7 +419,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   #relieve(): void {
     const waiting = this.#waiting;
     this.#waiting = new Set();
-    for (const stream of waiting) stream.tellCredit();
+    for (const stream of waiting) stream.notifyCredit();
   }
 }
 

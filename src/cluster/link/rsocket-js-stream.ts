@@ -138,10 +138,10 @@ export class RsocketJsStream implements Stream, IncomingStream {
   onRequestN(count: number): void {
     const before = this.sendCredit;
     this.sendCredit = Math.min(before + count, 0x7fff_ffff);
-    if (before === 0) this.tellCredit();
+    if (before === 0) this.notifyCredit();
   }
 
-  tellCredit(): void {
+  notifyCredit(): void {
     if (this.credit > 0) this.#tell(() => this.sink.onCredit());
   }
 

@@ -155,7 +155,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /** True if data arrived since the last call. */
-  takeHeardFlag(): boolean {
+  takeReceivedFlag(): boolean {
     const wasHeard = this.#wasHeard;
     this.#wasHeard = false;
     return wasHeard;
@@ -270,7 +270,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#heardAt = now;
     this.#wasHeard = true;
     this.#receivedBytes += bytes.length;
-    this.stranger?.hear(bytes.length);
+    this.stranger?.addReceivedBytes(bytes.length);
     const excessBytes = this.#state === 'hello' ? this.#receivedBytes - this.#options.helloBytesMax : 0;
     if (excessBytes <= 0) {
       this.#receive(now, bytes);

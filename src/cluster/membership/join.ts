@@ -17,11 +17,11 @@ export class Join {
   }
 
   /** The error of the last failed seed lookup. `undefined` if none failed. */
-  get lookUpFault(): unknown {
+  get lookUpError(): unknown {
     return this.#lookUpFault;
   }
 
-  noteLookUpFault(fault: unknown): void {
+  noteLookUpError(fault: unknown): void {
     this.#lookUpFault = fault;
   }
 

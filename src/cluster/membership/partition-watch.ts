@@ -103,7 +103,7 @@ export class PartitionWatch {
     if (partitioned === this.#partitioned && quorum === this.#quorum) return;
     this.#partitioned = partitioned;
     this.#quorum = quorum;
-    this.#listeners.tell({ knownCount: known, lostCount: this.#lost.size, partitioned, quorum });
+    this.#listeners.notify({ knownCount: known, lostCount: this.#lost.size, partitioned, quorum });
   }
 }
 

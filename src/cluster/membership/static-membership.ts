@@ -194,7 +194,7 @@ export class StaticMembership implements Membership {
   }
 
   /** Never calls the listener, because a fixed list does not detect another node with this node's name. */
-  listenFault(): Unlisten {
+  listenError(): Unlisten {
     return () => undefined;
   }
 

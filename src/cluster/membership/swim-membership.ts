@@ -130,8 +130,8 @@ export class SwimMembership implements Membership {
   }
 
   /** Calls the listener if this node must stop because another one took its name (`name-taken`). */
-  listenFault(listener: (fault: ClusterError) => void): Unlisten {
-    return this.#phases.listenFault(listener);
+  listenError(listener: (fault: ClusterError) => void): Unlisten {
+    return this.#phases.listenError(listener);
   }
 
   attachDigest(name: string, source: DigestSource): Unlisten {
@@ -218,7 +218,7 @@ export class SwimMembership implements Membership {
       this.#seeds.start();
       let fault = await this.#join.wait(joinTimeoutMs);
       const isAlone = this.#swim.phase !== 'up';
-      if (isAlone && joinRequired) fault ??= joinFailed(this.#options, this.#join.lookUpFault);
+      if (isAlone && joinRequired) fault ??= joinFailed(this.#options, this.#join.lookUpError);
       if (fault !== undefined) {
         await this.stop();
         throw fault;
@@ -231,8 +231,8 @@ export class SwimMembership implements Membership {
 
   #beginAlone(): void {
     const { hasGuessedSeeds, joinTimeoutMs, seeds } = this.#options;
-    const { lookUpFault } = this.#join;
-    const fault = lookUpFault === undefined ? undefined : errorText(lookUpFault);
+    const { lookUpError } = this.#join;
+    const fault = lookUpError === undefined ? undefined : errorText(lookUpError);
     const fields = { waitedMs: joinTimeoutMs, seeds: typeof seeds === 'function' ? undefined : seeds, fault };
     if (hasGuessedSeeds) this.#logger.info('this is the first node', fields);
     else this.#logger.warn(aloneText, fields);
@@ -301,7 +301,7 @@ export class SwimMembership implements Membership {
     return {
       refused: (from, reason) => foreign.refused(from, reason),
       send: (to, bytes) => {
-        if (!this.#streams.takeAnswer(to, bytes)) this.#deps.socket.send(to, bytes);
+        if (!this.#streams.captureResponse(to, bytes)) this.#deps.socket.send(to, bytes);
       },
       exchange: (to, name, bytes) => this.#streams.exchange(to, name, bytes),
       changed: (event) => this.#notifier.add(event),
@@ -354,7 +354,7 @@ export class SwimMembership implements Membership {
       },
       isMemberAt: (address) => swim.view.isMemberAt(address),
       lookUpFailed: (fault) => {
-        this.#join.noteLookUpFault(fault);
+        this.#join.noteLookUpError(fault);
         this.#logger.info('seeds could not be looked up', { fault: errorText(fault) });
       },
     };

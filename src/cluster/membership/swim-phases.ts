@@ -34,7 +34,7 @@ export class SwimPhases {
   }
 
   /** Calls the listener if another node takes this node's name while it runs. */
-  listenFault(listener: (fault: ClusterError) => void): Unlisten {
+  listenError(listener: (fault: ClusterError) => void): Unlisten {
     return this.#faults.add(listener);
   }
 

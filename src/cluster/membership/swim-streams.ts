@@ -35,7 +35,7 @@ export class SwimStreams {
   }
 
   /** Captures the response to a datagram that arrived over a stream. Returns false for any other address. */
-  takeAnswer(to: string, bytes: Uint8Array): boolean {
+  captureResponse(to: string, bytes: Uint8Array): boolean {
     if (to !== streamAddress) return false;
     this.#answer = bytes.slice();
     return true;

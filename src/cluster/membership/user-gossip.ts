@@ -51,7 +51,7 @@ export class UserGossip implements Gossip {
    */
   receive(message: GossipMessage): void {
     if (!this.#topics.has(message.topic)) return;
-    this.#clock.afterTurn(() => this.#topics.get(message.topic)?.tell(message));
+    this.#clock.afterTurn(() => this.#topics.get(message.topic)?.notify(message));
   }
 }
 

@@ -34,7 +34,7 @@ export class UserListeners<T> {
     });
   }
 
-  tell(event: T): void {
+  notify(event: T): void {
     this.#listeners.tell(event);
   }
 

@@ -26,7 +26,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
    * then counts against the time budget of its link. If the function throws, the reader gets the error, and the queue
    * ends.
    */
-  takeAtOnce: ((item: T) => void) | undefined;
+  consumeSync: ((item: T) => void) | undefined;
   /** The item that the reader may still be processing. Only used by `listHeld`. */
   #lastTaken: T | undefined;
   /** Number of consumed items for which no credit has been returned yet. */
@@ -54,8 +54,8 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   /** Adds an item. Returns false when the sender had no credit for it. */
   push(item: T): boolean {
     if (this.#ended) return true;
-    if (this.takeAtOnce !== undefined && this.#readers.length > 0) {
-      this.#pass(item, this.takeAtOnce);
+    if (this.consumeSync !== undefined && this.#readers.length > 0) {
+      this.#pass(item, this.consumeSync);
       return true;
     }
     const reader = this.#readers.shift();

@@ -180,7 +180,7 @@ export class NodeRpc implements RpcManager, Startable {
         this.#lateCount += change;
         this.#onProgress?.();
       },
-      unheard: ({ service, name: method }, error) => {
+      oneWayFailed: ({ service, name: method }, error) => {
         logger.error('the handler of a one-way method has thrown; its caller does not learn it', {
           service,
           method,
@@ -328,7 +328,7 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   keepAnswers(answerStore: AnswerStore): void {
-    this.#serving.answerStore = answerStore;
+    this.#serving.responseStore = answerStore;
   }
 
   current(): CallContext | undefined {

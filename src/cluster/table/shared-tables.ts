@@ -62,7 +62,7 @@ export class SharedTables implements Tables, Startable {
     this.#machine = new TableMachine(options.limits ?? tableLimits);
     this.#effects = {
       sendRows: (link, message) => this.#channels.get(link)?.rows?.next(emptyBytes, message),
-      sendAnswer: (link, message) => this.#channels.get(link)?.answers?.next(emptyBytes, message),
+      sendResponse: (link, message) => this.#channels.get(link)?.answers?.next(emptyBytes, message),
       changed: (table, change) => this.#opened.get(table)?.listeners.tell(change),
       heldMoved: () => this.#checkLater(),
       wake: () => this.#pumpLater(),
@@ -139,7 +139,7 @@ export class SharedTables implements Tables, Startable {
     return this.#deps.membership.attachDigest(name, {
       own: () => this.#machine.digest(name),
       heard: (node, digest) => {
-        this.#machine.heard({ table: name, node, digest }, this.#deps.clock.now(), this.#effects);
+        this.#machine.receiveDigest({ table: name, node, digest }, this.#deps.clock.now(), this.#effects);
       },
     });
   }
@@ -173,7 +173,7 @@ export class SharedTables implements Tables, Startable {
     const refill = new Refill();
     const sink = {
       onNext: (payload: PayloadView): void => {
-        this.#machine.receiveAnswer(link.id, toReader(payload), this.#effects);
+        this.#machine.receiveResponse(link.id, toReader(payload), this.#effects);
         refill.taken(channels.rows);
       },
       onComplete: (): void => undefined,
@@ -247,7 +247,7 @@ export class SharedTables implements Tables, Startable {
     this.#checking = true;
     this.#deps.clock.afterTurn(() => {
       this.#checking = false;
-      const done = [...this.#waiters].filter((one) => this.#machine.isHeld(one.table, one.revision));
+      const done = [...this.#waiters].filter((one) => this.#machine.isAcknowledged(one.table, one.revision));
       for (const waiter of done) if (this.#waiters.delete(waiter)) waiter.done();
     });
   }

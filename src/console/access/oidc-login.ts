@@ -82,7 +82,7 @@ export class OidcLogin {
     const provider = await this.provider();
     const claims = await provider.verify(token, audience, majorityMs(this.#parts.clock));
     const user = claims && this.findUser(claims);
-    return user && this.#toCaller(user, { endMs: provider.findEndMs(claims) });
+    return user && this.#toCaller(user, { endMs: provider.expiryMsOf(claims) });
   }
 
   /**

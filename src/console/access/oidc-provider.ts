@@ -29,7 +29,7 @@ export interface OidcProvider {
    */
   verify(token: string, audience: string, nowMs: number): Promise<Claims | undefined>;
   /** Returns the time from which `verify` rejects the token with these claims. */
-  findEndMs(claims: Claims): number;
+  expiryMsOf(claims: Claims): number;
 }
 
 const timeoutSeconds = 5;
@@ -69,7 +69,7 @@ export async function discoverProvider(settings: OidcSettings, skewMs: number): 
       const tokens = await client.authorizationCodeGrant(config, new URL(`${callback}?${query.toString()}`), checks);
       return tokens.claims() ?? {};
     },
-    findEndMs: (claims) => 1000 * (Math.ceil(Number(claims['exp'])) + clockToleranceSeconds),
+    expiryMsOf: (claims) => 1000 * (Math.ceil(Number(claims['exp'])) + clockToleranceSeconds),
     verify: async (token, audience, nowMs) => {
       try {
         const checks = { issuer: named, audience, requiredClaims: ['exp'], clockTolerance: clockToleranceSeconds };

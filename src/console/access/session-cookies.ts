@@ -75,7 +75,7 @@ export class SessionCookies {
     this.#parts = parts;
     const end = (token: string, home: string): Promise<unknown> =>
       ask(node.rpc, endSession, token, { node: home, timeoutMs: 1000 });
-    this.#pending = new PendingEnds({ clock, logger, end, lifeMs: sessionMs });
+    this.#pending = new PendingEnds({ clock, logger, end, lifetimeMs: sessionMs });
   }
 
   stop(): void {

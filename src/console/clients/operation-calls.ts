@@ -50,7 +50,7 @@ export function findOperationCall(
       api: () => {
         throw needsKey(`${service}/${method}`);
       },
-      ask: (other, value, usual) => ask(node.rpc, other, value, { ...usual, ...given }),
+      invoke: (other, value, usual) => ask(node.rpc, other, value, { ...usual, ...given }),
       call: (value) => ask(node.rpc, wire, value, given),
       // The header lets the other node also count the items against this user.
       items: (value) => follow(node.rpc, wire, value, { ...given, headers: { 'scalebus-user': caller.name } }),

@@ -14,7 +14,7 @@ export class ShortEvent {
   #afterId = '';
 
   /** Caches the message of an event. `text` MUST begin with the fields `type` and `id`. */
-  keep(event: BusEvent, text: string): void {
+  store(event: BusEvent, text: string): void {
     if (text.length > keptLengthMax) return;
     this.#event = event;
     this.#afterId = text.slice(text.indexOf(',"value":'));

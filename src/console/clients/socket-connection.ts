@@ -418,7 +418,7 @@ export class SocketConnection {
  * on a WebSocket, and credentials in a URL would appear in logs.
  */
 function withCredentials(request: ConsoleRequest, hello: SocketFrame): ConsoleRequest {
-  const [user, password = '', token] = ['user', 'password', 'token'].map((name) => hello.findText(name));
+  const [user, password = '', token] = ['user', 'password', 'token'].map((name) => hello.findString(name));
   if ((user ?? token) === undefined) return request;
   const secret = token ?? `${user}:${password}`;
   if (secret.length > 8192) throw new ClusterError('unauthorized', 'the credentials have more than 8192 characters');

@@ -105,14 +105,14 @@ export class SocketFrame {
     return value;
   }
 
-  text(name: string): string {
+  string(name: string): string {
     const value = this.value(name);
     if (typeof value !== 'string') throw secretOptionError(name, 'give a string', value);
     return value;
   }
 
-  findText(name: string): string | undefined {
-    return (this.value(name) ?? null) === null ? undefined : this.text(name);
+  findString(name: string): string | undefined {
+    return (this.value(name) ?? null) === null ? undefined : this.string(name);
   }
 
   findCount(name: string): number | undefined {
@@ -123,7 +123,7 @@ export class SocketFrame {
   }
 
   /** Reads a field that is a string or an array of strings. */
-  texts(name: string): readonly string[] {
+  strings(name: string): readonly string[] {
     const values = [this.value(name)].flat();
     if (values.every((value) => typeof value === 'string')) return values;
     throw secretOptionError(name, 'give a string or an array of strings', this.value(name));

@@ -140,13 +140,13 @@ export class WebSocketOnlyMessage extends IncomingMessage {
    * The value that Node.js has assigned to `upgrade`. It cannot be a private field, because the base constructor sets
    * it.
    */
-  declare asksForUpgrade: boolean;
+  declare requestsUpgrade: boolean;
 
   get upgrade(): boolean {
-    return this.asksForUpgrade && (this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket');
+    return this.requestsUpgrade && (this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket');
   }
 
   set upgrade(asks: boolean) {
-    this.asksForUpgrade = asks;
+    this.requestsUpgrade = asks;
   }
 }

@@ -170,13 +170,13 @@ export class SocketSession {
       throw optionError('type', 'give subscribe, publish, request, call, stream, more or cancel', type);
     }
     const { caller } = this.#parts;
-    const topic = normalizeTopic(frame.text('topic'));
+    const topic = normalizeTopic(frame.string('topic'));
     caller().require(type, topic);
     const value = frame.data('value');
     const given = withoutSystemHeaders(frame.headers(), 'client');
     const headers =
       type === 'request' ? signRequest(topic, given, caller().name, principal.scope) : signEvent(given, principal);
-    const options = withoutUndefined({ headers, key: frame.findText('key') });
+    const options = withoutUndefined({ headers, key: frame.findString('key') });
     if (type === 'publish') return this.#bus.publish(topic, value, options);
     const timeoutMs = frame.findCount('timeoutMs') ?? 10_000;
     return this.#bus.request(topic, value, { ...options, timeoutMs, cancel: operation.end }).then(toPlain);
@@ -184,16 +184,16 @@ export class SocketSession {
 
   #allow(frame: SocketFrame, { end }: Operation): AllowedCall {
     const options = withoutUndefined({
-      node: frame.findText('node'),
+      node: frame.findString('node'),
       timeoutMs: frame.findCount('timeoutMs'),
-      idempotencyKey: frame.findText('idempotencyKey'),
+      idempotencyKey: frame.findString('idempotencyKey'),
       headers: readTrace(frame),
       cancel: end,
       holdItems: () => this.#parts.holding.usage.holdItems(this.#parts.caller().principal),
     });
     const call = {
-      service: frame.text('service'),
-      method: frame.text('method'),
+      service: frame.string('service'),
+      method: frame.string('method'),
       input: frame.data('input'),
       options,
     };
@@ -223,7 +223,7 @@ export class SocketSession {
 
   async #subscribe(frame: SocketFrame, { end }: Operation): Promise<void> {
     const { id } = frame;
-    const patterns = frame.texts('topic');
+    const patterns = frame.strings('topic');
     const { holding, caller } = this.#parts;
     const count = patterns.length > patternsMax ? patterns.length : countPatterns(patterns);
     if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
@@ -273,8 +273,8 @@ export class SocketSession {
     if (json === noCapacity) return this.#miss(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
-      longValues.short.keep(event, text);
-      longValues.written.keep(event, reader, text, () => toEventEnds(id, event));
+      longValues.short.store(event, text);
+      longValues.written.store(event, reader, text, () => toEventEnds(id, event));
       return send(text);
     }
     if (typeof json !== 'string') {
@@ -304,7 +304,7 @@ export class SocketSession {
 export function countExpansions(frame: SocketFrame): number {
   if (frame.type !== 'subscribe') return 0;
   try {
-    const patterns = frame.texts('topic');
+    const patterns = frame.strings('topic');
     const count = patterns.length > patternsMax ? 0 : countPatterns(patterns);
     return count > patterns.length * promptAlternativesMax ? count : 0;
   } catch {

@@ -58,7 +58,7 @@ export class FleetRecord {
   }
 
   /** Returns the current figures. The first result may omit `reports`, because a rate needs two rounds. */
-  readPresent(): Promise<FleetFigures> {
+  readCurrent(): Promise<FleetFigures> {
     const nowMs = this.#node.parts.clock.now();
     if (this.#present === undefined || nowMs >= this.#present.untilMs) {
       this.#present = { untilMs: nowMs + freshMs, figures: this.#askPresent() };

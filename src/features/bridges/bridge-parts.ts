@@ -133,7 +133,7 @@ export interface BridgeDeps {
   readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;
   readonly sendReceipts: (node: string, bridge: string, receipts: readonly Receipt[]) => Promise<void>;
   /** Queries all parts of a bridge for the reason why it cannot write. */
-  readonly askTrouble: (bridge: string) => Promise<string | undefined>;
+  readonly fetchWriteError: (bridge: string) => Promise<string | undefined>;
 }
 
 /** The state and services that all parts of one bridge share on one node. */

@@ -102,7 +102,7 @@ export class BridgePeers implements OtherBridges {
   }
 
   /** Registers the service instance of a bridge. Returns a function that unregisters it. */
-  offer(bridge: RunningBridge): () => void {
+  register(bridge: RunningBridge): () => void {
     const run = async (command: Command | 'skip'): Promise<number> => {
       let count = 0;
       for (const runner of bridge.runners.values()) {

@@ -54,9 +54,9 @@ export class Deliveries {
   }
 
   #askTrouble(): Promise<string | undefined> {
-    const { clock, logger, askTrouble, name: bridge } = this.#parts;
+    const { clock, logger, fetchWriteError, name: bridge } = this.#parts;
     if (this.#asked === undefined || clock.now() - this.#asked.atMs >= freshMs) {
-      const trouble = within(clock, askMs, askTrouble(bridge)).catch((error: unknown) => {
+      const trouble = within(clock, askMs, fetchWriteError(bridge)).catch((error: unknown) => {
         logger.debug('a node did not learn why a bridge has not delivered', { bridge, error });
         return undefined;
       });

@@ -15,7 +15,7 @@ export interface EndStateOwner {
    * Creates a dead letter for a message that the connector has already confirmed. A replay sends it to the bridge
    * again.
    */
-  giveUp(
+  deadLetter(
     message: { readonly topic: string; readonly value: unknown },
     reason: BridgeDropReason,
     text: string,

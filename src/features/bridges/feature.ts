@@ -33,7 +33,7 @@ function createApi(host: FeatureHost): Bridges {
       const file = await running.read({ name, fields }, false);
       await beginOutsideCalls(() => running.run(file));
     },
-    stop: async (name) => (await load()).end(name, 'ended'),
+    stop: async (name) => (await load()).remove(name, 'ended'),
     send: async (name, topic, value, { isKept, ...options } = {}) =>
       (await load()).send(name, { topic, value, options, isKept }),
     list: async (page) => (await load()).peers.list(page),

@@ -40,12 +40,12 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       return {
         update: run,
         trouble: () => {
-          const words = bridges.findTrouble(document.name);
+          const words = bridges.findWriteError(document.name);
           return words === undefined ? undefined : `it cannot write, so its messages wait in its queue: ${words}`;
         },
         stop: async (reason) => {
           const { name } = document;
-          if (reason === 'removed') await (await load()).end(name, exists(`bridge/${name}`) ? 'moved' : 'deleted');
+          if (reason === 'removed') await (await load()).remove(name, exists(`bridge/${name}`) ? 'moved' : 'deleted');
           else if (reason === 'replaced') await (await load()).stop(name);
         },
       };

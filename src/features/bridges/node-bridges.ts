@@ -34,7 +34,7 @@ interface NodeBridgesDeps {
   readonly secrets: Secrets;
   readonly functions: RuleFunctions;
   /** The connectors that the program has defined, by type. */
-  readonly ends: ReadonlyMap<string, BridgeEnd>;
+  readonly connectors: ReadonlyMap<string, BridgeEnd>;
 }
 
 /** The bridges that run on one node. */
@@ -74,7 +74,7 @@ export class NodeBridges {
   async read(source: BridgeSource, isApplied: boolean): Promise<BridgeFile> {
     const { node, functions } = this.#deps;
     const ends = new Map<string, EndEntry>(Object.entries(bridgeEnds));
-    for (const [type, end] of this.#deps.ends) {
+    for (const [type, end] of this.#deps.connectors) {
       ends.set(type, { schemes: [type], tlsSchemes: [], load: () => Promise.resolve(end) });
     }
     const { clock, logger } = node.parts;
@@ -106,7 +106,7 @@ export class NodeBridges {
   /**
    * Stops a bridge that will not run here again. Reports no longer wait for it, unless it has `moved` to other nodes.
    */
-  async end(name: string, reason: 'ended' | 'moved' | 'deleted'): Promise<void> {
+  async remove(name: string, reason: 'ended' | 'moved' | 'deleted'): Promise<void> {
     const intake = this.#running.get(name)?.bridge.intake;
     if (reason === 'moved') intake?.handOver();
     const unlisted = reason === 'deleted' ? this.#shared.claims?.remove('bridge', name) : intake?.withdraw();
@@ -132,9 +132,9 @@ export class NodeBridges {
   }
 
   /** Returns the error of a part on this node that has been unable to write for some time. */
-  findTrouble(name: string): string | undefined {
+  findWriteError(name: string): string | undefined {
     const runners = this.#running.get(name)?.bridge.runners.values() ?? [];
-    return Array.from(runners, ({ lastingTrouble }) => lastingTrouble).find((trouble) => trouble !== undefined);
+    return Array.from(runners, ({ lastingWriteError }) => lastingWriteError).find((trouble) => trouble !== undefined);
   }
 
   /** Reads the database that a bridge of this node writes. */
@@ -147,7 +147,7 @@ export class NodeBridges {
   #add(file: BridgeFile): RunningBridge {
     const { parts } = this.#deps.node;
     const bridge = new RunningBridge(file, this.#shared);
-    const withdraw = this.peers.offer(bridge);
+    const withdraw = this.peers.register(bridge);
     const hide = parts.metrics === noMetrics ? undefined : showBridge(parts, () => bridge.report());
     const hideLags = lagsOf(this.#deps.node).add(() => Array.from(bridge.runners.values(), (runner) => runner.lag()));
     const unwatch = watchBridgeCertificates(parts.clock, bridge);
@@ -200,7 +200,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     others: peers,
     newId: () => `${prefix}${(count += 1)}`,
     sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),
-    askTrouble: async (name) => (await peers.info(name)).trouble,
+    fetchWriteError: async (name) => (await peers.info(name)).trouble,
     dial: ({ hosts, tls }, defaultPort, timeoutMs) => {
       const { host, port = defaultPort } = must(hosts[0], 'the host of a server');
       const connections = tls === undefined ? deviceConnections : createTlsDialer(clock, tls);

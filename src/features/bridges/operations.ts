@@ -33,7 +33,7 @@ export const operations = [
   defineCommand({
     usage: 'bridge ls',
     summary: 'list the bridges with their counters',
-    run: async ({ ask, nodesOf, print, hint }) => {
+    run: async ({ call: ask, nodesOf, print, hint }) => {
       if ((await nodesOf(service)).length === 0) return hint(absent.text);
       const limit = 100;
       const pages = eachPage(async (after) => {
@@ -56,7 +56,7 @@ export const operations = [
   defineCommand({
     usage: 'bridge test <file>',
     summary: 'test the connection to each server of the bridges in a file, without writing anything',
-    run: async ({ ask, print, variable, timeoutMs }, { file }) => {
+    run: async ({ call: ask, print, variable, timeoutMs }, { file }) => {
       const { readResourceFiles } = await import('../../state/resources/api/resource-files.js');
       const sources = await readResourceFiles([file], variable('SCALEBUS_CODE_KEY'));
       const results = await ask(test, sources, { timeoutMs: Math.max(timeoutMs, 30_000) });

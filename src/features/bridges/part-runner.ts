@@ -116,8 +116,8 @@ export class PartRunner {
       queue: file.queue,
       canMerge: leader.canMerge,
       save: () => this.#save(),
-      giveUp: (message, reason, text) => this.#sender.giveUpConfirmed(message, reason, text),
-      countLost: (count) => this.#sender.countGivenUp('queue-limit', count),
+      deadLetter: (message, reason, text) => this.#sender.deadLetterConfirmed(message, reason, text),
+      countLost: (count) => this.#sender.countDropped('queue-limit', count),
     };
     file.endState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
     this.#leaseFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + lookMs;
@@ -164,7 +164,7 @@ export class PartRunner {
   }
 
   /** The reason why the part cannot write, if that has lasted for `troubleMs`. */
-  get lastingTrouble(): string | undefined {
+  get lastingWriteError(): string | undefined {
     return this.#parts.clock.now() - this.#workedMs < troubleMs ? undefined : this.#findTrouble();
   }
 
@@ -189,7 +189,7 @@ export class PartRunner {
     const { end } = this.leader.log;
     const { window } = this.#sender;
     const leftOut = (): ReadonlySet<string> => (passesWaiting ? window.waitingKeys : new Set());
-    const waitMs = this.#isPaused || this.lastingTrouble !== undefined ? 0 : timeoutMs;
+    const waitMs = this.#isPaused || this.lastingWriteError !== undefined ? 0 : timeoutMs;
     const listen = (listener: () => void): Unlisten => this.#progressListeners.add(listener);
     await waitUntil(clock, waitMs, () => window.findOldest(leftOut()) >= end, listen);
     const waiting = leftOut();
@@ -214,7 +214,7 @@ export class PartRunner {
   async skip(): Promise<number> {
     const { endState } = this.file;
     // Exclude keys with unfinished connector work: a message that only waits for that work is not the cause.
-    if (!(await this.#sender.giveUpOldest(new Set(endState?.keys))) && !(await endState?.skip())) return 0;
+    if (!(await this.#sender.deadLetterOldest(new Set(endState?.keys))) && !(await endState?.skip())) return 0;
     await this.#save();
     return 1;
   }
@@ -291,7 +291,7 @@ export class PartRunner {
   #showTrouble(): void {
     const { clock, concerns, name } = this.#parts;
     if (this.#findTrouble() === undefined) this.#workedMs = clock.now();
-    const trouble = this.lastingTrouble;
+    const trouble = this.lastingWriteError;
     if (trouble === undefined || !this.#hasBacklog) return this.#clearConcern?.();
     this.#clearConcern = concerns.raise({
       check: 'bridge',

@@ -71,7 +71,10 @@ async function askQueue(asker: Asker, name: string, queue: QueueState): Promise<
   if (found === undefined) return undefined;
   const findOldest = async (): Promise<number> =>
     (await parts.others.queues(name, place)).states.find(({ part }) => part === queue.part)?.oldest ?? 0;
-  const sent = untilSent({ parts, last: found.last, findOldest, lookMs, standstillMs: queue.standstillMs }, cancel);
+  const sent = untilSent(
+    { parts, last: found.last, findOldest, pollIntervalMs: lookMs, standstillMs: queue.standstillMs },
+    cancel,
+  );
   return { topics: new Set(found.topics), isPartial: found.isPartial, sent };
 }
 

@@ -93,14 +93,14 @@ export class Sender {
    * Moves the oldest failed message to the dead letters, ignoring the keys in `leftOut`. Resolves with false if there
    * is none.
    */
-  async giveUpOldest(leftOut: ReadonlySet<string>): Promise<boolean> {
+  async deadLetterOldest(leftOut: ReadonlySet<string>): Promise<boolean> {
     const item = this.window.takeStuck(leftOut);
     if (item !== undefined) await this.#bury({ item, reason: 'attempts', text: 'skipped on request' });
     return item?.stage === 'finished';
   }
 
   /** Creates a dead letter for a message that the connector has already confirmed. */
-  async giveUpConfirmed(
+  async deadLetterConfirmed(
     message: Pick<StreamEvent, 'topic' | 'value'>,
     reason: BridgeDropReason,
     text: string,
@@ -109,12 +109,12 @@ export class Sender {
     const among = this.#forwards.match(message.topic, true)[0]?.among;
     const headers = { [routeHeader]: routeMarkToText({ kind: 'sent', index: 0, waiter: '', among }) };
     await dead.add({ ...message, source, headers }, `${reason}: ${this.#file.secrets.describe(text)}`);
-    this.countGivenUp(reason, 1);
+    this.countDropped(reason, 1);
   }
 
   /** Counts messages that were dropped after the connector had confirmed them. */
-  countGivenUp(reason: BridgeDropReason, count: number): void {
-    this.window.countGivenUp(reason, count);
+  countDropped(reason: BridgeDropReason, count: number): void {
+    this.window.countDropped(reason, count);
     this.#parts.onProgress();
   }
 
@@ -226,7 +226,7 @@ export class Sender {
     for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#bury(givenUp);
     if (awaited.length > 0) this.#report(awaited.filter(({ stage }) => stage === 'finished'));
     onProgress();
-    const fault = this.window.takeServerFault();
+    const fault = this.window.takeFailoverError();
     if (fault !== undefined) throw new ClusterError('unavailable', fault);
     this.run();
   }

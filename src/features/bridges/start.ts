@@ -11,6 +11,6 @@ export async function start(
   const { streams } = await host.use(streamsFeature);
   const { functions = {} } = host.options.resources;
   const { secrets } = host.environment;
-  const bridges = new NodeBridges({ node: host, streams, secrets, functions, ends: ownEndsOf(host) });
+  const bridges = new NodeBridges({ node: host, streams, secrets, functions, connectors: ownEndsOf(host) });
   return { bridges, stop: () => bridges.stopAll() };
 }

@@ -22,7 +22,7 @@ interface Wait {
   readonly parts: BridgeParts;
   readonly last: number;
   readonly findOldest: () => number | Promise<number>;
-  readonly lookMs: number;
+  readonly pollIntervalMs: number;
   readonly standstillMs: number;
 }
 
@@ -42,7 +42,10 @@ export async function findWaitingRetained(
   if (found === undefined) return undefined;
   const { file, parts, progress } = backlog;
   const findOldest = (): number => oldestOf(progress());
-  const sent = untilSent({ parts, last: found.last, findOldest, lookMs, standstillMs: file.sendTimeoutMs }, cancel);
+  const sent = untilSent(
+    { parts, last: found.last, findOldest, pollIntervalMs: lookMs, standstillMs: file.sendTimeoutMs },
+    cancel,
+  );
   return { topics: new Set(found.topics), isPartial: found.isPartial, sent };
 }
 
@@ -136,6 +139,6 @@ export async function untilSent(wait: Wait, cancel: CancelToken): Promise<void> 
       });
       return;
     }
-    await sleep(clock, wait.lookMs);
+    await sleep(clock, wait.pollIntervalMs);
   }
 }

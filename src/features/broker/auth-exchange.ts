@@ -14,7 +14,7 @@ export type AskStep = (
 
 export interface AuthExchangeDeps {
   readonly method: string;
-  readonly ask: AskStep;
+  readonly nextStep: AskStep;
   readonly send: (packet: Uint8Array) => void;
   /** Called when the client has been admitted or refused. */
   readonly onEnd: (outcome: Outcome) => void;
@@ -52,9 +52,9 @@ export class AuthExchange {
   }
 
   async #ask(data: Uint8Array | undefined): Promise<void> {
-    const { method, ask, send, onEnd } = this.#deps;
+    const { method, nextStep, send, onEnd } = this.#deps;
     this.#state = 'asking';
-    const step = await ask(data);
+    const step = await nextStep(data);
     if (step.kind !== 'continue') {
       this.#state = 'over';
       onEnd(step);

@@ -460,7 +460,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (ask === undefined) return this.violate(codes.authMethod, 'its authentication method is not known any more');
     this.#exchange = new AuthExchange({
       method,
-      ask,
+      nextStep: ask,
       send: (answer) => this.send(answer),
       onEnd: (outcome) => {
         const data = outcome.data === undefined ? {} : { authData: outcome.data };

@@ -79,7 +79,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     // MQTT 5 can report a failed handler to the client. Making it resend would block it if the failure is permanent, as
     // it is for a dead letter.
     publish: (message, level) =>
-      level === 5 ? routes.publish(message) : resends.judge(message, routes.publish(message)),
+      level === 5 ? routes.publish(message) : resends.mapOutcome(message, routes.publish(message)),
     share: (text, message, tried) => void shared.route(text, message, tried),
   });
   const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });

@@ -65,7 +65,7 @@ export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Pr
 async function askForChanges(node: HostNode, other: string, broker: Broker, changed: ChangedAccounts): Promise<void> {
   try {
     for (const account of await node.rpc.client(brokerContract).changedAccounts(undefined, { node: other })) {
-      if (!changed.has(account[0])) broker.doubt(account[0], () => changed.findRights(account));
+      if (!changed.has(account[0])) broker.scheduleRecheck(account[0], () => changed.findPermissions(account));
     }
   } catch (error) {
     // Earlier releases do not have this method, and every other broker has the same list.

@@ -108,7 +108,7 @@ export class Broker implements PacketOwner {
     const { clock, limits, logger } = deps;
     const log = new LimitedLog(logger, clock);
     this.logins = new LoginQueue(clock, deps.connectTimeoutMs);
-    this.#endCheck = deps.concerns.addCheck(() => this.logins.findConcerns(), 'broker');
+    this.#endCheck = deps.concerns.addCheck(() => this.logins.findWarnings(), 'broker');
     this.#keeping = toSessionKeeping(limits, deps.copies);
     const users =
       deps.users ??
@@ -138,7 +138,7 @@ export class Broker implements PacketOwner {
   }
 
   /** Returns the packet handler for a listener with its own gate, which MUST be a sibling of the broker's gate. */
-  behind(gate: ClientGate, mountPoint?: string): PacketOwner {
+  withGate(gate: ClientGate, mountPoint?: string): PacketOwner {
     const context = { ...this.#context, gate, mountPoint };
     return { onConnect: (packet, connection) => beginHandshake(context, packet, connection, this.#closed) };
   }
@@ -198,8 +198,8 @@ export class Broker implements PacketOwner {
   }
 
   /** Checks the user's permissions again after a delay, and ends the sessions that they still forbid. */
-  doubt(user: string, findRights: FindRights): void {
-    this.#parts.cluster.revoked.doubt(user, findRights);
+  scheduleRecheck(user: string, findRights: FindRights): void {
+    this.#parts.cluster.revoked.scheduleCheck(user, findRights);
   }
 
   /**

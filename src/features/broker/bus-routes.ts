@@ -122,7 +122,7 @@ export class BusRoutes {
   }
 
   /** True for an ordinary topic that has no sink, no subscriber on the bus, and none among the connected clients. */
-  isUnheard(topic: string): boolean {
+  hasNoSubscribers(topic: string): boolean {
     const { bus, durablePublisher, p2p } = this.#deps;
     const busTopic = findBusTopic(topic);
     if (busTopic === undefined || findRecipient(topic, p2p) !== undefined) return false;
@@ -178,7 +178,7 @@ export class BusRoutes {
 
   /** Invalidates cached routing decisions after read permissions have changed. */
   forgetReaders(): void {
-    this.#router.forget();
+    this.#router.invalidateCache();
   }
 
   /** Delivers a message only to the clients of this node. */

@@ -191,7 +191,7 @@ export class ClientHandshake implements PacketHandlers {
     const connection = this.#connection;
     this.#exchange = new AuthExchange({
       method,
-      ask,
+      nextStep: ask,
       send: (packet) => {
         // The client controls how long it takes to respond, so release its entry in the login queue.
         this.#endLogin();

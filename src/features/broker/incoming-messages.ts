@@ -152,7 +152,7 @@ export class IncomingMessages {
    */
   #openIncoming(packetId: number): boolean {
     const { session, context, holding } = this.#deps;
-    if (this.#open >= context.limits.inFlightMax && !holding.usage.hasCapacityToKeep(holding.payer.owner)) {
+    if (this.#open >= context.limits.inFlightMax && !holding.usage.hasCapacityToRetain(holding.payer.owner)) {
       this.#closeForHeap();
       return false;
     }

@@ -112,7 +112,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   await broker.whenReady();
   checkMayAcknowledge(node);
   for (const [index, listener] of settings.listeners.entries()) {
-    const owner = broker.behind(must(gates[index], 'a gate for each listener'), listener.mountPoint);
+    const owner = broker.withGate(must(gates[index], 'a gate for each listener'), listener.mountPoint);
     const open = await openListener(listener, { parts, settings, files, owner, logins: broker.logins, packetBytesMax });
     listeners.push(open);
     onStop(showBrokerListener(plan, listener, open.address));

@@ -122,7 +122,7 @@ export const operations = [
     usage: 'client kick <id>',
     summary: 'disconnect a client; its will is published',
     flags: fields({ endsSession: flag('--end-session', 'also delete its subscriptions and its queue', toggle) }),
-    run: async ({ ask, terminal }, { id, endsSession }) => {
+    run: async ({ call: ask, terminal }, { id, endsSession }) => {
       if (!(await ask(endsSession ? endSession : kick, id))) throw noSessionError(id);
       terminal.note(`client ${id} is disconnected${endsSession ? ', and its session is deleted' : ''}`);
     },
@@ -133,14 +133,15 @@ export const operations = [
     input: rebalanceInput,
     wire: rebalance,
     http: 'POST /api/clients/rebalance',
-    answer: ({ waitMs, withWills }, { ask }) => ask(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs }),
+    answer: ({ waitMs, withWills }, { invoke }) =>
+      invoke(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs }),
     commands: ['client rebalance'],
   }),
   defineCommand({
     usage: 'client rebalance',
     summary: 'spread the connected clients evenly over the nodes',
     flags: rebalanceInput,
-    run: async ({ ask, print }, { waitMs, withWills }) => {
+    run: async ({ call: ask, print }, { waitMs, withWills }) => {
       const report = await ask(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs });
       print(report, rebalanceToLines(report));
     },
@@ -184,7 +185,7 @@ export const operations = [
         untilMs: findEnd(input),
         reason: input.reason,
       });
-      printChange(work, 'denied', rule, await work.ask(deny, rule));
+      printChange(work, 'denied', rule, await work.call(deny, rule));
     },
   }),
   defineOperation({

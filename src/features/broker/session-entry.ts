@@ -131,7 +131,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     if (refusal !== undefined) return refusal;
     const { clientId, connection } = this;
     return cluster
-      .ask(clientId, { kind: 'receive', clientId, connection, packetId, message: cluster.toBytes(message) })
+      .request(clientId, { kind: 'receive', clientId, connection, packetId, message: cluster.toBytes(message) })
       .then((answer) => this.#awaitSinks(answerToCode(answer)));
   }
 
@@ -162,7 +162,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     const envelope = cluster.toBytes(
       toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId(), this.#opening.account),
     );
-    const asked = cluster.ask(
+    const asked = cluster.request(
       clientId,
       message.qos === 2 && this.isStored
         ? { kind: 'receive', clientId, connection, packetId, message: envelope }
@@ -200,7 +200,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     const { cluster } = this.#deps;
     if (cluster.outbox.isFull) return codes.busy;
     this.#uses &&= countRelease(this.#uses, packetId);
-    const released = cluster.ask(clientId, { kind: 'release', clientId, connection, packetId });
+    const released = cluster.request(clientId, { kind: 'release', clientId, connection, packetId });
     return released.then(answerToCode);
   }
 
@@ -246,7 +246,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     this.#remove(subscription);
     this.#deps.events.publish('unsubscribed', this.#opening, { filter: text });
     if (!this.isStored && subscription.group === undefined) return undefined;
-    return this.#confirm(this.#deps.cluster.ask(clientId, { kind: 'unsubscribe', clientId, connection, text }));
+    return this.#confirm(this.#deps.cluster.request(clientId, { kind: 'unsubscribe', clientId, connection, text }));
   }
 
   /**
@@ -275,7 +275,7 @@ export class SessionEntry implements OfConnection, LastTopic {
       this.#client.close(codes.unspecified, 'its session cannot be reached');
       return;
     }
-    void this.#confirm(this.#deps.cluster.ask(this.clientId, { ...this.#opening, start: 'again' }));
+    void this.#confirm(this.#deps.cluster.request(this.clientId, { ...this.#opening, start: 'again' }));
     for (const subscription of this.session.subscriptions.values()) {
       if (subscription.group !== undefined) void this.#store(subscription);
     }
@@ -313,7 +313,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     const { cluster, clock, limits } = this.#deps;
     const { clientId } = this;
     const count = session.givenCount;
-    const answer = await cluster.ask(clientId, { kind: 'list', clientId });
+    const answer = await cluster.request(clientId, { kind: 'list', clientId });
     if (this.#hasEnded) return;
     if (answer.kind !== 'clients' || (answer.clients[0]?.queued ?? 0) > Math.min(limits.queueMax / 4, givenMax)) {
       clock.setTimer(after(clock.now(), spaceCheckMs), () => void this.#awaitSpace(session));
@@ -357,7 +357,9 @@ export class SessionEntry implements OfConnection, LastTopic {
 
   #store(subscription: Subscription): Promise<void> {
     const { clientId, connection } = this;
-    return this.#confirm(this.#deps.cluster.ask(clientId, { kind: 'subscribe', clientId, connection, subscription }));
+    return this.#confirm(
+      this.#deps.cluster.request(clientId, { kind: 'subscribe', clientId, connection, subscription }),
+    );
   }
 
   async #confirm(asked: Promise<Answer>): Promise<void> {

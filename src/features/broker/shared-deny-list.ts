@@ -72,7 +72,7 @@ export class SharedDenyList {
   }
 
   async #change(record: DenyRecord): Promise<DenyReport> {
-    return { missing: await this.#map.spread(record) };
+    return { missing: await this.#map.broadcast(record) };
   }
 
   async #pull(node: string): Promise<void> {

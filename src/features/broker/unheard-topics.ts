@@ -49,7 +49,7 @@ export class UnheardTopics {
     if (ofSinks === undefined) return false;
     const revision = audience.revision + busRoutes.revision + ofSinks;
     if (revision !== last.lastRevision) {
-      last.isUnheard = busRoutes.isUnheard(topic);
+      last.isUnheard = busRoutes.hasNoSubscribers(topic);
       last.lastRevision = revision;
     }
     // The result for slots is never cached, because a pause of this process makes all their routes uncertain.

@@ -405,7 +405,7 @@ export interface PortCommand {
 /** A device that is online at this node. */
 export interface AttachedDevice {
   /** Records that a message of the device has arrived. */
-  heard(): void;
+  markSeen(): void;
   /** Assigns the order of a report or event that arrives now. `ownMs` is the device's own timestamp. */
   nextOrder(ownMs: number | undefined): ReportOrder;
   /** Stores the properties of a report as the latest values. */

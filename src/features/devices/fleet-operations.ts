@@ -85,11 +85,14 @@ export function createFleetOperations({ list, read }: TableWires) {
       tenants: 'by-view',
       http: 'GET /api/devices/table',
       hasStrictQuery: true,
-      answer: async ({ property, limit = usualRows, ...query }, { ask, caller, clock }): Promise<DeviceTablePage> => {
-        const { devices, next } = await ask(list, toFilter({ ...query, limit: Math.min(limit, rowsMax) }, caller));
+      answer: async (
+        { property, limit = usualRows, ...query },
+        { invoke, caller, clock },
+      ): Promise<DeviceTablePage> => {
+        const { devices, next } = await invoke(list, toFilter({ ...query, limit: Math.min(limit, rowsMax) }, caller));
         const rows: Promise<DeviceTableRow>[] = [];
         for (const { settings: _settings, ...info } of devices) {
-          const row = ask(read, inScope({ device: info.device }, caller), { timeoutMs: readMs }).then(
+          const row = invoke(read, inScope({ device: info.device }, caller), { timeoutMs: readMs }).then(
             (values): DeviceTableRow => ({ ...info, ...pickValues(values, property) }),
             (error: unknown): DeviceTableRow => ({ ...info, values: {}, fault: withoutCode(errorText(error)) }),
           );

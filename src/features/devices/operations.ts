@@ -180,7 +180,7 @@ export const operations = [
     }),
     run: async (work, query) => {
       let isEmpty = true;
-      for await (const { devices } of eachPage((after) => work.ask(list, { ...query, limit: 1000, after }))) {
+      for await (const { devices } of eachPage((after) => work.call(list, { ...query, limit: 1000, after }))) {
         const width = Math.min(40, Math.max(...devices.map((one) => one.device.length)));
         for (const info of devices) work.print(info, statusToLine(info, width));
         isEmpty &&= devices.length === 0;
@@ -241,7 +241,11 @@ export const operations = [
     usage: 'device info <device>',
     summary: 'show state, entry, latest values and log of product/id',
     run: async (work, one) => {
-      const [info, values, entries] = await Promise.all([work.ask(get, one), work.ask(read, one), work.ask(log, one)]);
+      const [info, values, entries] = await Promise.all([
+        work.call(get, one),
+        work.call(read, one),
+        work.call(log, one),
+      ]);
       if (!info.registered && info.node === undefined && info.kept === undefined) throw unknownDevice(one.device);
       work.print({ ...info, ...values, log: entries }, infoToLines(info, values, entries).join('\n'));
     },
@@ -324,7 +328,7 @@ export const operations = [
           throw new ClusterError('invalid-options', "with --label, give '*' or 'product/*' as the device");
         }
         // The call's timeout exceeds the command's, so that the command's own error arrives.
-        const result = await work.ask(command, { device: target, ...sent }, { timeoutMs: timeoutMs + 15_000 });
+        const result = await work.call(command, { device: target, ...sent }, { timeoutMs: timeoutMs + 15_000 });
         return work.print(result, outcomeToText(result));
       }
       const chosen = { ...(target === '*' ? {} : { product: target.slice(0, -2) }), labels: given };
@@ -358,14 +362,14 @@ export const operations = [
     usage: 'device cancel <device> <command>',
     summary: 'cancel a queued command by name or id',
     run: async (work, { device: name, command: given }) => {
-      const { kept = [] } = await work.ask(get, { device: name });
+      const { kept = [] } = await work.call(get, { device: name });
       const found = kept.findLast((one) => one.id === given || one.name === given);
       if (found === undefined) {
         const others = kept.map((one) => one.name).join(', ') || 'none';
         throw new ClusterError('not-found', `no command ${given} is kept for device ${name}; it has ${others}`);
       }
       // `cancel` waits for an attempt in progress, which has its own timeout.
-      if (!(await work.ask(cancel, { device: name, id: found.id }, { timeoutMs: work.timeoutMs + 30_000 }))) {
+      if (!(await work.call(cancel, { device: name, id: found.id }, { timeoutMs: work.timeoutMs + 30_000 }))) {
         throw new ClusterError('conflict', `command ${given} has ended meanwhile, and the device may have got it`);
       }
       work.print(
@@ -446,7 +450,7 @@ export const operations = [
     wire: productsWire,
     http: 'GET /api/products',
     tenants: productsOfTenant,
-    answer: async (_input, { ask, caller }) => productsInScope(await ask(productsWire, undefined), caller),
+    answer: async (_input, { invoke, caller }) => productsInScope(await invoke(productsWire, undefined), caller),
     relay: async (input, request) => productsInScope(await request.call(input), request.caller),
     cli: { usage: 'product ls', empty: 'the node has no product; add one with scalebus apply', lines: productToLine },
   }),
@@ -458,16 +462,16 @@ export const devicesContract = contractOf(service, operations);
 function readHistory(input: WireInput<typeof history>, request: OperationRequest): Promise<readonly DevicePoint[]> {
   if (input.stream !== undefined) request.caller.require('follow', input.stream);
   if (input.bridge !== undefined) request.caller.require('view', 'bridges');
-  return request.ask(history, inScope(input, request.caller));
+  return request.invoke(history, inScope(input, request.caller));
 }
 
 async function putInScope(input: WireInput<typeof put>, request: OperationRequest): Promise<WireOutput<typeof put>> {
   // Commands travel through the parent, so it must be one of the caller's devices too.
   const parent = readField(input.entry, 'parent');
   if (request.caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
-    await request.ask(get, inScope({ device: parent }, request.caller));
+    await request.invoke(get, inScope({ device: parent }, request.caller));
   }
   const isRegistered = async (): Promise<boolean> =>
-    (await request.ask(get, inScope({ device: input.device }, request.caller))).registered;
-  return putWithinHeap(input.device, request, isRegistered, () => request.ask(put, inScope(input, request.caller)));
+    (await request.invoke(get, inScope({ device: input.device }, request.caller))).registered;
+  return putWithinHeap(input.device, request, isRegistered, () => request.invoke(put, inScope(input, request.caller)));
 }

@@ -79,7 +79,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     wire,
     holders: new Holders(node),
     history: historySourcesOf(node, must(ofBridge, 'bridges that read history')),
-    loadWanted: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of desired state'),
+    loadDesiredState: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of desired state'),
   });
   const learnVersions = createVersionLearner(node, devices);
   const following = node.members$.subscribe(() => {
@@ -171,9 +171,9 @@ function historySourcesOf(node: FeatureHost, ofBridge: HistorySources['ofBridge'
 }
 
 /** Loads the desired-state code if this node has stored desired state, or as soon as another node has it. */
-function watchWanted(node: FeatureHost, { wantedGate }: NodeDevices): Unlisten {
+function watchWanted(node: FeatureHost, { desiredGate }: NodeDevices): Unlisten {
   // The promise can be ignored, because the gate reports failures itself.
-  const open = (): void => void wantedGate.open();
+  const open = (): void => void desiredGate.open();
   if (node.storage !== undefined && hasStoredRole(node.storage.state, wishRole)) open();
   return watchRole(node.clusterParts.placementTable, wishRole, open);
 }
@@ -210,7 +210,7 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
 
 /** Registers the service through which other nodes reach the devices of this node. */
 function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins): void {
-  const { host, index, queries, wantedGate } = devices;
+  const { host, index, queries, desiredGate } = devices;
   // This is registered first, because a node that has only the holder service is taken for an earlier release.
   serveSecrets(node, devices);
   const { held } = host;
@@ -243,7 +243,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
       lastVersion: () => held.versions.last,
       has: (name) => held.find(name) !== undefined,
       visit: (visit) => host.visits.receive(visit),
-      refreshWishes: async () => (await wantedGate.open()).refresh(),
+      refreshWishes: async () => (await desiredGate.open()).refresh(),
       list: (input) => queries.listOwned(input),
       count: (filter) => queries.countOwned(filter),
     },

@@ -45,7 +45,7 @@ async function searchRecords({ parts }: FeatureHost, devices: NodeDevices, searc
   for (const slot of Array.from(records.role.owned())) {
     await records.walk(slot, (name, { hasEntry, hasKept }) => {
       const tenant = findTenant(name);
-      if (search.wants(tenant) && (hasEntry || hasKept || hasContent(name))) {
+      if (search.includes(tenant) && (hasEntry || hasKept || hasContent(name))) {
         search.own(devicesSort, tenant, () => remove(name));
       }
     });

@@ -53,7 +53,7 @@ export async function receiveMessages<Message>(
   messages: AsyncIterable<Message>,
   receive: (message: Message) => void,
 ): Promise<void> {
-  if (messages instanceof CreditedQueue) messages.takeAtOnce = receive;
+  if (messages instanceof CreditedQueue) messages.consumeSync = receive;
   const iterator = messages[Symbol.asyncIterator]();
   const receiveNext = async (): Promise<boolean> => {
     const next = await iterator.next();

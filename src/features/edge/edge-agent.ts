@@ -220,7 +220,7 @@ export class EdgeAgent {
     this.#cancelDecision = clock.setTimer(after(clock.now(), decideMs), () => {
       for (const key of this.#upstreams.keys()) if (!keys.has(key)) this.#end(key);
       this.#answered = offered;
-      streams.answered(offered);
+      streams.markDecided(offered);
       this.#save();
     });
   }
@@ -256,7 +256,7 @@ export class EdgeAgent {
     }
     // Release the initial holds of the collected streams. Their transfers now hold the records that they need.
     const names = new Set(wanted.map(({ stream }) => stream));
-    this.#parts.streams.answered((this.#offered ?? []).filter(({ stream }) => names.has(stream)));
+    this.#parts.streams.markDecided((this.#offered ?? []).filter(({ stream }) => names.has(stream)));
     this.#save();
   }
 
@@ -301,7 +301,7 @@ export class EdgeAgent {
       const infos: (UpstreamInfo & { readonly stream: string })[] = [];
       for (const stream of names) for (const info of await this.infoOf(stream)) infos.push({ ...info, stream });
       const awayMs = this.#awaySinceMs === undefined ? 0 : Math.max(1, clock.wallMs() - this.#awaySinceMs);
-      this.#metrics.show(awayMs, infos);
+      this.#metrics.update(awayMs, infos);
     } catch (error) {
       // A stream was closed meanwhile, or the disk failed.
       logger.debug('the metrics of an edge are late', { error });

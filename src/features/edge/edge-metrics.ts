@@ -36,7 +36,7 @@ export class EdgeMetrics {
     this.lostRecords = edgeMetrics.lost.in(metrics);
   }
 
-  show(awayMs: number, streams: readonly (UpstreamInfo & { readonly stream: string })[]): void {
+  update(awayMs: number, streams: readonly (UpstreamInfo & { readonly stream: string })[]): void {
     this.#away.set(awayMs);
     const shown = new Map<string, MetricLabels>();
     for (const { stream, target = '', waiting, waitingBytes, oldestMs } of streams) {

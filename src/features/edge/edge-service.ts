@@ -123,7 +123,7 @@ export function edgeHandlers(
     },
     cutOff: (_, context) => {
       admit(context);
-      return watchCutOff(host.api(registry), host.stopAsked, context.signal);
+      return watchCutOff(host.api(registry), host.stopRequested, context.signal);
     },
     ...followHandlers(access, streams, paths, positions),
     ...fileHandlers(host, admit),

@@ -54,7 +54,7 @@ export class OwnStreams {
    * Releases the initial holds of streams that the hub has decided on. Retention may then delete what no transfer
    * holds.
    */
-  answered(offered: readonly OfferedStream[]): void {
+  markDecided(offered: readonly OfferedStream[]): void {
     for (const { stream, log } of offered) if (this.#holds.release(log)) this.#local.sent(stream);
   }
 

@@ -44,7 +44,7 @@ export interface LinkUser {
    * Called with true when the link is silent and its address does not accept a new connection either, and with false
    * when one of them responds.
    */
-  readonly onDoubt: (isInDoubt: boolean) => void;
+  readonly onSuspect: (isInDoubt: boolean) => void;
 }
 
 /** A search for a node to replace `hub`. Calling `leave` aborts `signal`. */
@@ -102,7 +102,7 @@ export class HubChoice {
     const doubt = (isInDoubt: boolean): void => {
       if (isInDoubt) this.#silent = address;
       else if (this.#silent === address) this.#silent = undefined;
-      user.onDoubt(isInDoubt);
+      user.onSuspect(isInDoubt);
     };
     const searchWay = createSwitch(ended, (signal) => {
       void this.#search({ hub, reason: 'silent', signal, leave }, () => this.#findWay(address, signal, doubt));
@@ -136,7 +136,7 @@ export class HubChoice {
    * Whether the node at an address accepts a connection from this edge. It calls no method, so it works with every
    * release.
    */
-  answers(address: string): Promise<boolean> {
+  isReachable(address: string): Promise<boolean> {
     return this.#ask(address, () => Promise.resolve(true));
   }
 
@@ -169,7 +169,7 @@ export class HubChoice {
     let hasAnswered = false;
     const dial = async (): Promise<void> => {
       const fromMs = clock.now();
-      if (!(await this.answers(own))) return;
+      if (!(await this.isReachable(own))) return;
       hasAnswered = true;
       this.#lastAnswer = { atMs: clock.now(), tookMs: clock.now() - fromMs };
       if (!signal.aborted) doubt(false);
@@ -189,7 +189,9 @@ export class HubChoice {
   /** Dials all addresses concurrently, and resolves with the first that responds. */
   #findAnswering(addresses: readonly string[]): Promise<string | undefined> {
     return new Promise((resolve, reject) => {
-      const dials = addresses.map(async (address) => ((await this.answers(address)) ? resolve(address) : undefined));
+      const dials = addresses.map(async (address) =>
+        (await this.isReachable(address)) ? resolve(address) : undefined,
+      );
       Promise.all(dials).then(() => resolve(undefined), reject);
     });
   }

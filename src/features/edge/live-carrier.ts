@@ -73,7 +73,7 @@ export class LiveCarrier {
     return this.#others().length > 0;
   }
 
-  setInDoubt(isInDoubt: boolean): void {
+  setSuspect(isInDoubt: boolean): void {
     const { table, clock } = this.#parts;
     if (isInDoubt === (this.#readyAtMs === Infinity)) return;
     this.#readyAtMs = isInDoubt ? Infinity : clock.now() + recoverMs;

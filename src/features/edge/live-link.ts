@@ -206,10 +206,10 @@ export class LiveLink {
       };
       const adapting = this.#parts.adaptRequest?.(event.topic, event.value);
       if (adapting !== undefined) {
-        const { value: asked, adaptAnswer } = await adapting;
+        const { value: asked, adaptResponse } = await adapting;
         const unpacked = { ...options, [packedOption]: undefined };
         const { value, headers } = await bus.request(event.topic, asked, unpacked);
-        return send({ kind: 'answer', id, value: adaptAnswer(value), headers });
+        return send({ kind: 'answer', id, value: adaptResponse(value), headers });
       }
       const answer = await bus.request(event.topic, event.value, options);
       const { value, headers } = answer;

@@ -44,7 +44,12 @@ export function createRecordIntake(
     const lacksLabels = devices?.selectors.some(isLabelSelector) === true && !knowsLabels(host);
     const findSizeFault = (bytes: number): string | undefined => usageOf(host).findSizeRefusal(edge, bytes)?.why;
     const hasSizeMax = edge.quotas.messageBytesMax !== undefined;
-    const work = screenRecords(given, edge, sources, hasSizeMax ? { ...decoders, findSizeFault } : decoders);
+    const work = screenRecords(
+      given,
+      edge,
+      sources,
+      hasSizeMax ? { ...decoders, findSizeError: findSizeFault } : decoders,
+    );
     // Run the first slice immediately. Most transfers need only one, and must not queue behind a long one.
     const first = work.next();
     const screened = first.done === true ? first.value : await slices.run(work);

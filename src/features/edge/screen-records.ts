@@ -40,7 +40,7 @@ export interface ScreenDecoders {
   /** Decoder for large values. It refuses a value that would take too much of the heap. */
   readonly long: LaneDecoder;
   /** Returns the reason why the edge's quotas do not allow a value of this size, if any. */
-  readonly findSizeFault?: ((bytes: number) => string | undefined) | undefined;
+  readonly findSizeError?: ((bytes: number) => string | undefined) | undefined;
 }
 
 /** Records that were dropped for one reason. */
@@ -89,7 +89,7 @@ export function* screenRecords(
       throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
     }
     for (const batch of cutBatch(whole, batchBytesMax)) {
-      const faults = yield* screen.findFaults(batch);
+      const faults = yield* screen.findErrors(batch);
       if (faults === undefined && screen.isClean(batch)) batches.push(batch);
       else screen.clean(batch, faults, batches);
       if (isSliceFull(batch.body.length) && batch.next < transfer.next) yield;
@@ -124,13 +124,13 @@ class Screen {
    * Decodes each value once, because only that proves that readers can. Returns the errors by sequence, if there are
    * any.
    */
-  *findFaults(batch: RecordBatch): Sliced<ReadonlyMap<number, string> | undefined> {
+  *findErrors(batch: RecordBatch): Sliced<ReadonlyMap<number, string> | undefined> {
     let faults: Map<number, string> | undefined;
     const cursor = this.#cursor;
     cursor.open(batch);
     while (cursor.move()) {
       const { bytes, headersStart, valueStart, valueEnd } = cursor;
-      const sizeFault = this.#decoders.findSizeFault?.(valueEnd - valueStart);
+      const sizeFault = this.#decoders.findSizeError?.(valueEnd - valueStart);
       if (sizeFault !== undefined) {
         (faults ??= new Map()).set(cursor.sequence, sizeFault);
         continue;

@@ -36,8 +36,8 @@ export class SentStream {
   }
 
   /** Generations of the log, oldest first. */
-  lives(): readonly Life[] {
-    return this.#stream.lives();
+  generations(): readonly Life[] {
+    return this.#stream.generations();
   }
 
   /** Approximate size of the records from a sequence on. */

@@ -31,10 +31,10 @@ export function closeSilentLinks(host: FeatureHost, edge: string): void {
   }
 }
 
-async function closeIfSilent({ environment: { clock }, stopAsked }: FeatureHost, link: RsocketLink): Promise<void> {
+async function closeIfSilent({ environment: { clock }, stopRequested }: FeatureHost, link: RsocketLink): Promise<void> {
   const { receivedBytes, quietMs } = link;
   link.engine.keepAlive();
-  if (await waitFor(clock, Math.max(0, silentMs - quietMs), (wake) => stopAsked.listen(wake))) return;
+  if (await waitFor(clock, Math.max(0, silentMs - quietMs), (wake) => stopRequested.listen(wake))) return;
   // If this process was blocked, the response may be waiting in the socket.
   await nextTurn(clock);
   if (link.receivedBytes === receivedBytes) link.close('silent');

@@ -94,7 +94,7 @@ async function dialHub(
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
     (signal: AbortSignal) => tellHub((states) => client.devices(states, { signal }), host, services, signal),
   ];
-  const reachesHub = (): Promise<boolean> => choice.answers(link.address);
+  const reachesHub = (): Promise<boolean> => choice.isReachable(link.address);
   const carrier = new LiveCarrier({
     self: host.name,
     table,
@@ -119,7 +119,7 @@ async function dialHub(
     ended: ended.signal,
     leave: close,
     hasStandby: () => carrier.hasStandby(),
-    onDoubt: (isInDoubt) => carrier.setInDoubt(isInDoubt),
+    onSuspect: (isInDoubt) => carrier.setSuspect(isInDoubt),
   });
   return {
     hub: link.hub,

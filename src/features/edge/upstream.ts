@@ -67,7 +67,7 @@ export class Upstream {
     this.#parts = parts;
     // Start no later than the newest generation: if the log has lost its tail, new records get sequences below the
     // stored position.
-    this.#position = Math.min(parts.position, stream.lives().at(-1)?.first ?? 1);
+    this.#position = Math.min(parts.position, stream.generations().at(-1)?.first ?? 1);
     this.#sentBefore = stream.next;
     this.#stoppage = new Stoppage(`transfer of stream ${wanted.stream} to ${wanted.target} of the hub`, parts);
     this.#unknownSinceMs = parts.clock.wallMs();
@@ -130,7 +130,7 @@ export class Upstream {
     let start = this.#position;
     try {
       if (this.#ahead !== undefined) throw this.#ahead;
-      const position = await findPosition(this.#stream.lives(), (life) => hub.position(target, life));
+      const position = await findPosition(this.#stream.generations(), (life) => hub.position(target, life));
       if (round !== this.#round) return;
       this.#confirm(position);
       start = position;
@@ -157,7 +157,7 @@ export class Upstream {
   async #transfer(hub: HubConnection, round: number): Promise<void> {
     const { clock, compressor, metrics } = this.#parts;
     const { topics, accepts = [] } = this.#wanted;
-    const lives = this.#stream.lives();
+    const lives = this.#stream.generations();
     const reader = this.#stream.read(this.#position, topics);
     const packer = accepts.includes(compressor.name) ? new Packer(compressor, clock) : undefined;
     let sender: LifeSender | undefined;
@@ -204,7 +204,7 @@ export class Upstream {
     const { stream, target } = this.#wanted;
     let last = this.#position;
     const check = async (known: number): Promise<void> => {
-      const position = await findPosition(this.#stream.lives(), (life) => hub.position(target, life));
+      const position = await findPosition(this.#stream.generations(), (life) => hub.position(target, life));
       if (position < known && round === this.#round) this.connect(hub, this.#wanted);
     };
     return every(clock, idleCheckMs, () => {

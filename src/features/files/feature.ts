@@ -43,7 +43,7 @@ export const files = defineFeature({
 });
 
 function serveStore(host: FilesHost): void {
-  if (host.stopAsked.cancelled) return;
+  if (host.stopRequested.cancelled) return;
   const handlers = callLater(
     async () => (await host.use(filesRef)).store,
     ['list', 'info', 'read', 'begin', 'write', 'finish', 'abort', 'remove', 'sign'],

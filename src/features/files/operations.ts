@@ -60,7 +60,7 @@ export const operations = [
     wire: wires.begin,
     tenants: ofName,
     http: 'POST /api/files/begin',
-    answer: (input, { ask }) => ask(wires.begin, input, patient),
+    answer: (input, { invoke }) => invoke(wires.begin, input, patient),
     commands: ['file put'],
   }),
   defineOperation({
@@ -71,7 +71,7 @@ export const operations = [
     tenants: ofName,
     http: 'POST /api/files/write',
     audit: false,
-    answer: ({ base64, ...place }, { ask }) => ask(wires.write, { ...place, bytes: readBase64(base64) }, patient),
+    answer: ({ base64, ...place }, { invoke }) => invoke(wires.write, { ...place, bytes: readBase64(base64) }, patient),
     commands: ['file put'],
   }),
   defineOperation({
@@ -81,7 +81,7 @@ export const operations = [
     wire: wires.finish,
     tenants: ofFile,
     http: 'POST /api/files/finish',
-    answer: (input, { ask }) => ask(wires.finish, input, { timeoutMs: finishMs }),
+    answer: (input, { invoke }) => invoke(wires.finish, input, { timeoutMs: finishMs }),
     commands: ['file put'],
   }),
   defineOperation({

@@ -83,7 +83,7 @@ export const operations = [
     flags: fields(queryInputs),
     run: async (work, input) => {
       const timeoutMs = timeoutOf(work, questionMs);
-      printAnswer(work, await work.ask(wires.query, toQuestion(input), { timeoutMs }), input.zone);
+      printAnswer(work, await work.call(wires.query, toQuestion(input), { timeoutMs }), input.zone);
     },
   }),
   defineOperation({
@@ -160,7 +160,7 @@ export const operations = [
       await work.require(historyService);
       const { importReadings } = await import('./commands/import-readings.js');
       const timeoutMs = timeoutOf(work, questionMs);
-      await importReadings(work, file, flags, (request) => work.ask(wires.write, request, { timeoutMs }));
+      await importReadings(work, file, flags, (request) => work.call(wires.write, request, { timeoutMs }));
     },
   }),
   defineOperation({
@@ -209,7 +209,7 @@ export const operations = [
     summary: 'delete one reading of a device, or those of a range of time',
     flags: fields(removedRangeInputs),
     run: async (work, input) => {
-      const done = await work.ask(wires.removeRange, toRemovedRange(input), { timeoutMs: timeoutOf(work, compactMs) });
+      const done = await work.call(wires.removeRange, toRemovedRange(input), { timeoutMs: timeoutOf(work, compactMs) });
       work.print(done, `${input.dryRun ? 'would delete' : 'deleted'} ${done.readings} readings of ${input.device}`);
     },
   }),
@@ -231,7 +231,7 @@ export const operations = [
     flags: fields(moveInputs),
     run: async (work, input) => {
       const { device, target, dryRun } = input;
-      const done = await work.ask(wires.move, toMove(input), { timeoutMs: timeoutOf(work, compactMs) });
+      const done = await work.call(wires.move, toMove(input), { timeoutMs: timeoutOf(work, compactMs) });
       work.print(done, `${dryRun ? 'would move' : 'moved'} ${done.readings} readings from ${device} to ${target}`);
     },
   }),
@@ -243,7 +243,7 @@ export const operations = [
     audit: [],
     answer: (_input, request) => {
       requireServed(request);
-      return request.ask(wires.compact, undefined, { timeoutMs: compactMs });
+      return request.invoke(wires.compact, undefined, { timeoutMs: compactMs });
     },
     commands: ['readings compact'],
   }),
@@ -251,7 +251,7 @@ export const operations = [
     usage: 'readings compact',
     summary: 'compact the embedded histories now, and erase removed devices from the disks',
     run: async (work) => {
-      const histories = await work.ask(wires.compact, undefined, { timeoutMs: timeoutOf(work, compactMs) });
+      const histories = await work.call(wires.compact, undefined, { timeoutMs: timeoutOf(work, compactMs) });
       const text = histories.length === 0 ? 'there is no embedded history' : `compacted ${histories.join(', ')}`;
       work.print({ histories }, text);
     },
@@ -262,7 +262,7 @@ export const operations = [
     wire: wires.list,
     tenants: listOfTenant,
     http: 'GET /api/readings/histories',
-    answer: (_input, request) => (isServed(request) ? request.ask(wires.list, undefined) : []),
+    answer: (_input, request) => (isServed(request) ? request.invoke(wires.list, undefined) : []),
     cli: { usage: 'readings histories', empty: 'there is no history', lines: infoToLine },
   }),
   defineOperation({
@@ -284,7 +284,7 @@ export const operations = [
     run: (work, input) => {
       const options = { timeoutMs: timeoutOf(work, questionMs) };
       const question = toQuestion(input);
-      return printEntries(work, (after) => work.ask(wires.entries, { ...question, after }, options), input.zone);
+      return printEntries(work, (after) => work.call(wires.entries, { ...question, after }, options), input.zone);
     },
   }),
 ];
@@ -304,7 +304,7 @@ function askInScope<W extends Wire>(
   timeoutMs = questionMs,
 ): Promise<WireOutput<W>> {
   requireServed(request);
-  return request.ask(wire, inScope(input, request.caller), { timeoutMs });
+  return request.invoke(wire, inScope(input, request.caller), { timeoutMs });
 }
 
 function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {

@@ -46,7 +46,7 @@ export function watchLeftInbox(host: FeatureHost): void {
   };
   const unlisten = running.streams.listen(follow);
   follow();
-  host.stopAsked.listen(() => {
+  host.stopRequested.listen(() => {
     unlisten();
     cancelTimer?.();
   });

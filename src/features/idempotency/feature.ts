@@ -13,6 +13,6 @@ export const idempotency: Feature<KeptAnswers, unknown, unknown> = defineFeature
   load: () => import('./start.js'),
   onJoined: async (host) =>
     host.api(registry).whenPresent(() => {
-      host.clusterParts.rpc.keepAnswers(async (call) => (await host.use(idempotency)).answer(call));
+      host.clusterParts.rpc.keepAnswers(async (call) => (await host.use(idempotency)).respond(call));
     }),
 });

@@ -94,7 +94,7 @@ export class KeptAnswers {
   }
 
   /** Replays the stored response of a call, or runs its handler and stores the response. Implements `AnswerStore`. */
-  async answer(call: KeyedCall): Promise<unknown> {
+  async respond(call: KeyedCall): Promise<unknown> {
     const attempt = this.#createAttempt(call);
     const { signal } = call.context;
     for (let round = 0; ; round += 1) {

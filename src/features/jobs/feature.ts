@@ -28,6 +28,6 @@ export const jobs: Feature<NodeJobs, Jobs, { readonly drainMs: number }> = defin
   }),
   onRunning: (host) =>
     host.api(registry).whenPresent(() => {
-      if (!host.stopAsked.cancelled) serveJobs(host, () => host.use(jobs));
+      if (!host.stopRequested.cancelled) serveJobs(host, () => host.use(jobs));
     }),
 });

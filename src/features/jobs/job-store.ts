@@ -35,7 +35,7 @@ export class JobStore {
    * Tracks the isolated attempts of runs in the registry. It outlives the workers, because each HTTP poll is a new
    * worker.
    */
-  readonly trials: Trials = new Trials();
+  readonly isolations: Trials = new Trials();
   readonly #deps: JobsDeps;
   /** A shared watch of the marker `moved`. */
   readonly #mark$: Observable<RegistryEvent>;
@@ -67,7 +67,7 @@ export class JobStore {
     try {
       if (!this.#isMoved) {
         this.#starts += runs.length;
-        if (this.#starts >= startsBeforeMove) this.stream.askToMove();
+        if (this.#starts >= startsBeforeMove) this.stream.requestMove();
         if (await this.keys.add(runs, added, this.#deps.clock.now())) return added;
         this.noteMoved();
       }
@@ -88,7 +88,7 @@ export class JobStore {
   async change(change: RunChange, beforeStream?: () => Promise<unknown>): Promise<boolean> {
     if (!this.#isMoved && (await this.keys.change(change))) {
       const { key, record } = change;
-      if (isEndedRecord(record)) this.cleaner.count(this.paths.ended(key).length + recordToText(record).length);
+      if (isEndedRecord(record)) this.cleaner.noteEnded(this.paths.ended(key).length + recordToText(record).length);
       return true;
     }
     if (!this.#isMoved && !(await this.#checkMoved())) return false;

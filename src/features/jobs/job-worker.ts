@@ -251,7 +251,7 @@ export class JobWorker {
     const job = this.#job;
     this.#stream = new StreamClaims(job, session, {
       begin: (grant, isWanted) => this.#begin(grant, isWanted),
-      countPlaces: () => (job.probation.job === undefined ? Math.max(0, job.concurrency - this.#attempts.size) : 0),
+      getCapacity: () => (job.probation.job === undefined ? Math.max(0, job.concurrency - this.#attempts.size) : 0),
     });
   }
 
@@ -267,11 +267,11 @@ export class JobWorker {
   /** Housekeeping while the runs are in the registry: requests a move to a stream, and deletes old runs. */
   #tendRegistry(): void {
     const { store, settings, clock, workerName } = this.#job;
-    const { queue, hasEarlierWorker } = this.#board;
+    const { queue, hasLegacyWorker } = this.#board;
     this.#age.measure(queue, clock.now());
     // A job that runs only on its schedule has at most two keys, which do not justify a stream.
     const isQueue = settings.schedule === undefined || queue.open.count > (maySchedule(queue) ? 0 : 1);
-    if (isQueue && !hasEarlierWorker) store.stream.askToMove();
+    if (isQueue && !hasLegacyWorker) store.stream.requestMove();
     const round = Math.floor(clock.wallMs() / cleanMs);
     if (round === this.#cleanRound || !this.#board.isCleaner(workerName)) return;
     // Skip the size limits in the first round: the runs may be about to move to a stream, which has room for more.

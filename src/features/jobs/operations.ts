@@ -79,7 +79,7 @@ export const operations = [
     run: async (work, { name: job, limit = 100, after: first = '', ...filter }) => {
       if (job === undefined) {
         if (filter.state !== undefined) throw new ClusterError('invalid-options', '--state needs the name of a job');
-        const jobs = await work.ask(wires.jobs, { partial: true });
+        const jobs = await work.call(wires.jobs, { partial: true });
         for (const one of jobs) work.print(one.error === undefined ? one : { ...one, runs: undefined }, jobToLine(one));
         checkCounted(jobs);
         return jobs.length === 0 ? work.hint('there is no job; see node.jobs.define') : undefined;
@@ -87,7 +87,7 @@ export const operations = [
       let left = limit;
       let after: string | undefined = first;
       while (after !== undefined && left > 0) {
-        const found: JobPage = await work.ask(wires.runs, { name: job, ...filter, after, limit: left });
+        const found: JobPage = await work.call(wires.runs, { name: job, ...filter, after, limit: left });
         for (const one of found.runs) work.print(one, runToLine(one));
         left -= found.runs.length;
         after = found.next;

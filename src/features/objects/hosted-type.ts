@@ -27,9 +27,9 @@ export interface ObjectsDeps {
   readonly logger: Logger;
   readonly wire: ObjectWire;
   /** True on a node with replication. */
-  readonly keepsAll?: boolean;
+  readonly hasReplication?: boolean;
   /** The number of slots for a type without `slots`. Overrides the default of placement. */
-  readonly usualSlots?: number | undefined;
+  readonly defaultSlots?: number | undefined;
   readonly contexts?: NodeContexts | undefined;
   /** Whether calls may carry headers. False while a node of an earlier release may own an object. */
   readonly takesHeaders?: () => boolean;
@@ -76,10 +76,10 @@ export class HostedType implements TypeContext {
 
   constructor(
     { name, definition }: ObjectType,
-    { placement, bus, clock, logger, wire, contexts, keepsAll = false, usualSlots }: ObjectsDeps,
+    { placement, bus, clock, logger, wire, contexts, hasReplication = false, defaultSlots }: ObjectsDeps,
   ) {
-    const { state, methods, reads = {}, schemas = {}, merge, copies, stored, slots = usualSlots } = definition;
-    const { strict = keepsAll && merge === undefined && copies !== 1 && stored !== false } = definition;
+    const { state, methods, reads = {}, schemas = {}, merge, copies, stored, slots = defaultSlots } = definition;
+    const { strict = hasReplication && merge === undefined && copies !== 1 && stored !== false } = definition;
     const { idleMs, methodMsMax } = readTimes(definition);
     this.name = name;
     this.clock = clock;
@@ -148,7 +148,7 @@ export class HostedType implements TypeContext {
   }
 
   /** Resolves when the calls that are running or queued now have ended. */
-  whenAnswered(): Promise<unknown> {
+  whenCallsEnded(): Promise<unknown> {
     const loaded = [...this.#loaded.values()].flatMap((objects) => Array.from(objects.values()));
     return Promise.allSettled(loaded.flatMap(({ lastCall }) => lastCall ?? []));
   }

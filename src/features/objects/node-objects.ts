@@ -63,7 +63,7 @@ export class NodeObjects {
 
   /** Resolves when the calls that are now running or queued on this node's objects have ended. */
   async drain(): Promise<void> {
-    await Promise.all(Array.from(this.types.values(), (type) => type.whenAnswered()));
+    await Promise.all(Array.from(this.types.values(), (type) => type.whenCallsEnded()));
   }
 
   /**

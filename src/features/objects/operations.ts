@@ -45,7 +45,7 @@ export const operations = [
     wire: info,
     http: 'GET /api/objects/{type}',
     right: ['view', 'objects'],
-    answer: (input, { ask }) => askOwner((at) => ask(info, input, at)),
+    answer: (input, { invoke }) => askOwner((at) => invoke(info, input, at)),
     commands: ['objects info'],
   }),
   defineCommand({
@@ -54,7 +54,7 @@ export const operations = [
     run: async (work, { type, key }) => {
       const rows = await rowsOfType(work, type);
       if (key === undefined) return rows.forEach((row) => work.print(row, rowToLine(row)));
-      const found = await askOwner((at) => work.ask(info, { type, key }, { node: rows[0].node, ...at }));
+      const found = await askOwner((at) => work.call(info, { type, key }, { node: rows[0].node, ...at }));
       return work.print({ type, key, ...found }, objectToLines(found));
     },
   }),
@@ -75,7 +75,7 @@ export const operations = [
       const asked = { type, key, method, input: work.toValue(input) };
       const { name } = work.guest.host;
       const node = (await work.nodesOf(service)).includes(name) ? name : (await rowsOfType(work, type))[0].node;
-      work.terminal.line(toJson((await work.ask(callObject, asked, { node })) ?? null));
+      work.terminal.line(toJson((await work.call(callObject, asked, { node })) ?? null));
     },
   }),
 ];
@@ -90,7 +90,7 @@ async function askOwner(ask: (at: { readonly node?: string }) => Promise<ObjectI
 }
 
 /** Reads the types from all nodes. A node that does not respond is reported, and the others are still shown. */
-async function readRows({ ask, nodesOf, terminal }: GuestWork): Promise<readonly TypeRow[]> {
+async function readRows({ call: ask, nodesOf, terminal }: GuestWork): Promise<readonly TypeRow[]> {
   const answers = (await nodesOf(service)).map((node) =>
     ask(types, undefined, { node }).then(
       (found) => found.map((one) => Object.assign({ node }, one)),

@@ -40,8 +40,8 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
       wire,
       contexts,
       takesHeaders,
-      keepsAll: copiesOf(host) !== undefined,
-      usualSlots: host.environment.objectSlots,
+      hasReplication: copiesOf(host) !== undefined,
+      defaultSlots: host.environment.objectSlots,
     },
     origin,
   );

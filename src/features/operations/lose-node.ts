@@ -88,7 +88,7 @@ export function withdrawOwnLoss(host: FeatureHost): void {
   };
   keys.whenPresent(() => {
     const unwatch = watchLostNodes(keys, onChange, failed);
-    host.stopAsked.listen(unwatch);
+    host.stopRequested.listen(unwatch);
   });
   function onChange(lost: ReadonlySet<string>): void {
     lossesOf(host).names = lost;

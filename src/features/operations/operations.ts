@@ -33,7 +33,7 @@ export const operations = [
     input: fields({ node: optional('this one by default') }),
     http: 'GET /api/doctor',
     right: ['view', 'cluster'],
-    answer: ({ node }, request) => request.ask(wires.examine, undefined, at(request, node ?? request.node.name, 0)),
+    answer: ({ node }, request) => request.invoke(wires.examine, undefined, at(request, node ?? request.node.name, 0)),
     commands: ['doctor'],
     differs: 'not ports, seeds or disk',
   }),
@@ -50,7 +50,7 @@ export const operations = [
     wire: wires.drain,
     http: 'POST /api/drain',
     audit: ['node', 'at'],
-    answer: ({ node, waitMs }, request) => request.ask(wires.drain, { waitMs }, at(request, node, waitMs)),
+    answer: ({ node, waitMs }, request) => request.invoke(wires.drain, { waitMs }, at(request, node, waitMs)),
     commands: ['drain'],
     differs: 'answers when the node begins to stop; `/api/members` shows when it has left',
   }),
@@ -136,7 +136,7 @@ export const operations = [
     http: 'POST /api/bench',
     audit: ['kind', 'node', 'at', 'to'],
     answer: ({ node = '', ...load }, request) =>
-      request.ask(
+      request.invoke(
         wires.sendLoad,
         checkLoad(load, request),
         at(request, node || request.node.name, 2 * load.durationMs),

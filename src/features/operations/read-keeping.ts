@@ -44,7 +44,7 @@ export function logWrongReplication(node: FeatureHost): void {
     const groups = findDisagreement(dataNodes);
     if (groups !== undefined) logger.warn(`the nodes disagree about the option copies: it is ${groups}`);
   });
-  node.stopAsked.listen(cancelTimer);
+  node.stopRequested.listen(cancelTimer);
 }
 
 function readKeeping(node: FeatureHost): Keeping {

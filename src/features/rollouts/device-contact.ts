@@ -56,13 +56,13 @@ export class DeviceContact {
     this.dialect = dialects[deps.settings().protocol];
   }
 
-  isWanted(reported: string | undefined): boolean {
+  isTargetVersion(reported: string | undefined): boolean {
     const { version } = this.#deps.settings();
     return reported !== undefined && (reported === version || this.dialect.shortenVersion?.(reported) === version);
   }
 
   /** Collects the current state of a device. Rejects if the device directory does not respond. */
-  async look(row: DeviceRow): Promise<DeviceFacts> {
+  async inspect(row: DeviceRow): Promise<DeviceFacts> {
     const settings = this.#deps.settings();
     const [info, values] = await Promise.all([this.#devices.get(row.device), this.#devices.read(row.device)]);
     const isOurs = isOpen(row) || isSelected(settings, info);
@@ -84,7 +84,7 @@ export class DeviceContact {
     const progress = [...all.flatMap((one) => [one.kept, one.progress]), reported && { ...reported, atMs }];
     return {
       isOnline: info.state === 'online' || row.isAsking,
-      hasVersion: versions.some((version) => this.isWanted(version)),
+      hasVersion: versions.some((version) => this.isTargetVersion(version)),
       progress: progress.filter((one) => one !== undefined).toSorted((left, right) => left.atMs - right.atMs),
       isPartial,
     };
@@ -160,7 +160,7 @@ export class DeviceContact {
       if (protocol === 'json' && edge !== undefined) {
         return findText(readField(await send('read', [property]), property));
       }
-      return findText(await this.dialect.askVersion?.(send));
+      return findText(await this.dialect.queryVersion?.(send));
     } catch {
       this.#deps.count('version-unanswered');
       return undefined;

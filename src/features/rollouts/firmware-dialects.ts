@@ -24,11 +24,11 @@ export interface FirmwareDialect {
    */
   readonly progress?: { readonly property: string; read(properties: unknown): Progress | undefined };
   /** Queries a device for its firmware version, in protocols where the version is not among the latest values. */
-  askVersion?(send: SendCommand): Promise<unknown>;
+  queryVersion?(send: SendCommand): Promise<unknown>;
   /** The event with which a device requests its order, and the function that sends the reply. */
   readonly pull?: {
     readonly event: string;
-    answer(send: SendCommand, data: unknown, order: FirmwareOrder): Promise<unknown>;
+    reply(send: SendCommand, data: unknown, order: FirmwareOrder): Promise<unknown>;
   };
   /**
    * True if a property write makes the device discard its order. Desired values are then held back until the update
@@ -90,10 +90,10 @@ const jetlinks: FirmwareDialect = {
       return { progress: { state: hasFailed ? 'failed' : state, percent, error, version } };
     },
   },
-  askVersion: async (send) => readField(await send('firmware/read'), 'version'),
+  queryVersion: async (send) => readField(await send('firmware/read'), 'version'),
   pull: {
     event: 'firmware-pull',
-    answer: (send, data, order) =>
+    reply: (send, data, order) =>
       send('firmware/pull/reply', { ...toJetLinksFields(order), messageId: textAt(data, 'messageId') }),
   },
 };
@@ -152,7 +152,7 @@ const tasmota: FirmwareDialect = {
       return text.startsWith('Version') ? { state: 'downloading' } : undefined;
     },
   },
-  askVersion: async (send) => readField(readField(await send('Status', 2), 'StatusFWR'), 'Version'),
+  queryVersion: async (send) => readField(readField(await send('Status', 2), 'StatusFWR'), 'Version'),
   // The builds `minimal` and `safeboot` run only in the middle of an update. Their suffix stays, so they never match
   // the target version.
   shortenVersion: (reported) => (/minimal|safeboot/.test(reported) ? reported : reported.replace(/\(.*$/s, '')),
@@ -167,7 +167,7 @@ const shelly: FirmwareDialect = {
     ota_success: () => ({ progress: { state: 'installing' } }),
     ota_error: (data) => ({ progress: { state: 'failed', error: textAt(data, 'msg') } }),
   },
-  askVersion: async (send) => readField(await send('Shelly.GetDeviceInfo', {}), 'ver'),
+  queryVersion: async (send) => readField(await send('Shelly.GetDeviceInfo', {}), 'ver'),
 };
 
 /** The implementation for each value of the rollout's `protocol` field. */

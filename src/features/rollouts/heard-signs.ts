@@ -61,7 +61,7 @@ export class HeardSigns {
   }
 
   /** Stores progress for the `ProgressTracker` of another node, which is about to acknowledge it. */
-  keep(device: string, progress: Progress): void {
+  storeProgress(device: string, progress: Progress): void {
     this.#note(device, { kept: structuredClone({ ...progress, atMs: this.#node.parts.clock.wallMs() }) });
   }
 

@@ -19,7 +19,7 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
       return {
         update,
         // Tenants cannot see health warnings, so their rollouts report problems in the resource status.
-        trouble: () => (first.tenant === undefined ? undefined : rollouts.findTrouble(first.name)),
+        trouble: () => (first.tenant === undefined ? undefined : rollouts.findError(first.name)),
         stop: (reason) => (reason === 'node-stops' ? undefined : rollouts.setDocument(first.name, undefined)),
       };
     },

@@ -150,8 +150,8 @@ function covers(scope: InScope['scope'], { product, labels, devices }: RolloutSe
   );
 }
 
-function findWait({ machine: { obstacle, rows }, isFull }: LedRollout): string | undefined {
-  if (obstacle !== undefined) return obstacle;
+function findWait({ machine: { blockedReason, rows }, isFull }: LedRollout): string | undefined {
+  if (blockedReason !== undefined) return blockedReason;
   if (isFull) return 'not all its devices can be tracked: delete rollouts that have ended';
   if (rows.all.length === 0) return 'no device matches';
   const { waiting, absent } = rows.counts;

@@ -58,7 +58,7 @@ const askWaitMs = 2000;
  * calls `list` when `isListDue`, to reconcile the rows with the device directory. Connection changes and firmware
  * events arrive from the bus and go directly to the machine.
  *
- * The state of the rollout is in the machine. Every check that the machine requests ends with `onLook`, and every order
+ * The state of the rollout is in the machine. Every check that the machine requests ends with `onChecked`, and every order
  * with `onSent`, also after a failure. An order is sent only while this node is the leader. While the rollout's tenant
  * is suspended or being removed, `step` starts no checks and extends the deadlines.
  */
@@ -109,7 +109,7 @@ export class LedRollout {
   }
 
   /** True while the rollout may still issue orders, now or after a resume. */
-  get isAlive(): boolean {
+  get isActive(): boolean {
     return ['running', 'paused', 'halted'].includes(this.machine.head.state);
   }
 
@@ -122,10 +122,10 @@ export class LedRollout {
    * True if the devices should be listed again. Listing is expensive, so the interval grows with the number of devices.
    */
   get isListDue(): boolean {
-    const { rows, isThrough } = this.machine;
-    const isSoon = this.#isListStale || isThrough;
+    const { rows, hasNoWorkLeft } = this.machine;
+    const isSoon = this.#isListStale || hasNoWorkLeft;
     const pauseMs = isSoon ? Math.max(1000, rows.all.length / 2) : Math.max(30_000, rows.all.length * 10);
-    return this.isAlive && this.#deps.host.parts.clock.now() >= this.#listedAt + pauseMs;
+    return this.isActive && this.#deps.host.parts.clock.now() >= this.#listedAt + pauseMs;
   }
 
   restore(page: readonly StoredRow[]): void {
@@ -162,7 +162,7 @@ export class LedRollout {
   step(): void {
     const { machine } = this;
     if (this.tenantPhase !== undefined) return machine.onSuspended();
-    if (machine.head.state === 'running' && machine.fileFault !== undefined) void this.#checkFile();
+    if (machine.head.state === 'running' && machine.fileError !== undefined) void this.#checkFile();
     for (const row of machine.step()) void this.#look(row);
     this.#contact.sweep();
   }
@@ -189,17 +189,17 @@ export class LedRollout {
    * Handles a device's request for its order. If there is capacity, a waiting device gets its order now, because
    * commands may never reach it.
    */
-  async answer(device: string): Promise<FirmwareOrder | undefined> {
+  async pullOrder(device: string): Promise<FirmwareOrder | undefined> {
     const { host, onStep, stored } = this.#deps;
     const row = this.machine.rows.find(device);
     if (row === undefined) return undefined;
-    if (this.machine.onAsk(row)) void this.#look(row);
+    if (this.machine.onPull(row)) void this.#look(row);
     // Wait for an order in flight. It must not arrive after the progress that this reply causes.
     const isSettled = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
     await waitUntil(host.parts.clock, askWaitMs, isSettled, onStep);
     if (row.state === 'ordered' && row.has !== 'yes') await stored();
     const order = isOpen(row) ? await this.#firmware.findOrder(row) : undefined;
-    return this.machine.mayAnswer(row) ? order : undefined;
+    return this.machine.mayReplyToPull(row) ? order : undefined;
   }
 
   /**
@@ -213,7 +213,7 @@ export class LedRollout {
     const { known, added, newer, isWhole } = await this.#readList(settings, capacity).finally(() => {
       if (settings === this.settings) this.#listedAt = clock.now();
     });
-    if (settings !== this.settings || !this.isAlive) return false;
+    if (settings !== this.settings || !this.isActive) return false;
     await visitInTurns(clock, machine.rows.all, (row) =>
       machine.onListed(row, known.get(row) ?? 'missing', newer.get(row.device)),
     );
@@ -256,12 +256,12 @@ export class LedRollout {
 
   async #look(row: DeviceRow): Promise<void> {
     const { host, count, wake } = this.#deps;
-    const facts = await this.#contact.look(row).catch((error: unknown) => {
+    const facts = await this.#contact.inspect(row).catch((error: unknown) => {
       count('look-failed');
       host.parts.logger.debug('a rollout has not read a device, and retries', { device: row.device, error });
       return undefined;
     });
-    this.machine.onLook(row, facts);
+    this.machine.onChecked(row, facts);
     if (this.#isStopped) this.#contact.sweep(true);
     wake();
   }
@@ -285,8 +285,8 @@ export class LedRollout {
 
   async #answerPull(device: string, data: unknown): Promise<void> {
     try {
-      const order = await this.answer(device);
-      if (order !== undefined) await this.#contact.dialect.pull?.answer(this.#contact.sender(device), data, order);
+      const order = await this.pullOrder(device);
+      if (order !== undefined) await this.#contact.dialect.pull?.reply(this.#contact.sender(device), data, order);
     } catch (error) {
       this.#deps.count('answer-failed');
       const rollout = toOwnName(this.settings.name);
@@ -300,7 +300,7 @@ export class LedRollout {
 
   #onSign(row: DeviceRow, { version, progress }: Sign): void {
     const { state } = row;
-    if (this.#contact.isWanted(version)) this.machine.onVersion(row);
+    if (this.#contact.isTargetVersion(version)) this.machine.onVersion(row);
     if (progress !== undefined) this.machine.onProgress(row, progress);
     if (row.state !== state) this.#deps.wake();
   }

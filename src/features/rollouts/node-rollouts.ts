@@ -87,7 +87,7 @@ export class NodeRollouts {
   }
 
   /** Returns the problem that blocks a rollout until a user intervenes. Only the leader knows it. */
-  findTrouble(name: string): string | undefined {
+  findError(name: string): string | undefined {
     const machines = this.term?.leader.rollouts.map(({ machine }) => machine);
     return machines?.find(({ head }) => head.settings.name === name)?.trouble;
   }

@@ -65,7 +65,7 @@ export const operations = [
     flags: fields({ state }),
     run: async (work, query) => {
       let isEmpty = true;
-      for await (const { devices } of eachPage((after) => work.ask(wires.devices, { ...query, after, limit: 500 }))) {
+      for await (const { devices } of eachPage((after) => work.call(wires.devices, { ...query, after, limit: 500 }))) {
         for (const device of devices) work.print(device, deviceToLine(device));
         isEmpty &&= devices.length === 0;
       }
@@ -167,7 +167,7 @@ function requireServed(request: OperationRequest): void {
 
 function askInScope<W extends Wire>(request: OperationRequest, wire: W, input: WireInput<W>): Promise<WireOutput<W>> {
   requireServed(request);
-  return request.ask(wire, inScope(input, request.caller), { timeoutMs: leaderWaitMs });
+  return request.invoke(wire, inScope(input, request.caller), { timeoutMs: leaderWaitMs });
 }
 
 /** Streams the status of a rollout. Fails when the caller loses the permission, or its device scope changes. */

@@ -82,7 +82,10 @@ export class ProgressTracker {
     const keepAt = (node: string): Promise<unknown> =>
       ask(host.rpc, memberWires.keep, { device, progress }, { node, timeoutMs: callMs, ...singleAttempt });
     const leader = findLeader();
-    const ways = [...others.slice(0, nodesAsked).map(keepAt), ...(leader ? [leader.keep(device, progress)] : [])];
+    const ways = [
+      ...others.slice(0, nodesAsked).map(keepAt),
+      ...(leader ? [leader.storeProgress(device, progress)] : []),
+    ];
     await Promise.any(ways);
     return true;
   }

@@ -123,7 +123,7 @@ export class RolloutLeader {
       while (this.isLeading) {
         await this.#step();
         const isActive = [...this.#all].some(
-          ({ isAlive, machine: { rows } }) => isAlive || rows.open.size + rows.resting.size > 0,
+          ({ isActive: isAlive, machine: { rows } }) => isAlive || rows.open.size + rows.scheduled.size > 0,
         );
         await sleep(clock, gatherMs);
         await waitUntil(
@@ -181,9 +181,9 @@ export class RolloutLeader {
   }
 
   /** Returns the open order of a device, or a new one if the device can be updated now. */
-  async answer(device: string): Promise<FirmwareOrder | undefined> {
+  async pullOrder(device: string): Promise<FirmwareOrder | undefined> {
     for (const rollout of this.#all) {
-      const order = rollout.machine.rows.find(device) && (await rollout.answer(device));
+      const order = rollout.machine.rows.find(device) && (await rollout.pullOrder(device));
       if (order !== undefined) return order;
     }
     return undefined;
@@ -197,7 +197,7 @@ export class RolloutLeader {
    * Applies the progress of a device, and resolves when the resulting changes are in the registry. Rejects like
    * `stored`.
    */
-  async keep(device: string, progress: Progress): Promise<void> {
+  async storeProgress(device: string, progress: Progress): Promise<void> {
     let isNeeded = false;
     for (const { machine } of this.#all) {
       const row = machine.rows.find(device);
@@ -211,10 +211,10 @@ export class RolloutLeader {
   async #load(): Promise<void> {
     const { clock } = this.#deps.host.parts;
     const pause = createYield(clock);
-    const ledMs = await this.#store.readLed();
+    const ledMs = await this.#store.readHeartbeat();
     for (const head of await readHeads(this.#deps.host.api(registry))) {
       const rollout = this.#add(head, true);
-      if (ledMs !== undefined) rollout.machine.onUnled(clock.wallMs() - ledMs);
+      if (ledMs !== undefined) rollout.machine.onLeaderless(clock.wallMs() - ledMs);
       for await (const page of this.#store.readPages(head.id)) {
         rollout.restore(page);
         await pause();
@@ -235,7 +235,7 @@ export class RolloutLeader {
     const changes = Array.from(this.#all, (rollout) => ({ rollout, ...rollout.takeChanges() }));
     const isRunning = changes.some(({ rollout }) => rollout.machine.head.state === 'running');
     await this.#store.write(changes);
-    await this.#store.markLed(isRunning ? Math.floor(this.#deps.host.parts.clock.wallMs()) : undefined);
+    await this.#store.writeHeartbeat(isRunning ? Math.floor(this.#deps.host.parts.clock.wallMs()) : undefined);
     this.#storedSteps = step;
     this.#steps.tell();
     for (const { rollout, head, orders } of changes) {

@@ -53,9 +53,9 @@ export function rolloutHandlers(
 ): ServiceHandlers<typeof rolloutContract.methods> {
   const route = new LeaderRoute(host, node);
   const status = (given: unknown, call: Call): Promise<RolloutStatus> =>
-    route.about(wires.status, check(inputs.named, given), call, ({ answers }, input) => answers.status(input));
+    route.runForRollout(wires.status, check(inputs.named, given), call, ({ answers }, input) => answers.status(input));
   const control = (action: 'pause' | 'resume' | 'cancel') => async (given: unknown, call: Call) =>
-    route.about(wires[action], check(inputs.named, given), call, ({ answers }, input) =>
+    route.runForRollout(wires[action], check(inputs.named, given), call, ({ answers }, input) =>
       answers.control(action, input),
     );
   return {
@@ -63,12 +63,14 @@ export function rolloutHandlers(
       route.run(wires.list, check(inputs.list, given ?? {}), call, ({ answers }, input) => answers.list(input ?? {})),
     status: async (given, call) => status(given, call),
     devices: async (given, call) =>
-      route.about(wires.devices, check(inputs.devices, given), call, ({ answers }, input) => answers.devices(input)),
+      route.runForRollout(wires.devices, check(inputs.devices, given), call, ({ answers }, input) =>
+        answers.devices(input),
+      ),
     pause: control('pause'),
     resume: control('resume'),
     cancel: control('cancel'),
     retry: async (given, call) =>
-      route.about(wires.retry, check(inputs.retry, given), call, ({ answers }, input) => answers.retry(input)),
+      route.runForRollout(wires.retry, check(inputs.retry, given), call, ({ answers }, input) => answers.retry(input)),
     async *watch(given, call) {
       for (let last = ''; !call.signal.aborted; await sleep(host.parts.clock, watchMs)) {
         const now = await status(given, call);
@@ -81,13 +83,13 @@ export function rolloutHandlers(
         memberWires.order,
         given,
         call,
-        async ({ leader }, { device }) => (await leader.answer(device)) ?? null,
+        async ({ leader }, { device }) => (await leader.pullOrder(device)) ?? null,
       ),
     isUpdating: (given, call) =>
       route.run(memberWires.isUpdating, given, call, ({ leader }, { device }) => leader.isUpdating(device)),
     heard: ({ device }) => node.heard.find(device),
     keep: ({ device, progress }) => {
-      node.heard.keep(device, progress);
+      node.heard.storeProgress(device, progress);
       return null;
     },
   };
@@ -115,7 +117,7 @@ class LeaderRoute {
    * Like `run`, for a call about one rollout. It first waits for the leader to load the current document, so that a
    * call directly after `apply` sees it.
    */
-  about<W extends Wire>(
+  runForRollout<W extends Wire>(
     wire: W,
     input: WireInput<W> & AboutRollout,
     call: Call,

@@ -35,8 +35,8 @@ export class RolloutStore {
     this.#lock = lock;
   }
 
-  /** Returns the time of the last `markLed`, accurate to one minute. */
-  async readLed(): Promise<number | undefined> {
+  /** Returns the time of the last `writeHeartbeat`, accurate to one minute. */
+  async readHeartbeat(): Promise<number | undefined> {
     const entry = await this.#registry.get(ledPath);
     this.#ledMs = entry && Number(entry.value);
     return this.#ledMs;
@@ -46,7 +46,7 @@ export class RolloutStore {
    * Stores the heartbeat of the leader: the current time while a rollout is running, or `undefined` while none is. A
    * halt caused by an old heartbeat MUST be stored first, because this call overwrites the evidence.
    */
-  async markLed(nowMs: number | undefined): Promise<void> {
+  async writeHeartbeat(nowMs: number | undefined): Promise<void> {
     const ledMs = this.#ledMs;
     const isFresh = nowMs !== undefined && ledMs !== undefined && Math.abs(nowMs - ledMs) < ledPeriodMs;
     if (isFresh || nowMs === ledMs) return;

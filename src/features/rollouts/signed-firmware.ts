@@ -30,7 +30,7 @@ export class SignedFirmware {
   }
 
   /**
-   * Returns the signed file, or `undefined` if it cannot be used. The reason is then in the machine's `fileFault`.
+   * Returns the signed file, or `undefined` if it cannot be used. The reason is then in the machine's `fileError`.
    * Never rejects.
    */
   check(): Promise<SignedFile | undefined> {
@@ -57,11 +57,11 @@ export class SignedFirmware {
     try {
       const file = await this.#files.sign(name, { expiresIn: `${timeoutMs + spareMs}ms` });
       machine.onFile(file.sha256);
-      machine.fileFault ??= findUrlFault(file, dialects[protocol].urlLengthMax);
-      return machine.fileFault === undefined ? file : undefined;
+      machine.fileError ??= findUrlFault(file, dialects[protocol].urlLengthMax);
+      return machine.fileError === undefined ? file : undefined;
     } catch (error) {
       const isMissing = readField(error, 'code') === 'not-found';
-      machine.fileFault = isMissing
+      machine.fileError = isMissing
         ? `there is no file ${name}: store it with scalebus file put`
         : `the file cannot be read: ${withoutCode(errorText(error))}`;
       return undefined;

@@ -102,7 +102,7 @@ export class KeptOutputs {
    * Resolves with true when every output so far is stored or permanently rejected, and with false if the rule or its
    * node stops first.
    */
-  kept(): Promise<boolean> {
+  whenStored(): Promise<boolean> {
     return this.#isKept ?? Promise.resolve(true);
   }
 

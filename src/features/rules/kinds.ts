@@ -57,7 +57,7 @@ export const documentKinds = {
       // applies.
       const limits = { reach: document.tenant === undefined ? undefined : { allowsServer: () => true } };
       const rule = checkTables(document, finishNow(compileDocument(document, { wallMs: () => 0 }, extensions, limits)));
-      for (const doubt of rule.findDoubts()) document.warn?.(doubt);
+      for (const doubt of rule.findWarnings()) document.warn?.(doubt);
     },
   },
   receiver: { fields: receiverResource, check: (document: ResourceDocument) => void documentToSettings(document) },
@@ -93,7 +93,7 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
           mailFault = await findMailFault([document.texts]);
         },
         // Only tenants see failed deliveries here. The operator gets a health warning instead.
-        trouble: () => mailFault ?? (tenant === undefined ? undefined : receiver.queue.findTrouble()),
+        trouble: () => mailFault ?? (tenant === undefined ? undefined : receiver.queue.findSendError()),
         stop: (reason) => receiversOf(host).stop(name, reason === 'removed'),
       };
     },
@@ -195,8 +195,8 @@ export function createRuleKind(
       });
       capacity.onRunning(first, ruleOf(first).heapBytes);
       const fit = await watchFit(node, first);
-      const trouble = (): string | undefined => mailFault ?? fit.trouble() ?? started.runner.findTenantTrouble();
-      served.troubles.set(started.runner, () => trouble() ?? started.runner.findTenantHint());
+      const trouble = (): string | undefined => mailFault ?? fit.trouble() ?? started.runner.findTenantError();
+      served.errorSources.set(started.runner, () => trouble() ?? started.runner.findTenantHint());
       return {
         trouble,
         update: async (document) => {

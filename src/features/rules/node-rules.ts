@@ -79,7 +79,7 @@ export async function checkRules(
   warn?: (doubt: string) => void,
 ): Promise<void> {
   const rules = files.length === 0 ? [] : await compileFiles(files, node, extensions);
-  for (const rule of rules) for (const doubt of rule.findDoubts()) warn?.(`${rule.file}: ${doubt}`);
+  for (const rule of rules) for (const doubt of rule.findWarnings()) warn?.(`${rule.file}: ${doubt}`);
 }
 
 async function compileFiles(

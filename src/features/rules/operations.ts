@@ -78,7 +78,7 @@ export const operations = [
     wire: list,
     tenants: rulesOfTenant,
     http: 'GET /api/rules',
-    answer: async (input, request) => showAllowed(await request.ask(list, input), request),
+    answer: async (input, request) => showAllowed(await request.invoke(list, input), request),
     relay: async (input, request) => showAllowed(await request.call(input), request),
     commands: ['rule ls'],
   }),
@@ -88,7 +88,7 @@ export const operations = [
     run: async (work) => {
       let count = 0;
       const hasRules = (await work.nodesOf(rules)).length > 0;
-      for await (const found of hasRules ? eachPage((after) => work.ask(list, { after })) : []) {
+      for await (const found of hasRules ? eachPage((after) => work.call(list, { after })) : []) {
         noteMissing(work, found);
         for (const row of found.rules) work.print(row, rowToLines(row));
         count += found.rules.length;
@@ -103,7 +103,7 @@ export const operations = [
     wire: info,
     tenants: { input: toClusterRule, output: findOwnInfo },
     http: 'GET /api/rules/info',
-    answer: async (input, request) => showAllowed(await request.ask(info, input), request),
+    answer: async (input, request) => showAllowed(await request.invoke(info, input), request),
     relay: async (input, request) => showAllowed(await request.call(input), request),
     cli: {
       usage: 'rule info <name> [key]',
@@ -161,7 +161,7 @@ export const operations = [
     flags: fields({ countMax: flag('--count <N>', 'stop after N lines', aboveZero) }),
     run: async (work, { name, countMax }) => {
       const { terminal } = work;
-      const { nodes } = await work.ask(info, { name });
+      const { nodes } = await work.call(info, { name });
       terminal.note(`showing what ${name} does on ${nodes.join(', ')}; Ctrl-C ends it`);
       let count = 0;
       try {
@@ -234,9 +234,9 @@ export const operations = [
     tenants: alarmsOfTenant,
     http: 'GET /api/alarms',
     right: ['view', 'alarms'],
-    answer: (query, { node, caller, ask }) =>
+    answer: (query, { node, caller, invoke }) =>
       nodesOf(node.rpc, alarms).length > 0
-        ? listInScope(query, caller, (one) => ask(listAlarms, one))
+        ? listInScope(query, caller, (one) => invoke(listAlarms, one))
         : toNoAlarms(node),
     relay: (query, { caller, call: listPage }) => listInScope(query, caller, listPage),
     commands: ['alarm ls'],
@@ -295,10 +295,10 @@ export const alarmsContract = contractOf(alarms, operations);
 async function changeInScope(
   wire: typeof acknowledge | typeof clear,
   input: AlarmRequest,
-  { ask, caller }: OperationRequest,
+  { invoke, caller }: OperationRequest,
 ): Promise<Alarm> {
-  const request = await toScopedRequest(input, caller, (query) => ask(listAlarms, query));
-  return ask(wire, { ...request, by: caller.name });
+  const request = await toScopedRequest(input, caller, (query) => invoke(listAlarms, query));
+  return invoke(wire, { ...request, by: caller.name });
 }
 
 /**
@@ -334,9 +334,9 @@ function hideDetails(this: unknown, field: string, value: unknown): unknown {
  */
 async function diffRules(
   input: Pick<ResourceSource, 'text' | 'before'>,
-  { ask, caller }: OperationRequest,
+  { invoke, caller }: OperationRequest,
 ): Promise<readonly ResourceDifference[]> {
-  const changes = await ask(diff, toSources(input, caller));
+  const changes = await invoke(diff, toSources(input, caller));
   const ids = [...changes.map(({ id }) => id), ...Object.keys(input.before ?? {})];
   if (ids.some((id) => !id.startsWith('rule/'))) caller.require('manage', 'resources');
   return changes;
@@ -355,7 +355,7 @@ function followRule(input: WireInput<typeof tap>, { node, caller }: OperationReq
   });
 }
 
-async function pauseRule({ ask, print }: GuestWork, name: string, paused: boolean): Promise<void> {
+async function pauseRule({ call: ask, print }: GuestWork, name: string, paused: boolean): Promise<void> {
   const { nodes, missing } = await ask(pause, { name, paused });
   print({ name, paused, nodes, missing }, `${name} ${paused ? 'is paused' : 'runs'} on ${nodes.join(', ')}`);
   if (missing.length > 0) {
@@ -374,7 +374,7 @@ function noteMissing({ terminal }: Work, { missing }: Pick<RulePage, 'missing'>)
 async function readAlarms(work: GuestWork, query: AlarmQuery): Promise<AlarmPage> {
   const deadline = AbortSignal.timeout(work.timeoutMs);
   for (;;) {
-    const found = await work.ask(listAlarms, query);
+    const found = await work.call(listAlarms, query);
     if (found.moving === undefined || deadline.aborted) return found;
     await work.pause(250);
   }

@@ -58,7 +58,7 @@ export function* compileRulesInSlices(
   const rules: CompiledRule[] = [];
   for (const file of files) for (const rule of yield* file.read()) rules.push(rule);
   const faults = files.flatMap((file) =>
-    file.faults.toSorted((left, right) => left.line - right.line || left.column - right.column),
+    file.errors.toSorted((left, right) => left.line - right.line || left.column - right.column),
   );
   return faults.length > 0 ? { kind: 'faulty', faults } : { kind: 'rules', rules };
 }

@@ -35,7 +35,7 @@ const beginning = { line: 1, column: 1 };
 
 /** Compiles the documents of one rule file, and collects their errors. */
 export class RuleFile {
-  readonly faults: RuleFault[] = [];
+  readonly errors: RuleFault[] = [];
   readonly #source: RuleSource;
   readonly #scope: FileScope;
   readonly #reported = new Set<string>();
@@ -47,7 +47,7 @@ export class RuleFile {
     this.#scope = scope;
   }
 
-  /** Compiles all rules of the file. The result is valid only if `faults` is empty afterwards. */
+  /** Compiles all rules of the file. The result is valid only if `errors` is empty afterwards. */
   *read(): Sliced<CompiledRule[]> {
     const { text } = this.#source;
     if (text.length > fileLengthMax) {
@@ -134,8 +134,8 @@ export class RuleFile {
     if (this.#reported.has(known)) return;
     this.#reported.add(known);
     const offset = (this.#document?.lines.lineStarts[place.line - 1] ?? 0) + place.column - 1;
-    const contents = this.faults.length < examplesMax ? this.#document?.tree.contents : undefined;
+    const contents = this.errors.length < examplesMax ? this.#document?.tree.contents : undefined;
     const example = findExample(contents ?? null, offset) ?? ruleExample;
-    this.faults.push({ file: this.#source.file, ...place, expected, found, example });
+    this.errors.push({ file: this.#source.file, ...place, expected, found, example });
   };
 }

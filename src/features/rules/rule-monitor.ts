@@ -166,12 +166,12 @@ export class RuleMonitor {
     if (!isOfAlarm || findTopicDevice(this.#rule, message.topic) === undefined) {
       this.#openFailures().events.add(this.counters.in, this.#deps.clock.now());
     }
-    if (isOfAlarm) this.judgingFailed(error, message);
+    if (isOfAlarm) this.alarmFailed(error, message);
     else this.report(error, message);
   }
 
   /** Records that the alarm could not evaluate an event or the current state of a device. */
-  judgingFailed(error: unknown, message: RuleMessage): void {
+  alarmFailed(error: unknown, message: RuleMessage): void {
     if (findMissingField(error) !== undefined) return;
     this.#openFailures().topics.failed(copyText(message.topic), this.#deps.clock.now());
     this.report(error, message);
@@ -206,7 +206,7 @@ export class RuleMonitor {
   }
 
   /** Reports that the rule cannot read the current state of its devices. Returns a function that clears the report. */
-  lacksPresent(error: unknown): () => void {
+  reportPresentStateError(error: unknown): () => void {
     const { logger, host } = this.#deps;
     const text = `the present state cannot be read, so alarms may be missing; the rule retries: ${withoutCode(errorText(error))}`;
     this.lastError = { timeMs: this.#deps.clock.wallMs(), message: text };
@@ -227,14 +227,14 @@ export class RuleMonitor {
   /** Records that an alarm has evaluated an event, or a window has accepted one. */
   worked({ topic }: RuleMessage): void {
     this.#hasJudged = true;
-    this.#failures?.topics.worked(topic);
+    this.#failures?.topics.succeeded(topic);
   }
 
   /**
    * Returns the error for the resource status of a tenant's rule that keeps failing. Tenants cannot see health
    * warnings.
    */
-  findTenantTrouble(): string | undefined {
+  findTenantError(): string | undefined {
     const failing =
       findTenant(this.#rule) === undefined ? [] : this.#findFailing().filter((what) => what !== ofSomeText);
     return failing.length === 0 ? undefined : `${failing.join(' and ')} keep failing; see its last error`;
@@ -345,7 +345,7 @@ export class RuleMonitor {
   }
 
   /** Records that the clock of a key's device was reset, and now shows `timeMs`. */
-  behind(key: string, timeMs: number): void {
+  onClockReset(key: string, timeMs: number): void {
     const { clock, logger } = this.#deps;
     this.counters.behind = (this.counters.behind ?? 0) + 1;
     this.#resetClocks ??= {
@@ -374,7 +374,7 @@ export class RuleMonitor {
   }
 
   /** Records that a key was evicted to make space for another one. */
-  forgot(key: string): void {
+  onEvicted(key: string): void {
     const { clock, logger } = this.#deps;
     this.counters.forgotten += 1;
     // A rule at its limit can evict a key with every event, so the log is rate-limited.

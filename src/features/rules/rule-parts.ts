@@ -82,7 +82,7 @@ export interface RuleParts {
   /** Returns the current version. */
   readonly version: () => RuleVersion;
   /** Returns the provider of device attributes, or `undefined` until a version reads them. */
-  readonly facts: () => RuleFacts | undefined;
+  readonly attributes: () => RuleFacts | undefined;
 }
 
 /** Returns the host, which state, joins and device attributes require. Throws if there is none. */

@@ -43,7 +43,7 @@ export interface CompiledRule extends RuleMemory {
   readonly total: TotalPlan | undefined;
   readonly placement: RulePlacement;
   readonly capturesOf: CaptureReader;
-  readonly facts: FactsPlan;
+  readonly attributes: FactsPlan;
   /** Computes the key of the events that the rule publishes. */
   readonly key: RuleValue<string> | undefined;
   /** The filters that are not part of `plan`: `everyMs` without `each`, and the program's custom filters. */
@@ -67,7 +67,7 @@ export interface CompiledRule extends RuleMemory {
    * Returns warnings about parts that are valid but probably do not do what the author intends. Each line names the
    * rule.
    */
-  findDoubts(): readonly string[];
+  findWarnings(): readonly string[];
 }
 
 /** `one`: all events of the rule go to one node. `spread`: the key of an event decides which node gets it. */
@@ -183,13 +183,13 @@ export class RuleReader {
       meter,
       mayWait: outlastsOutputs(flow) || hasProgramFilter,
       capturesOf: createCaptureReader(patterns),
-      facts: offered.finish(patterns, flow.names, this.#deps.report),
+      attributes: offered.finish(patterns, flow.names, this.#deps.report),
       buildActions: (context, fail, scheduler) =>
         buildFlow(scheduler && meter ? sliceFlow(running, scheduler, meter) : running, context, fail),
       heapBytes: weight.bytes,
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
-      findDoubts: () => [
+      findWarnings: () => [
         ...findRuleDoubts({ ...read, expressions: reader.outputExpressions, findModel: this.#deps.findModel }),
         ...findTotalDoubts(name, total),
       ],

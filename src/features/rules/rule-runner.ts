@@ -65,10 +65,10 @@ export class RuleRunner implements Startable {
   }
 
   /** Returns the error for the resource status of a tenant's rule. The runner of a resource has exactly one rule. */
-  findTenantTrouble(): string | undefined {
+  findTenantError(): string | undefined {
     const [rule] = this.#rules;
     if (rule === undefined || findTenant(rule.rule.name) === undefined) return undefined;
-    return rule.monitor.findTenantTrouble() ?? rule.messages.findTrouble();
+    return rule.monitor.findTenantError() ?? rule.messages.findSendError();
   }
 
   /** Returns a hint that names the devices for which a tenant's rule fails. */

@@ -70,7 +70,7 @@ export class RuleSink {
     const filter = from.length === 0 ? undefined : createSubscriptionFilter(from);
     const take = (kept: KeptEvent, isOwn?: boolean): Promise<void> | undefined => {
       // The topic does not match if the sender does not know this version yet.
-      if (filter?.wants(kept.topic) !== true) return undefined;
+      if (filter?.accepts(kept.topic) !== true) return undefined;
       const { headers, source } = kept;
       const shared = new SharedEvent(kept.topic, kept.value, { headers, source, expiresAt: undefined });
       const event = filter.hasCaptures ? new OwnEvent(shared, kept.value, filter.patterns) : shared;

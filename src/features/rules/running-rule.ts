@@ -146,7 +146,7 @@ export class RunningRule {
       alarmEnds: new AlarmEnds(deps, this.monitor, (alarms) => void this.messages.announce(alarms)),
       cancel: this.#cancel,
       version: () => this.#version,
-      facts: () => this.#facts,
+      attributes: () => this.#facts,
     };
     this.#stateless = new StatelessProcessor(this.#parts);
     this.#processor = this.#stateless;
@@ -169,7 +169,7 @@ export class RunningRule {
    */
   async run(next: CompiledRule): Promise<void> {
     const { deps, options, tenancy, replication } = this.#parts;
-    for (const doubt of next.findDoubts()) deps.logger.warn('a rule is doubtful', { file: next.file, doubt });
+    for (const doubt of next.findWarnings()) deps.logger.warn('a rule is doubtful', { file: next.file, doubt });
     const notifySteps = new NotifySteps(this.messages);
     const runActions = this.#buildActions(next, notifySteps);
     if (notifySteps.senders.size > 0) await this.messages.open(notifySteps);
@@ -449,7 +449,7 @@ export class RunningRule {
   }
 
   #switchFacts(old: CompiledRule, next: CompiledRule): void {
-    if (this.#facts === undefined && next.facts.names.length > 0) {
+    if (this.#facts === undefined && next.attributes.names.length > 0) {
       const quota = findQuota(this.#parts);
       const lease = must(ruleHostOf(this.#parts).openFacts?.(quota), 'a host that knows devices');
       this.#facts = new RuleFacts({ ...this.#parts.deps, monitor: this.monitor, quota, lease, isFull: this.#isFull });

@@ -69,7 +69,7 @@ export class StatefulProcessor {
   }
 
   #joinPlacement({ plan, role }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule {
-    const { deps, replication, alarmEnds, version, facts } = this.#parts;
+    const { deps, replication, alarmEnds, version, attributes } = this.#parts;
     const host = ruleHostOf(this.#parts);
     const { name, strict = deps.isStrict === true } = must(role, 'the role of a rule with state');
     const sink = replication.kind === 'standalone' ? undefined : replication.sink;
@@ -85,8 +85,9 @@ export class StatefulProcessor {
       // rule then assumes so.
       hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
       findTimeMs: (id) => sink?.findTimeMs(id),
-      holdsTaken: () => facts()?.holdsTaken === true,
-      complete: (taken) => (facts() === undefined ? taken.event : facts()?.completeForwarded(taken, this.keyed)),
+      holdsTaken: () => attributes()?.holdsTaken === true,
+      complete: (taken) =>
+        attributes() === undefined ? taken.event : attributes()?.completeForwarded(taken, this.keyed),
       isHeld: alarmEnds.isRunning,
       run: (output) => this.#runOutput(output),
     };
@@ -114,7 +115,7 @@ export class StatefulProcessor {
 
   #runActions(message: RuleMessage): Promise<void> | undefined {
     const { runActions, removed } = this.#parts.version();
-    const facts = this.#parts.facts();
+    const facts = this.#parts.attributes();
     if (facts === undefined) return runActions(message);
     return facts.runOutput(message, runActions, () => removed.findName({ key: stateKeyOf(message) }));
   }
@@ -131,7 +132,7 @@ export class StatefulProcessor {
   }
 
   #restartPresent(): void {
-    const { deps, monitor, version, facts } = this.#parts;
+    const { deps, monitor, version, attributes } = this.#parts;
     const { clock, logger, host } = deps;
     const { rule, joins } = version();
     this.#present?.stop();
@@ -139,7 +140,7 @@ export class StatefulProcessor {
     const { alarm, isOfDevices } = rule.plan;
     const uptime = alarm !== undefined && isOfDevices ? host.openUptime?.() : undefined;
     if ((alarm?.forMs ?? alarm?.silentMs) !== undefined) uptime?.persist();
-    const sources = { eachPresent: host.eachPresent, readReports: host.readReports, uptime, facts: facts() };
+    const sources = { eachPresent: host.eachPresent, readReports: host.readReports, uptime, facts: attributes() };
     this.#present = new PresentState(
       { ...sources, keyed: this.keyed, rule, monitor, clock, logger, latest: joins?.latest },
       this.#latestFetched,
@@ -150,7 +151,7 @@ export class StatefulProcessor {
     const { deps, monitor, version } = this.#parts;
     const { rule } = version();
     const next = rule.total && { rule, total: rule.total, keyed: this.keyed };
-    if (next !== undefined && this.#total?.goOnWith(next) === true) return;
+    if (next !== undefined && this.#total?.tryUpdate(next) === true) return;
     this.#total?.stop();
     const { devices, heapLimitBytes } = ruleHostOf(this.#parts);
     const parts = { ...deps, monitor, account: findQuota(this.#parts)?.keys, heapLimitBytes };

@@ -72,7 +72,7 @@ export class StatelessProcessor {
   prepare(next: CompiledRule, cluster: RuleCluster | undefined): void {
     if (this.#storedEvents !== undefined || !this.storesEvents(next)) return;
     const run: RunActions = (event) => {
-      const facts = this.#parts.facts();
+      const facts = this.#parts.attributes();
       return facts === undefined ? this.#runStored(event) : facts.runStored(event, this.#runStored);
     };
     const deps = partsToKeyedDeps(this.#parts, cluster);
@@ -156,7 +156,7 @@ export class StatelessProcessor {
     // anything yet.
     const hasPaused = tenancy.kind === 'operator' && tenancy.queue.scheduler.isPausing;
     if (hasPaused) await running;
-    const isStored = !(hasPaused && cancel.cancelled) && (await outputs.kept());
+    const isStored = !(hasPaused && cancel.cancelled) && (await outputs.whenStored());
     load.storing -= 1;
     close?.();
     if (!isStored) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');

@@ -96,7 +96,7 @@ class RetryQueue {
     };
   }
 
-  findConcern(target: string): Concern | undefined {
+  findWarning(target: string): Concern | undefined {
     if (this.#steps.size === 0 || this.#clock.now() - this.#stuckSinceMs < stuckAfterMs) return undefined;
     return {
       kind: 'at-risk',
@@ -187,7 +187,7 @@ export function joinRetries(
  */
 export function findStuckTargets(clock: Clock, tenant: string): readonly Concern[] {
   return [...queuesOf(clock)].flatMap(([id, queue]) => {
-    const concern = queue.tenant === tenant ? queue.findConcern(id) : undefined;
+    const concern = queue.tenant === tenant ? queue.findWarning(id) : undefined;
     return concern === undefined ? [] : [{ ...concern, tenant }];
   });
 }

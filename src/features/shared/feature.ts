@@ -18,7 +18,7 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
     const join = (): void => {
       if (host.stopping.aborted) return;
       host.use(shared).catch((error: unknown) => {
-        const level = host.stopAsked.cancelled ? 'debug' : 'error';
+        const level = host.stopRequested.cancelled ? 'debug' : 'error';
         host.environment.logger[level]('this node keeps no replicas of shared data', { error });
       });
     };

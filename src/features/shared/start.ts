@@ -15,7 +15,7 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
     // Stored data must not move to a node that may have no disk.
     if (isStrict || isStored) return;
     const ownsRecords = placement.info().some(({ role, records }) => role === roleName && records > 0);
-    await new RoleSuccession(host.clusterParts.placementTable, roleName).ask(clock, ownsRecords);
+    await new RoleSuccession(host.clusterParts.placementTable, roleName).requestSuccessor(clock, ownsRecords);
   };
   const abandoned = (entries: number): void => {
     // A strict role also reports abandoned entries when another node still has their replicas.

@@ -82,10 +82,10 @@ function readEntry(entry: SettleEntry): SettleEntry {
 async function forward(
   node: string,
   tasks: readonly SettleEntry[],
-  { api, ask, caller }: OperationRequest,
+  { api, invoke, caller }: OperationRequest,
 ): Promise<readonly SettledTask[]> {
   try {
-    return await ask(wires.settle, { user: caller.name, tasks }, { node, timeoutMs: forwardMs });
+    return await invoke(wires.settle, { user: caller.name, tasks }, { node, timeoutMs: forwardMs });
   } catch (error) {
     const members = api(workersRef).members();
     const owner = members.find(({ name, status }) => name === node && (status === 'alive' || status === 'suspect'));

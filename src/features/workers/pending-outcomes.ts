@@ -52,7 +52,7 @@ export class PendingOutcomes {
   }
 
   /** Returns the status of a repeated outcome without waiting, because renewals may be queued behind it. */
-  answer(id: string, user: string): SettledTask {
+  statusOf(id: string, user: string): SettledTask {
     const outcome = this.#outcomes.get(id);
     if (outcome?.user !== user) return { id, status: 'lost' };
     // Refresh the entry, so that busy workers do not evict one that is still being polled.

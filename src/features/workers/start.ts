@@ -97,7 +97,7 @@ export class NodeWorkers {
   }
 
   async #settle(entry: SettleEntry, user: string): Promise<SettledTask> {
-    if (entry.working !== true && this.#pending.has(entry.id)) return this.#pending.answer(entry.id, user);
+    if (entry.working !== true && this.#pending.has(entry.id)) return this.#pending.statusOf(entry.id, user);
     return this.#sessions.get(readWorkId(entry.id).worker)?.settle(entry, user) ?? { id: entry.id, status: 'lost' };
   }
 

@@ -33,7 +33,7 @@ export interface NodeWork extends Work {
    * Sends a GET, or a POST if there is a body, to a path below `api/` of the console that the user is logged in to.
    * Throws `invalid-options` without a login. Ctrl-C aborts the request, unless `outlastsInterrupt` is set.
    */
-  readonly askConsole: <Answer>(
+  readonly requestConsole: <Answer>(
     path: string,
     body?: object,
     options?: { readonly outlastsInterrupt: boolean },
@@ -62,7 +62,7 @@ export interface AskOptions {
 export interface GuestWork extends NodeWork {
   readonly guest: GuestNode;
   /** Calls a method. If no node has the service, fails with the service's `absent` error. */
-  readonly ask: <W extends Wire>(wire: W, input: WireInput<W>, options?: AskOptions) => Promise<WireOutput<W>>;
+  readonly call: <W extends Wire>(wire: W, input: WireInput<W>, options?: AskOptions) => Promise<WireOutput<W>>;
   /** Calls a stream method, without a deadline. */
   readonly follow: <W extends Wire>(wire: W, input: WireInput<W>) => AsyncIterable<WireOutput<W>>;
   /** Fails with the service's `absent` error if no node has the service. */

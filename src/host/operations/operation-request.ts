@@ -57,7 +57,7 @@ export interface OperationRequest {
   /** The headers `traceparent` and `tracestate` of the request. */
   readonly trace?: Readonly<Record<string, string>> | undefined;
   /** Calls a method with `options`, propagating `trace`. */
-  readonly ask: <W extends Wire>(wire: W, input: WireInput<W>, usual?: InvokeOptions) => Promise<WireOutput<W>>;
+  readonly invoke: <W extends Wire>(wire: W, input: WireInput<W>, usual?: InvokeOptions) => Promise<WireOutput<W>>;
   /** The body as a value, for an operation with `takesAnyBody`. */
   readonly body: () => unknown;
 }

@@ -179,9 +179,9 @@ export function defineOperation(
   const operation: Operation = {
     kind: 'operation',
     send,
-    answer: (given, { ask, caller }) => {
+    answer: (given, { invoke, caller }) => {
       assert(wire !== undefined, 'an operation needs wire or answer');
-      return ask(wire, operation.send(given, caller));
+      return invoke(wire, operation.send(given, caller));
     },
     ...declaration,
     right: typeof right === 'object' ? right : undefined,

@@ -23,7 +23,7 @@ export class ShapeDecoder {
   }
 
   read(bytes: Uint8Array, start: number, end: number, tail: TailReader): unknown {
-    tail.look(bytes);
+    tail.setBytes(bytes);
     if (this.#read !== undefined) return this.#read(bytes, start, end, tail);
     this.#generateAfter -= 1;
     if (this.#generateAfter <= 0) this.#read = this.#generate();
@@ -74,7 +74,7 @@ export class TailReader {
    * Sets the buffer that holds the next value. Its view is cached, because many values share a buffer, and creating a
    * view takes longer than reading a value.
    */
-  look(bytes: Uint8Array): void {
+  setBytes(bytes: Uint8Array): void {
     if (bytes === this.#viewed) return;
     this.#viewed = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -82,7 +82,7 @@ export class TailReader {
 
   /** Drops the reference to the bytes of the last value. */
   release(): void {
-    this.look(noBytes);
+    this.setBytes(noBytes);
     this.begin(noBytes, 0, 0);
   }
 

@@ -59,7 +59,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
     const isNew = await checkFolderSign(files, parts);
     const metrics = new StorageMetrics(parts.metrics);
     const disk = new DiskWatch(files, parts.logger, metrics, parts.nodeName);
-    await disk.look();
+    await disk.poll();
     const logs = new LogStore({
       ...parts,
       files,
@@ -137,7 +137,7 @@ async function openState(
       subject: 'the stored state of this node',
       rewrite: () => state.rewrite(),
       isKnown: (gap) => state.hasLost(gap),
-      renewFolder,
+      restoreDirectory: renewFolder,
     });
     return { state, mark, check };
   } catch (error) {

@@ -82,7 +82,7 @@ export class DiskWatch {
     this.#unseenBytes += bytes;
     if (this.#unseenBytes < mebibyte / 4 || this.#unseenBytes < spaceOf(this.#space).untilFullBytes / 2) return;
     this.#unseenBytes = 0;
-    this.look().catch((cause: unknown) => this.#logger.debug('the space of the disk is not known', { cause }));
+    this.poll().catch((cause: unknown) => this.#logger.debug('the space of the disk is not known', { cause }));
   }
 
   noteSync(durationMs: number): void {
@@ -92,7 +92,7 @@ export class DiskWatch {
   }
 
   /** Polls the free space and updates the level. If that fails, the level is unchanged. */
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     this.#space = await this.#files.space();
     this.#metrics.freeBytes.set(this.#space.freeBytes);
     const level = levelOf(this.#space);
@@ -104,7 +104,7 @@ export class DiskWatch {
 
   /** Polls the free space, and returns the current headroom. */
   async readHeadroom(): Promise<DiskHeadroom> {
-    await this.look();
+    await this.poll();
     return spaceOf(this.#space);
   }
 }

@@ -14,7 +14,7 @@ export interface LogCheckParts {
   /** Whether a gap is corruption that was already found and handled at startup. */
   readonly isKnown?: (gap: GapBatch) => boolean;
   /** Restores the rest of the data directory after files of the log were deleted. */
-  readonly renewFolder?: () => Promise<void>;
+  readonly restoreDirectory?: () => Promise<void>;
 }
 
 /**
@@ -78,7 +78,7 @@ export class LogCheck {
     try {
       const left = (this.#left ??= { first: log.first, next: log.end });
       const { found, repaired } = this.#missing;
-      if (repaired < found) await this.#parts.renewFolder?.();
+      if (repaired < found) await this.#parts.restoreDirectory?.();
       this.#isDamaged ||= repaired < found || (await this.#findDamage(left));
       if (this.#isDamaged) {
         await this.#parts.rewrite();

@@ -15,8 +15,8 @@ export interface LogDiskEvents {
   synced(): void;
   syncFailed(fault: DiskFault): void;
   advanced(): void;
-  gaveUp(from: number, fault: DiskFault, cause: unknown): void;
-  doubted(from: number, cause: unknown): void;
+  dropped(from: number, fault: DiskFault, cause: unknown): void;
+  durabilityLost(from: number, cause: unknown): void;
 }
 
 /** Performs the I/O that a `LogWriter` requests: it creates, writes and syncs segment files. */
@@ -47,7 +47,7 @@ export class LogDisk implements WriterEffects {
     void this.#sync(segment);
   }
 
-  leave(segment: WriterSegment): void {
+  release(segment: WriterSegment): void {
     this.#unnamed.delete(segment);
     // The segment is no longer written, so a failure to close it is only logged.
     const { segments } = this.#log;
@@ -62,17 +62,17 @@ export class LogDisk implements WriterEffects {
     this.#events.advanced();
   }
 
-  gaveUp(from: number, fault: DiskFault): void {
-    this.#events.gaveUp(from, fault, this.#cause);
+  dropped(from: number, fault: DiskFault): void {
+    this.#events.dropped(from, fault, this.#cause);
   }
 
-  doubted(from: number, next: number): void {
+  durabilityLost(from: number, next: number): void {
     this.#log.shared.logger.error('a sync failed: records may not survive a power failure', {
       log: this.#log.name,
       from,
       next,
     });
-    this.#events.doubted(from, this.#cause);
+    this.#events.durabilityLost(from, this.#cause);
   }
 
   async #write(segment: WriterSegment, at: number, parts: readonly Uint8Array[]): Promise<void> {
@@ -158,7 +158,7 @@ export class LogDisk implements WriterEffects {
 
   #toFault(text: string, cause: unknown): DiskFault {
     this.#cause = cause;
-    this.#log.shared.metrics.faults.add();
+    this.#log.shared.metrics.diskErrors.add();
     this.#report(text, cause);
     return cause instanceof ClusterError && cause.code === 'disk-full' ? 'disk-full' : 'disk-failed';
   }

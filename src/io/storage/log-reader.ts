@@ -107,8 +107,8 @@ export class SegmentLogReader implements LogReader {
       const base = walk.at;
       // Also read the header after a large batch, so that the next read knows its length and does not start with too
       // small a window.
-      const withHeaderBytes = Math.min(walk.wantedBytes + batchHeaderBytes, segment.bytes - base);
-      const lengthBytes = Math.max(wantedBytes, walk.wantedBytes, withHeaderBytes);
+      const withHeaderBytes = Math.min(walk.neededBytes + batchHeaderBytes, segment.bytes - base);
+      const lengthBytes = Math.max(wantedBytes, walk.neededBytes, withHeaderBytes);
       const recent = this.#isFollowing ? this.#log.files.findRecent(segment, base, lengthBytes) : undefined;
       const bytes = recent ?? (await readWindow(file, base, lengthBytes));
       this.#isFollowing = true;
@@ -200,7 +200,7 @@ export class SegmentLogReader implements LogReader {
     while (walk.expected < this.#position) {
       const base = walk.at;
       // The walk passes `end` only if the file is corrupt or has grown meanwhile.
-      const lengthBytes = Math.max(base < end ? Math.min(seekBytes, end - base) : seekBytes, walk.wantedBytes);
+      const lengthBytes = Math.max(base < end ? Math.min(seekBytes, end - base) : seekBytes, walk.neededBytes);
       const bytes = await readWindow(file, base, lengthBytes);
       const window = { bytes, base, isEnd: bytes.length < lengthBytes };
       let step = walk.step(window);

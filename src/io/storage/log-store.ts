@@ -35,7 +35,7 @@ export class LogStore implements Logs {
       if (found.loss !== undefined) this.#reportLoss(name, found.loss);
       const opened = isAtRest(found) ? found : await this.#makeSafe(name, found, options);
       // Only `skip` logs need a start marker. The others know from their snapshots where they must begin.
-      if (options.damage === 'skip') opened.files.useNote(opened.note, opened.lostFrom);
+      if (options.damage === 'skip') opened.files.useStartMarker(opened.note, opened.lostFrom);
       const parts = { name, shared: this.#context, segments: opened.files, options };
       const log = new SegmentLog(parts, opened, () => this.#logs.delete(name));
       if (opened.lostFrom !== undefined) await log.checkFiles();
@@ -141,13 +141,13 @@ export class LogStore implements Logs {
   async #look(): Promise<void> {
     const { disk, logger } = this.#context;
     try {
-      await disk.look();
+      await disk.poll();
     } catch (cause) {
       logger.error('the space of the disk is not known', { cause });
     }
     for (const log of this.#logs.values()) {
       log?.retain(disk.level === 'short' || disk.level === 'full');
-      void log?.rest();
+      void log?.maintain();
       if (disk.level !== 'full') log?.retry();
     }
     if (!this.#isClosed) this.#lookLater();

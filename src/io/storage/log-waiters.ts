@@ -28,7 +28,7 @@ export class LogWaiters {
   }
 
   /** True if a caller waits for a sync that the log's own durability would not trigger. */
-  get wantsSync(): boolean {
+  get needsSync(): boolean {
     return this.#synced !== undefined && !this.#synced.isEmpty;
   }
 
@@ -55,7 +55,7 @@ export class LogWaiters {
    * Called when records that were acknowledged as written may not survive a power failure. Rejects only the callers
    * that wait for `synced`.
    */
-  doubt(from: number, error: Error): void {
+  failSynced(from: number, error: Error): void {
     this.#synced?.fail(from, error);
   }
 }

@@ -9,7 +9,7 @@ export interface MissingFilesLog {
    * Whether a segment must exist. False for one that the log has not finished creating or has abandoned, which holds no
    * stored record.
    */
-  counts(segment: Segment): boolean;
+  mustExist(segment: Segment): boolean;
   /** Stops all further writes to a segment. */
   abandon(segment: Segment): void;
 }
@@ -59,7 +59,7 @@ export class MissingFiles {
 
   async #check(): Promise<void> {
     const { name, segments, shared } = this.#context;
-    const counted = segments.all.filter((segment) => this.#log.counts(segment));
+    const counted = segments.all.filter((segment) => this.#log.mustExist(segment));
     // A directory listing can miss a file that is being renamed, so confirm with a second one.
     const found = new Set(await segments.findAbsent(await segments.findAbsent(counted)));
     for (const segment of this.#chooseDue(counted)) {
@@ -73,11 +73,11 @@ export class MissingFiles {
       segments.noteMissing(segment);
       this.#log.abandon(segment);
     }
-    shared.metrics.faults.add();
+    shared.metrics.diskErrors.add();
     const fields = { log: name, files: missing.length, from: oldest.first };
     shared.logger.error('files of a log were deleted or replaced: find out what does that', fields);
     try {
-      await segments.putStandIns(missing);
+      await segments.createPlaceholders(missing);
     } finally {
       this.listeners.tell(undefined);
     }

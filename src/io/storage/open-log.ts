@@ -161,7 +161,7 @@ async function searchSegment({ checksum }: OpeningPlace, files: SegmentFiles, se
       // Most files are far smaller than a window. Requesting one byte past the end makes the short read signal the end
       // of the file.
       const leftBytes = base <= bytes ? bytes - base + 1 : windowBytes;
-      const lengthBytes = Math.max(Math.min(windowBytes, leftBytes), walk.wantedBytes);
+      const lengthBytes = Math.max(Math.min(windowBytes, leftBytes), walk.neededBytes);
       const window = await readWindow(file, base, lengthBytes);
       if (search.feed({ bytes: window, base, isEnd: window.length < lengthBytes })) return search.finish(bytes);
     }

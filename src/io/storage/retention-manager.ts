@@ -104,7 +104,7 @@ export class RetentionManager {
    * Decides whether to roll the last segment by age. Only whole files are deleted, so one may span only an eighth of
    * `ageMs`. If this returns true, later records MUST go to a new file. `newestMs` is the time of the newest record.
    */
-  endsOldFile(next: number, newestMs: number): boolean {
+  shouldRollByAge(next: number, newestMs: number): boolean {
     const { ageMs } = this.#retention;
     const last = this.#files.all.at(-1);
     if (ageMs === undefined || last === undefined || last.first >= next) return false;

@@ -58,7 +58,7 @@ export interface LogFolder {
  */
 export class SegmentFiles {
   readonly folder: string;
-  /** Awaited when the file of a segment turns out to be missing. It may create a placeholder; see `putStandIns`. */
+  /** Awaited when the file of a segment turns out to be missing. It may create a placeholder; see `createPlaceholders`. */
   onAbsent: (() => Promise<void>) | undefined;
   readonly #files: Files;
   readonly #logger: Logger;
@@ -138,7 +138,7 @@ export class SegmentFiles {
    * Starts maintaining the start marker. If `lostFrom` is set, the segments from that sequence up to the oldest file
    * are missing.
    */
-  useNote(note: FirstNote, lostFrom: number | undefined): void {
+  useStartMarker(note: FirstNote, lostFrom: number | undefined): void {
     if (lostFrom !== undefined) {
       // Stand in for them with generation 0, which no real file has.
       this.#segments.unshift(toSegment({ name: segmentName(lostFrom, 0), first: lostFrom, life: 0, bytes: 0 }));
@@ -251,7 +251,7 @@ export class SegmentFiles {
    * Creates an unreadable placeholder file for each deleted segment, so that its records count as corrupt even after a
    * restart. Otherwise, lost oldest records would appear to have been deleted by retention.
    */
-  async putStandIns(segments: readonly Segment[]): Promise<void> {
+  async createPlaceholders(segments: readonly Segment[]): Promise<void> {
     const present = new Set((await this.#files.list(this.folder)).map(({ name }) => name));
     for (const segment of segments) if (!present.has(segment.name)) await this.#putStandIn(segment);
   }

@@ -30,7 +30,7 @@ import type { LogContext } from './storage-context.js';
 import { WriteTick } from './write-tick.js';
 
 /**
- * Implements `Log` on segment files. `LogStore` creates it after recovery, and periodically calls `retain`, `rest` and
+ * Implements `Log` on segment files. `LogStore` creates it after recovery, and periodically calls `retain`, `maintain` and
  * `retry`.
  *
  * This class is the driver of `LogWriter`, which decides what to write and sync. It connects the writer to the disk
@@ -63,7 +63,7 @@ export class SegmentLog implements Log, ReadableLog {
   #cancelSync: CancelTimer | undefined;
   /** Number of segments when `#advance` last applied retention. */
   #segmentCount = 0;
-  /** True if a write was scheduled since the last `rest`. */
+  /** True if a write was scheduled since the last `maintain`. */
   #wasUsed = false;
   #restCount = 0;
   #closing: Promise<void> | undefined;
@@ -84,13 +84,13 @@ export class SegmentLog implements Log, ReadableLog {
     log.segments.onAbsent = () => this.checkFiles();
     // Roll an old last segment, or a new record would retain its old records for another `ageMs`. Delete nothing yet,
     // because holds are created after opening.
-    if (this.#retention.endsOldFile(next, timeMs)) this.endFile();
+    if (this.#retention.shouldRollByAge(next, timeMs)) this.endFile();
   }
 
   get #missing(): MissingFiles {
     const writer = this.#writer;
     this.#usedMissing ??= new MissingFiles(this.#log, {
-      counts: ({ name, first }) => first < this.end || (writer.segment?.name === name && !writer.segment.replaces),
+      mustExist: ({ name, first }) => first < this.end || (writer.segment?.name === name && !writer.segment.replaces),
       abandon: ({ name }) => {
         if (writer.segment?.name === name) writer.abandon(this.#disk);
       },
@@ -126,8 +126,8 @@ export class SegmentLog implements Log, ReadableLog {
       synced: () => this.#writer.synced(this.#disk),
       syncFailed: (fault) => this.#writer.syncFailed(fault, this.#disk),
       advanced: () => this.#advance(),
-      gaveUp: (from, fault, cause) => this.#giveUp(from, fault, cause),
-      doubted: (from, cause) => this.#waiters.doubt(from, toError('disk-failed', cause)),
+      dropped: (from, fault, cause) => this.#giveUp(from, fault, cause),
+      durabilityLost: (from, cause) => this.#waiters.failSynced(from, toError('disk-failed', cause)),
     });
   }
 
@@ -207,7 +207,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     const promise = this.#waiters.wait(durability);
     if (timing === 'turn') this.#tick?.noteWait();
-    if (this.#waiters.wantsSync || (timing === 'turn' && this.#writer.isHolding)) this.#beginTurn();
+    if (this.#waiters.needsSync || (timing === 'turn' && this.#writer.isHolding)) this.#beginTurn();
     return promise;
   }
 
@@ -311,7 +311,7 @@ export class SegmentLog implements Log, ReadableLog {
    */
   retain(isSpaceShort: boolean): void {
     const { timeMs } = this.#writer;
-    if (this.#retention.endsOldFile(this.end, timeMs)) this.endFile();
+    if (this.#retention.shouldRollByAge(this.end, timeMs)) this.endFile();
     this.#retention.retain(this.end, isSpaceShort, timeMs);
   }
 
@@ -319,7 +319,7 @@ export class SegmentLog implements Log, ReadableLog {
    * Periodic maintenance, called by the store. A log that was idle since the last call is synced, gets its closing
    * mark, and releases its caches and file handle.
    */
-  async rest(): Promise<void> {
+  async maintain(): Promise<void> {
     const { segment, isIdle, syncedNext, next } = this.#writer;
     const wasUsed = this.#wasUsed;
     this.#wasUsed = false;
@@ -369,7 +369,7 @@ export class SegmentLog implements Log, ReadableLog {
     const writer = this.#writer;
     if (timing === 'turn' || this.#isTurnPlanned || !writer.mayHold) return this.#beginTurn();
     const { clock } = this.#log.shared;
-    if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).takes()) return this.#beginTurn();
+    if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).tryDefer()) return this.#beginTurn();
     // Existing waiters must not share a promise with this held record.
     if (!writer.isHolding) this.#waiters.endTurn();
     this.#wasUsed = true;
@@ -395,7 +395,7 @@ export class SegmentLog implements Log, ReadableLog {
     this.#isTurnPlanned = false;
     this.#waiters.endTurn();
     this.#writer.endTurn(this.#disk);
-    if (this.#waiters.wantsSync) this.#writer.requestSync(this.#disk);
+    if (this.#waiters.needsSync) this.#writer.requestSync(this.#disk);
   };
 
   #advance(): void {
@@ -488,7 +488,7 @@ function toError(fault: DiskFault, cause: unknown): ClusterError {
   return new ClusterError(fault, 'records could not be stored', { cause });
 }
 
-/** Number of `rest` calls between syncs of an active log: one minute at the maintenance interval of `LogStore`. */
+/** Number of `maintain` calls between syncs of an active log: one minute at the maintenance interval of `LogStore`. */
 const syncEveryRests = 12;
 
 /** Size of each read in `findTime`. */

@@ -30,7 +30,7 @@ export class StorageMetrics {
   readonly writtenBytes: Counter;
   readonly syncs: Counter;
   readonly syncLatency: Latency | undefined;
-  readonly faults: Counter;
+  readonly diskErrors: Counter;
   readonly lostRecords: Counter;
   readonly cutEnds: Counter;
   readonly droppedRecords: Counter;
@@ -40,7 +40,7 @@ export class StorageMetrics {
     this.writtenBytes = storageMetrics.writtenBytes.in(metrics);
     this.syncs = storageMetrics.syncs.in(metrics);
     this.syncLatency = storageMetrics.syncDuration.in(metrics);
-    this.faults = storageMetrics.faults.in(metrics);
+    this.diskErrors = storageMetrics.faults.in(metrics);
     this.lostRecords = storageMetrics.lostRecords.in(metrics);
     this.cutEnds = storageMetrics.cutEnds.in(metrics);
     this.droppedRecords = storageMetrics.droppedRecords.in(metrics);

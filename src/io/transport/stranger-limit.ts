@@ -41,7 +41,7 @@ export type StrangerEnd = 'full' | 'bytes' | 'late';
 /** The handle of a connection that has not logged in yet. */
 export interface Stranger {
   /** Counts received bytes. */
-  hear(bytes: number): void;
+  addReceivedBytes(bytes: number): void;
   /** Releases the slot, because the connection has logged in or ended. Idempotent. */
   leave(): void;
 }
@@ -136,7 +136,7 @@ export class StrangerLimit {
       this.#cancelCounting ??= every(clock, countEveryMs, () => this.#countAll());
     }
     return {
-      hear: (bytes) => this.#hear(entry, entry.bytes + bytes),
+      addReceivedBytes: (bytes) => this.#hear(entry, entry.bytes + bytes),
       moveTo: (remote) => this.#move(entry, remote),
       leave: () => void this.#remove(entry),
     };

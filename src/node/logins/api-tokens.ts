@@ -27,8 +27,8 @@ import { tokenFolder } from '../../state/resources/api/token-folder.js';
 /** Lets consoles notify each other of a revoked token without the registry. */
 export interface TokenNotifier {
   /** Notifies all reachable consoles, including this one. */
-  tellEnd(id: string): Promise<unknown>;
-  onEnd(handle: (id: string) => void): Unlisten;
+  notifyRevoked(id: string): Promise<unknown>;
+  onRevoked(handle: (id: string) => void): Unlisten;
 }
 
 export interface TokenParts extends TokenListParts {
@@ -118,8 +118,8 @@ export class ApiTokens {
     this.#parts = parts;
     const { clock, logger, notifier } = parts;
     this.#list = new TokenList(parts);
-    this.#deletions = new PendingEnds({ clock, logger, end: (id) => this.#remove([id]), lifeMs: Infinity });
-    this.#unlisten = notifier.onEnd((id) => this.#endWithoutRegistry(id));
+    this.#deletions = new PendingEnds({ clock, logger, end: (id) => this.#remove([id]), lifetimeMs: Infinity });
+    this.#unlisten = notifier.onRevoked((id) => this.#endWithoutRegistry(id));
     this.#endCheck = parts.concerns.addCheck(() => this.#findExpiring(), 'token');
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
   }
@@ -229,7 +229,7 @@ export class ApiTokens {
     if (first.status === 'fulfilled') return undefined;
     const [second] = await Promise.allSettled([
       within(clock, electionWaitMs, this.#remove([id])),
-      notifier.tellEnd(id),
+      notifier.notifyRevoked(id),
     ]);
     if (second.status === 'fulfilled') return undefined;
     const text =

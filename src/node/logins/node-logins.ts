@@ -73,8 +73,8 @@ export function createLogins(
 function createTokenNotifier(host: FeatureHost): TokenNotifier {
   const prefix = 'token ';
   return {
-    tellEnd: (id) => askEach(host.rpc, endSession, prefix + id, { timeoutMs: 1000 }),
-    onEnd: (handle) =>
+    notifyRevoked: (id) => askEach(host.rpc, endSession, prefix + id, { timeoutMs: 1000 }),
+    onRevoked: (handle) =>
       sessionsOf(host).listen((name) => {
         if (name.startsWith(prefix)) handle(name.slice(prefix.length));
       }),

@@ -9,7 +9,7 @@ interface PendingEndParts {
   /** Ends a login at the store that holds it. */
   readonly end: (id: string, store: string) => Promise<unknown>;
   /** Lifetime of a login. After this time it has expired anyway, so retrying stops. */
-  readonly lifeMs: number;
+  readonly lifetimeMs: number;
 }
 
 const retryMs = 1000;
@@ -32,9 +32,9 @@ export class PendingEnds {
   }
 
   add(id: string, store: string): void {
-    const { clock, lifeMs } = this.#parts;
+    const { clock, lifetimeMs } = this.#parts;
     const ids = this.#waiting.get(store) ?? new BoundedMap<string, number>(idsMax);
-    ids.set(id, clock.now() + lifeMs);
+    ids.set(id, clock.now() + lifetimeMs);
     if (this.#waiting.has(store)) return;
     this.#waiting.set(store, ids);
     this.#endLater(store, ids);

@@ -103,7 +103,7 @@ export class NodeTracing implements Tracing {
 
   #beginFollowing(given: string): string | undefined {
     const topic = given.startsWith('/') ? given : `/${given}`;
-    return this.#deps.feed?.followers.wants(`/trace${topic}`) === true && this.#budget.take(this.#deps.clock.now())
+    return this.#deps.feed?.followers.matches(`/trace${topic}`) === true && this.#budget.take(this.#deps.clock.now())
       ? topic
       : undefined;
   }

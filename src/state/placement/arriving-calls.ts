@@ -92,7 +92,7 @@ class RemoteCall implements ArrivedCall, StreamSink {
     else if (owner !== origin.node || !serve(role, this)) this.moved(undefined);
   }
 
-  answer(answer: Uint8Array): void {
+  respond(answer: Uint8Array): void {
     const tooLarge = findSizeFault(this.#stream.link, answer.length, true);
     this.isOver = true;
     if (tooLarge === undefined) this.#stream.nextAndComplete(emptyBytes, answer);
@@ -165,7 +165,7 @@ function passOnCall(call: ArrivedCall, head: CallHead, link: Link): (() => void)
       ...ignoringSink,
       onNext: (payload) => {
         if (payload.metadataLength > 0) call.moved(readOwner(payload));
-        else call.answer(takeData(payload));
+        else call.respond(takeData(payload));
       },
       onFail: (fault) => {
         const error = faultToError(fault, link.peer.name);

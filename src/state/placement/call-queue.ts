@@ -19,7 +19,7 @@ export class CallQueue {
   /** The slot of the key in a role with `slotsMax` slots. Its low bits are the slot in smaller roles. */
   readonly hash: number;
   /** True for the separate queue of calls that wait for an owner that has their method. */
-  readonly isAside: boolean;
+  readonly isParked: boolean;
   /** The next queue in the same bucket of `CallQueues`. */
   next: CallQueue | undefined = undefined;
   /** Number of calls that have not ended. */
@@ -35,7 +35,7 @@ export class CallQueue {
   #waiting: QueuedCall[] | undefined = undefined;
 
   constructor(role: string, key: string, hash: number, isAside = false) {
-    this.isAside = isAside;
+    this.isParked = isAside;
     this.role = role;
     this.key = key;
     this.hash = hash;
@@ -78,7 +78,7 @@ export class CallQueues {
     const bucket = hash & (bucketCount - 1);
     const first = this.#buckets[bucket];
     for (let queue = first; queue !== undefined; queue = queue.next) {
-      if (queue.key === key && queue.role === role && queue.isAside === isAside) return queue;
+      if (queue.key === key && queue.role === role && queue.isParked === isAside) return queue;
     }
     const queue = new CallQueue(role, key, hash, isAside);
     queue.next = first;

@@ -23,7 +23,7 @@ export interface HostedRoleDeps {
   readonly machine: PlacementMachine;
   readonly view: RoleView;
   readonly state: StateStore | undefined;
-  readonly folders: MemberFolders;
+  readonly dataDirectories: MemberFolders;
   readonly registry: () => Registry;
   readonly copies: Copies | undefined;
   /** The host on which a node runs. Replicas are placed on different hosts. */
@@ -31,7 +31,7 @@ export interface HostedRoleDeps {
   readonly zoneOf: ZoneOf;
   readonly count: (event: PlacementEvent) => void;
   /** Called when this node has become the owner of a slot. */
-  readonly moved: () => void;
+  readonly slotAcquired: () => void;
   /** Called when this node has left the role. */
   readonly ended: () => void;
   /**

@@ -98,7 +98,12 @@ export class HostedRole implements PlacedRole {
     });
     if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
     const ledgerDeps = () => ({ registry: deps.registry(), clock, logger });
-    this.#mode = new RoleMode({ view, wantsStrict, wasStrict: this.#store?.isStrict === true, ledgerDeps });
+    this.#mode = new RoleMode({
+      view,
+      requestsStrict: wantsStrict,
+      wasStrict: this.#store?.isStrict === true,
+      ledgerDeps,
+    });
     this.#standing = new RoleStanding(this.#store?.members.length ?? 0);
     view.setStrict(this.isStrict, table);
     this.#machine = machine.createRole(
@@ -110,7 +115,12 @@ export class HostedRole implements PlacedRole {
     context.peers = view.nodes;
     const isOutside = (node: string): boolean =>
       !(view.nodes.has(node) && machine.view.present.has(node)) && context.ledger?.isLost(node) !== true;
-    context.outsiders = new RoleOutsiders({ role: this.name, folders: deps.folders, logger, isOutside });
+    context.outsiders = new RoleOutsiders({
+      role: this.name,
+      dataDirectories: deps.dataDirectories,
+      logger,
+      isOutside,
+    });
     this.#store?.load(context);
     machine.roles.set(this.name, this.#machine);
     this.#phases = new RolePhases(context, view, this.#store?.members ?? [], logger);
@@ -276,13 +286,13 @@ export class HostedRole implements PlacedRole {
   serve(call: ArrivedCall): void {
     this.#machine.context.effects.woken?.();
     const slot = this.slotOf(call.key);
-    if (this.#leaving !== undefined) this.#machine.hurry(slot, this.#deps.clock.now());
+    if (this.#leaving !== undefined) this.#machine.expediteHandover(slot, this.#deps.clock.now());
     this.#calls.serve(slot, call);
   }
 
   holdBack(slot: number, calls: number, resume: () => void): boolean {
     if (this.#leaving === undefined) return false;
-    this.#machine.hurry(slot, this.#deps.clock.now());
+    this.#machine.expediteHandover(slot, this.#deps.clock.now());
     return this.#state(slot).ownership?.handover?.to !== undefined && this.#calls.holdBack(slot, calls, resume);
   }
 
@@ -302,7 +312,7 @@ export class HostedRole implements PlacedRole {
         isCopyOnly: stance?.isCopyOnly === true,
       });
     }
-    this.#store?.setFacts(this.#phases.members('new'), 1);
+    this.#store?.setMetadata(this.#phases.members('new'), 1);
     this.#machine.context.settings = this.#settings();
     this.#machine.context.isMixed = this.#mode.isMixed;
     this.#machine.setCandidates(candidates, clock.now());
@@ -320,8 +330,8 @@ export class HostedRole implements PlacedRole {
       this.#flushedAt = now;
       this.#changes.flushUnconfirmed();
       this.#concerns.check(this.#machine.context);
-      this.#concerns.checkVersions([...this.#deps.view.misfits.keys()], [...(this.#mode.ledger?.unreadable ?? [])]);
-      this.#store?.setFacts(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
+      this.#concerns.checkVersions([...this.#deps.view.mismatched.keys()], [...(this.#mode.ledger?.unreadable ?? [])]);
+      this.#store?.setMetadata(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
     }
     if (this.#whenReady !== undefined && this.#phases.isReady) this.#markReady();
     this.#calls.checkAll();
@@ -342,7 +352,7 @@ export class HostedRole implements PlacedRole {
   }
 
   /** The follower that has all confirmed changes of a slot which this node owns. */
-  copyOf(slot: number): string | undefined {
+  followerOf(slot: number): string | undefined {
     const { ownership } = this.#state(slot);
     return ownership === undefined ? undefined : findCopy(ownership)?.node;
   }
@@ -363,7 +373,7 @@ export class HostedRole implements PlacedRole {
     ended();
     for (const state of this.#machine.context.slots) {
       state.failCarried();
-      state.question = undefined;
+      state.takeover = undefined;
       if (state.ownership === undefined) continue;
       const { waiting } = state.ownership;
       state.ownership = undefined;
@@ -385,7 +395,7 @@ export class HostedRole implements PlacedRole {
   #checkDegraded(now: MonotonicMs): boolean {
     const { self, degraded } = this.#deps;
     const { ranking } = this.#machine.context;
-    if (this.isStrict) degraded.look();
+    if (this.isStrict) degraded.check();
     const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
     // A role may have only three of five nodes. Then no node can replace the third replica, so it must stay listed.
     this.#machine.avoid(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
@@ -414,7 +424,7 @@ export class HostedRole implements PlacedRole {
     const { view, table } = this.#deps;
     const { context } = this.#machine;
     const mode = this.#mode;
-    const isChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllHere, now);
+    const isChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllPresent, now);
     if (isChanged) {
       if (this.#hasChanges && context.ledger === undefined && mode.isOverruled) this.#concerns.overruled();
       this.#hasChanges = false;
@@ -449,7 +459,7 @@ export class HostedRole implements PlacedRole {
   }
 
   #effects(): Parameters<PlacementMachine['createRole']>[1]['effects'] {
-    const { clock, count, machine, moved } = this.#deps;
+    const { clock, count, machine, slotAcquired } = this.#deps;
     return {
       paused: () => void clock.setTimer(after(clock.now(), 0.5), () => machine.proceed(this.name, clock.now())),
       isRunning: (slot) => this.#calls.isRunning(slot),
@@ -457,7 +467,7 @@ export class HostedRole implements PlacedRole {
         this.#rows.slotChanged(slot);
         this.#callbacks.loaded(slot);
         this.#calls.resume(slot);
-        moved();
+        slotAcquired();
       },
       released: (slot, reason) => {
         this.#rows.slotChanged(slot);

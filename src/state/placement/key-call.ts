@@ -44,7 +44,7 @@ export interface KeyCallOwner {
    * Removes the call from its queue, and returns the separate queue of the calls to its key that wait for another
    * version of the role.
    */
-  putAside(call: KeyCall): CallQueue;
+  park(call: KeyCall): CallQueue;
   /** Called once when the call has ended. */
   ended(call: KeyCall): void;
 }
@@ -177,7 +177,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     this.#mayRun = true;
   }
 
-  answer(answer: Uint8Array): void {
+  respond(answer: Uint8Array): void {
     if (this.#close()) this.#resolve(answer);
   }
 
@@ -202,7 +202,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
 
   onNext(payload: PayloadView): void {
     if (payload.metadataLength > 0) this.moved(readOwner(payload));
-    else this.answer(takeData(payload));
+    else this.respond(takeData(payload));
   }
 
   onComplete(): void {
@@ -255,7 +255,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     if (method === undefined) return false;
     if (!this.#isYoung && this.#owner.findNodeWith(this.request.role, method) === undefined) return false;
     this.#missing = { owner: this.#at, error, method };
-    if (this.request.ordered === true && !this.queue.isAside) this.#stepAside();
+    if (this.request.ordered === true && !this.queue.isParked) this.#stepAside();
     return true;
   }
 
@@ -316,7 +316,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     if (this.#at !== undefined) this.queue.sent -= 1;
     this.#at = undefined;
     if (this.queue.hasWaiting) this.#resumeQueue();
-    this.queue = this.#owner.putAside(this);
+    this.queue = this.#owner.park(this);
   }
 
   #resumeQueue(): void {

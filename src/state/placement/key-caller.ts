@@ -20,7 +20,7 @@ export interface KeyCallerDeps {
   readonly findHosted: (role: string) => HostedRole | undefined;
   readonly findView: (role: string) => RoleView | undefined;
   /** Notifies the next owner of a slot that a call is waiting for it. */
-  readonly want: (node: string, role: string, slot: number) => void;
+  readonly requestTakeover: (node: string, role: string, slot: number) => void;
 }
 
 /** Makes calls to the owners of keys. While a key has no owner, its calls wait here. */
@@ -138,7 +138,7 @@ export class KeyCaller implements KeyCallOwner {
     return true;
   }
 
-  putAside({ queue }: KeyCall): CallQueue {
+  park({ queue }: KeyCall): CallQueue {
     const queues = (this.#queues ??= new CallQueues());
     queue.open -= 1;
     if (queue.open === 0) queues.remove(queue);
@@ -179,11 +179,11 @@ export class KeyCaller implements KeyCallOwner {
   }
 
   /**
-   * Sends `want` for each slot without an owner that calls are waiting for, because the takeovers of a large role are
+   * Sends `requestTakeover` for each slot without an owner that calls are waiting for, because the takeovers of a large role are
    * throttled. Nodes of earlier releases are skipped: they do not throttle, and do not know the message.
    */
   #tellWanted(role: string): void {
-    const { findHosted, findView, want } = this.#deps;
+    const { findHosted, findView, requestTakeover } = this.#deps;
     const view = findView(role);
     if (view === undefined || view.slots <= unthrottledSlotsMax) return;
     const slots = new Set(Array.from(this.#waiting.get(role) ?? [], ({ hash }) => hash & (view.slots - 1)));
@@ -191,7 +191,7 @@ export class KeyCaller implements KeyCallOwner {
       if (view.directory.ownerOf(slot) !== undefined) continue;
       const [next = ''] = (findHosted(role) ?? view).rankedFor(slot);
       const row = view.nodes.get(next);
-      if (row?.stance !== undefined) want(next, role, slot);
+      if (row?.stance !== undefined) requestTakeover(next, role, slot);
     }
   }
 

@@ -53,7 +53,7 @@ export interface NodePlacementDeps {
   /** The state store; `undefined` on a node without a data directory. */
   readonly state: StateStore | undefined;
   readonly spared?: SparedRecords | undefined;
-  readonly folders: MemberFolders;
+  readonly dataDirectories: MemberFolders;
   readonly zoneOf: ZoneOf;
   /** The option `copies` of the node. */
   readonly copies: Copies | undefined;
@@ -147,7 +147,7 @@ export class NodePlacement implements Placement {
       findHosted: (role) => this.#hostedRoles.get(role),
       findView: (role) => this.#findView(role),
       table,
-      want: (node, role, slot) => this.#channels.sendSlot(node, role, { kind: 'want', slot }),
+      requestTakeover: (node, role, slot) => this.#channels.sendSlot(node, role, { kind: 'want', slot }),
     });
     const serving: ArrivingCallsDeps = {
       clock,
@@ -182,14 +182,14 @@ export class NodePlacement implements Placement {
    * Joins a role only to hold replicas, or updates its definition. Returns false while this node runs, leaves or erases
    * the role.
    */
-  keepCopies({ name, slots, strict }: SinkRole): boolean {
+  holdReplicas({ name, slots, strict }: SinkRole): boolean {
     if (this.#hostedRoles.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
     // Claim `isLossless`, because the owners do the merging, and only they can say what a merge loses.
     this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });
     return true;
   }
 
-  findCopyOnly(role: string): HostedRole | undefined {
+  findReplicaOnly(role: string): HostedRole | undefined {
     const hosted = this.#hostedRoles.get(role);
     return hosted?.isCopyOnly === true ? hosted : undefined;
   }
@@ -198,7 +198,7 @@ export class NodePlacement implements Placement {
     if (this.#stopping !== undefined) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
     checkRole(role);
     const { name, slots = slotsDefault } = role;
-    const copies = this.findCopyOnly(name);
+    const copies = this.findReplicaOnly(name);
     if (copies?.slots === slots) {
       copies.redefine(role);
       return copies;
@@ -220,7 +220,7 @@ export class NodePlacement implements Placement {
       const text = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
       throw new ClusterError('invalid-options', text);
     }
-    const { table, clock, logger, state, registry, concerns, copies, folders, degraded } = this.#deps;
+    const { table, clock, logger, state, registry, concerns, copies, dataDirectories, degraded } = this.#deps;
     this.#deps.spared?.prepare(name);
     const hosted = new HostedRole(role, {
       self: this.#self,
@@ -231,7 +231,7 @@ export class NodePlacement implements Placement {
       table,
       view,
       state,
-      folders,
+      dataDirectories,
       registry,
       copies,
       machine: this.#machine,
@@ -241,11 +241,11 @@ export class NodePlacement implements Placement {
         this.#count(event);
         this.#warn(name, event);
       },
-      moved: () => this.#caller.check(name),
+      slotAcquired: () => this.#caller.check(name),
       ended: () => void this.#hostedRoles.delete(name),
       erase: (run) => {
         this.#views.delete(name);
-        if (this.#deps.spared?.spare(name) === true) return Promise.resolve();
+        if (this.#deps.spared?.retainRole(name) === true) return Promise.resolve();
         this.#erasing.add(name);
         return run().finally(() => this.#erasing.delete(name));
       },
@@ -279,7 +279,7 @@ export class NodePlacement implements Placement {
     const slot = keyToSlot(key, view?.slots ?? slotsDefault);
     const ranked = (hosted ?? view)?.rankedFor(slot) ?? [];
     const owner = this.findOwner(role, key);
-    return { role, slot, owner, copy: hosted?.copyOf(slot), ranked, state: stateOf(owner, ranked) };
+    return { role, slot, owner, copy: hosted?.followerOf(slot), ranked, state: stateOf(owner, ranked) };
   }
 
   findOwner(role: string, key: string): string | undefined {
@@ -355,7 +355,7 @@ export class NodePlacement implements Placement {
       },
       slot: (role, message) => {
         if (role !== lastRole) {
-          isMisfit = this.#hostedRoles.has(role) && this.#views.get(role)?.misfits.has(from.name) === true;
+          isMisfit = this.#hostedRoles.has(role) && this.#views.get(role)?.mismatched.has(from.name) === true;
         }
         lastRole = role;
         if (!isMisfit && (isKnown || epoch === undefined)) this.#machine.receiveSlot(from.name, role, message, now);
@@ -399,7 +399,7 @@ export class NodePlacement implements Placement {
     const value = change.kind === 'set' ? change.value : undefined;
     if (key.part === undefined) {
       view.setNode(node.name, value);
-      if (view.misfits.size > 0) this.#warn(key.role, 'misfit');
+      if (view.mismatched.size > 0) this.#warn(key.role, 'misfit');
       if (value === undefined) this.#machine.roles.get(key.role)?.nodeGone(node.name, this.#deps.clock.now());
       this.#hostedRoles.get(key.role)?.nodesChanged();
     } else view.setOwned(node.name, key.part, value);

@@ -10,14 +10,14 @@ import type { SlotChanges } from './slot-changes.js';
  * does not run again.
  */
 export class RepeatedCalls {
-  readonly sweep: AnswerSweep;
+  readonly sweeper: AnswerSweep;
   readonly #clock: Clock;
   readonly #machine: RoleMachine;
   readonly #changes: SlotChanges;
   readonly #running = new Map<string, JoinedCall>();
 
   constructor(machine: RoleMachine, changes: SlotChanges, clock: Clock) {
-    this.sweep = new AnswerSweep(machine, clock);
+    this.sweeper = new AnswerSweep(machine, clock);
     this.#clock = clock;
     this.#machine = machine;
     this.#changes = changes;
@@ -40,20 +40,20 @@ export class RepeatedCalls {
     // The first run may not be confirmed yet. If the slot is lost before it is, the caller retries at the next owner.
     this.#changes.whenConfirmed(slot, (copies) => {
       if (copies === undefined) call.moved(undefined);
-      else call.answer(answer);
+      else call.respond(answer);
     });
     return undefined;
   }
 
   /** Stores the response of a call together with its change. */
-  keep(slot: number, call: ArrivedCall, answer: Uint8Array): void {
+  storeResponse(slot: number, call: ArrivedCall, answer: Uint8Array): void {
     const { id } = call;
     if (id === undefined) return;
     const key = answersKey(call.key);
     const answers = this.#answers(slot, key);
     answers.add(id, answer, Math.max(0, call.deadlineAt - this.#clock.now()));
     this.#changes.add(slot, key, answers, () => undefined);
-    this.sweep.written(slot, key);
+    this.sweeper.written(slot, key);
   }
 
   #answers(slot: number, key: string): AnswersChange {
@@ -103,8 +103,8 @@ class JoinedCall implements ArrivedCall {
     this.#first.entered?.();
   }
 
-  answer(answer: Uint8Array): void {
-    this.#end((call) => call.answer(answer));
+  respond(answer: Uint8Array): void {
+    this.#end((call) => call.respond(answer));
   }
 
   moved(owner: string | undefined): void {

@@ -113,7 +113,7 @@ export class RoleConcerns {
   }
 
   /**
-   * Warns about nodes that define the role differently (`RoleView.misfits`), and about claims that this release cannot
+   * Warns about nodes that define the role differently (`RoleView.mismatched`), and about claims that this release cannot
    * read (`RegistryLedger.unreadable`). Called regularly.
    */
   checkVersions(misfits: readonly string[], [unreadable]: readonly string[]): void {

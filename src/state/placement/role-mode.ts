@@ -6,7 +6,7 @@ import type { RoleView } from './role-view.js';
 export interface RoleModeParts {
   readonly view: RoleView;
   /** Whether the role's definition on this node requests strict mode. */
-  readonly wantsStrict: () => boolean;
+  readonly requestsStrict: () => boolean;
   /** True if the data directory records that the role was strict. */
   readonly wasStrict: boolean;
   readonly ledgerDeps: () => RegistryLedgerDeps;
@@ -39,7 +39,7 @@ export class RoleMode {
   constructor(parts: RoleModeParts) {
     this.#parts = parts;
     this.isFirm = parts.wasStrict;
-    const isStrict = parts.wasStrict || this.#mustBeStrict || (parts.wantsStrict() && !this.#isOpposed);
+    const isStrict = parts.wasStrict || this.#mustBeStrict || (parts.requestsStrict() && !this.#isOpposed);
     if (isStrict) this.#open();
   }
 
@@ -83,9 +83,9 @@ export class RoleMode {
 
   /** Updates `#objectors`. Returns true if all present nodes request the other mode. */
   #noteObjectors(now: MonotonicMs): boolean {
-    const { view, wantsStrict } = this.#parts;
+    const { view, requestsStrict } = this.#parts;
     const isStrict = this.ledger !== undefined;
-    let isAgreed = wantsStrict() !== isStrict;
+    let isAgreed = requestsStrict() !== isStrict;
     for (const [node, row] of view.nodes) {
       if (wishOf(row) === isStrict) {
         this.#objectors.set(node, now);
@@ -102,8 +102,8 @@ export class RoleMode {
   }
 
   get #rows(): readonly RoleRow[] {
-    const { nodes, misfits } = this.#parts.view;
-    return [...nodes.values(), ...misfits.values()].filter((row) => row !== undefined);
+    const { nodes, mismatched } = this.#parts.view;
+    return [...nodes.values(), ...mismatched.values()].filter((row) => row !== undefined);
   }
 
   /** True if another node neither is strict nor requests it. */
@@ -118,7 +118,7 @@ export class RoleMode {
   get #mustBeStrict(): boolean {
     const rows = this.#rows;
     if (rows.some(({ strict, stance }) => !strict && stance === undefined)) return false;
-    if (this.#hasEnded && !this.#parts.wantsStrict() && !rows.some(wishOf)) return false;
+    if (this.#hasEnded && !this.#parts.requestsStrict() && !rows.some(wishOf)) return false;
     return rows.some(({ strict, stance }) => strict && (stance?.isFirm ?? true));
   }
 }

@@ -13,7 +13,7 @@ export interface MemberFolders {
 
 export interface RoleOutsidersDeps {
   readonly role: string;
-  readonly folders: MemberFolders;
+  readonly dataDirectories: MemberFolders;
   readonly logger: Logger;
   /** False for a member that responds as a node of the role, or that is declared lost. */
   readonly isOutside: (node: string) => boolean;
@@ -61,9 +61,9 @@ export class RoleOutsiders implements Outsiders {
 
   #look(now: MonotonicMs): ReadonlyMap<string, Inquiry> {
     if (now === this.#lookedAt) return this.#inquiries;
-    const { folders, isOutside } = this.#deps;
+    const { dataDirectories, isOutside } = this.#deps;
     const known = now - this.#lookedAt > answerMs ? undefined : this.#inquiries;
-    const outside = folders.members().filter(isOutside);
+    const outside = dataDirectories.members().filter(isOutside);
     this.#lookedAt = now;
     this.#inquiries = new Map(
       outside.map((node) => [node, known?.get(node) ?? { sinceMs: now, askAtMs: now, ends: undefined }]),
@@ -73,10 +73,10 @@ export class RoleOutsiders implements Outsiders {
   }
 
   async #ask(node: string, inquiry: Inquiry): Promise<void> {
-    const { folders, role, logger } = this.#deps;
+    const { dataDirectories, role, logger } = this.#deps;
     inquiry.askAtMs = Number.POSITIVE_INFINITY;
     try {
-      inquiry.ends = await folders.ends(node, role);
+      inquiry.ends = await dataDirectories.ends(node, role);
     } catch (error) {
       logger.debug('a member has not said which strict records it has, and is asked again', { role, node, error });
       inquiry.askAtMs = this.#lookedAt + askAgainMs;

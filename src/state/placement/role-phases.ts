@@ -113,7 +113,7 @@ export class RolePhases {
   }
 
   /** True if every node that may have records is present or declared lost. */
-  get areAllHere(): boolean {
+  get areAllPresent(): boolean {
     const { ledger, isRestoring, view } = this.#context;
     if (isRestoring || !view.isReady) return false;
     return [...this.#members].every((node) => this.#view.nodes.has(node) || ledger?.isLost(node) === true);

@@ -18,7 +18,7 @@ export class RoleView {
    * Nodes whose definition of the role is incompatible. They joined at the same moment as this one, or in a partition.
    * The value is the node's row if it differs only in `strict`.
    */
-  readonly misfits: Map<string, RoleRow | undefined> = new Map();
+  readonly mismatched: Map<string, RoleRow | undefined> = new Map();
   /** The mode in effect on this node; `undefined` until it has joined. */
   strict: boolean | undefined;
 
@@ -32,7 +32,7 @@ export class RoleView {
   setStrict(strict: boolean, table: SharedTable): void {
     this.strict = strict;
     for (const node of table.nodes()) {
-      if (this.nodes.has(node.name) || this.misfits.has(node.name)) this.load(node, table);
+      if (this.nodes.has(node.name) || this.mismatched.has(node.name)) this.load(node, table);
     }
   }
 
@@ -50,15 +50,15 @@ export class RoleView {
     const row = value === undefined ? undefined : readRoleRow(value);
     if (row?.slots === this.slots && (row.stance !== undefined || row.strict === (this.strict ?? row.strict))) {
       this.nodes.set(node, row);
-      this.misfits.delete(node);
+      this.mismatched.delete(node);
       return;
     }
     this.remove(node);
-    if (value !== undefined) this.misfits.set(node, row?.slots === this.slots ? row : undefined);
+    if (value !== undefined) this.mismatched.set(node, row?.slots === this.slots ? row : undefined);
   }
 
   setOwned(node: string, part: number, value: Uint8Array | undefined): void {
-    if (!this.misfits.has(node)) this.directory.set(node, part * slotsPerRow, readCounters(value));
+    if (!this.mismatched.has(node)) this.directory.set(node, part * slotsPerRow, readCounters(value));
   }
 
   /** The order in which the other nodes should own a slot. */
@@ -74,7 +74,7 @@ export class RoleView {
 
   remove(node: string): void {
     this.nodes.delete(node);
-    this.misfits.delete(node);
+    this.mismatched.delete(node);
     this.directory.remove(node);
   }
 }

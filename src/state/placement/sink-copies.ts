@@ -15,8 +15,8 @@ export interface SinkCopiesDeps {
      * Joins a role only to hold replicas, or updates its definition. Returns false while this node runs, leaves or
      * erases the role.
      */
-    keepCopies(role: SinkRole): boolean;
-    findCopyOnly(role: string): Pick<PlacedRole, 'erase'> | undefined;
+    holdReplicas(role: SinkRole): boolean;
+    findReplicaOnly(role: string): Pick<PlacedRole, 'erase'> | undefined;
   };
   readonly isStored: (role: string) => boolean;
 }
@@ -105,12 +105,12 @@ export class SinkCopies {
   #join(id: string, role: SinkRole): void {
     const { placement, logger } = this.#deps;
     const { name, slots, strict } = role;
-    const known = placement.findCopyOnly(name) && this.#joined.get(name);
+    const known = placement.findReplicaOnly(name) && this.#joined.get(name);
     // Skip an unchanged role: each change of the list gets here for every rule, and a new definition makes the role
     // scan all its slots.
     if (known?.slots === slots && known.strict === strict) return;
     try {
-      if (placement.keepCopies(role)) this.#joined.set(name, role);
+      if (placement.holdReplicas(role)) this.#joined.set(name, role);
       else this.#due.add(id);
     } catch (error) {
       logger.warn('this node cannot keep a replica for a rule of other nodes', { role: name, error });
@@ -123,7 +123,7 @@ export class SinkCopies {
       if (staying.includes(role)) continue;
       this.#joined.delete(role);
       placement
-        .findCopyOnly(role)
+        .findReplicaOnly(role)
         ?.erase()
         .catch((error: unknown) => logger.warn('the replica of a rule that is gone was not deleted', { role, error }));
     }

@@ -127,7 +127,7 @@ export class SlotCalls {
   /** Rechecks all held calls, unblocks slow drains and deletes expired responses. Called regularly. */
   checkAll(): void {
     const now = this.#parts.clock.now();
-    this.#repeated.sweep.tick(now);
+    this.#repeated.sweeper.tick(now);
     this.#unblockDrains(now);
     // Iterate over a copy, because calls that must wait longer are added again.
     const slots = [...this.#held.keys()];
@@ -166,7 +166,7 @@ export class SlotCalls {
   /** Called when the calls of a slot may run again, or when the slot is released. */
   resume(slot: number): void {
     this.#draining.delete(slot);
-    this.#repeated.sweep.loaded(slot);
+    this.#repeated.sweeper.loaded(slot);
     const resume = this.#heldInModule.get(slot);
     this.#heldInModule.delete(slot);
     if (resume !== undefined) this.#parts.clock.afterTurn(() => this.#resumeModule(slot, resume));
@@ -187,16 +187,16 @@ export class SlotCalls {
   }
 
   /** True if this node owns the slot, or will own it soon. */
-  #isComing({ index, ownership, question, isOffered }: SlotState): boolean {
+  #isComing({ index, ownership, takeover, isOffered }: SlotState): boolean {
     const { directory, ranking, self } = this.#parts.machine.context;
-    if (ownership !== undefined || question !== undefined || isOffered) return true;
+    if (ownership !== undefined || takeover !== undefined || isOffered) return true;
     return directory.ownerOf(index) === undefined && ranking.orderOf(index)[0]?.name === self;
   }
 
   #hold(state: SlotState, call: ArrivedCall): void {
     const held = this.#held.get(state.index);
     if (held === undefined) {
-      this.#parts.machine.want(state);
+      this.#parts.machine.prioritize(state);
       this.#held.set(state.index, [call]);
       return;
     }
@@ -238,7 +238,7 @@ export class SlotCalls {
       return;
     }
     if (isThenable(result)) this.#await(state, call, result);
-    else if (isRead(result) && this.#parts.changes.isConfirmed(slot)) call.answer(result.answer);
+    else if (isRead(result) && this.#parts.changes.isConfirmed(slot)) call.respond(result.answer);
     else this.#confirm(slot, call, result);
   }
 
@@ -276,11 +276,11 @@ export class SlotCalls {
         call.fail(fault === undefined ? lostError(call.key) : ClusterError.from(fault, 'remote'), true);
         return;
       }
-      call.answer(answer);
+      call.respond(answer);
       confirmed?.();
     };
     if (others !== undefined) for (const other of others) changes.add(slot, other.key, other, () => undefined);
-    if (change !== undefined || others !== undefined) this.#repeated.keep(slot, call, answer);
+    if (change !== undefined || others !== undefined) this.#repeated.storeResponse(slot, call, answer);
     if (change === undefined) changes.whenConfirmed(slot, done);
     else changes.add(slot, call.key, change, done);
   }

@@ -15,7 +15,8 @@ export function countSlots(role: string, context: RoleContext): SlotCounts {
     if (ownership === undefined) continue;
     counts.owned += 1;
     if (ownership.isPartial) counts.partial += 1;
-    const isFilling = context.trailing !== undefined && ownership.followers.get(context.trailing)?.phase !== 'live';
+    const isFilling =
+      context.degradedFollower !== undefined && ownership.followers.get(context.degradedFollower)?.phase !== 'live';
     if (isFilling || !isComplete(context, ownership)) counts.incomplete += 1;
     if (context.ranking.firstOf(index) !== context.self) counts.moving += 1;
   }

@@ -24,7 +24,7 @@ export interface RunningPlacement {
   /** The newest change of each slot of a strict role in the data directory. */
   readEnds(role: string): readonly SlotEnd[];
   /** Ends a role of which this node only holds replicas, and deletes them. */
-  eraseCopies(role: string): Promise<void>;
+  eraseReplicas(role: string): Promise<void>;
   /** Hands over the slots that this node owns. */
   stop(): Promise<void>;
   /**
@@ -53,7 +53,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     zoneOf: host.clusterParts.zoneOf,
     state,
     spared,
-    folders: {
+    dataDirectories: {
       members: () => findStoringMembers({ membership, links }),
       ends: (node, role) => client.ends({ role }, { node, timeoutMs: folderAnswerMs }),
     },
@@ -76,8 +76,8 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   };
   const readEnds = (role: string): readonly SlotEnd[] =>
     state === undefined || spared?.isHidden(role) === true ? [] : readSlotEnds(state, role);
-  const eraseCopies = async (role: string): Promise<void> => placement.findCopyOnly(role)?.erase();
-  return { placement, readEnds, eraseCopies, close, stop };
+  const eraseCopies = async (role: string): Promise<void> => placement.findReplicaOnly(role)?.erase();
+  return { placement, readEnds, eraseReplicas: eraseCopies, close, stop };
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {

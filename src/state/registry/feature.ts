@@ -18,6 +18,6 @@ export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOption
     const { isGiven } = options.registry;
     const wasVoter = (host.storage?.state.table('registry').size ?? 0) > 0;
     await host.api(registry).attach(host.clusterParts, environment.logger, isGiven || wasVoter);
-    if (isGiven) await awaitFirstSession(host.api(registry), options.registry, environment, host.stopAsked);
+    if (isGiven) await awaitFirstSession(host.api(registry), options.registry, environment, host.stopRequested);
   },
 });

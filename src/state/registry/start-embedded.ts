@@ -27,8 +27,8 @@ export interface RunningEmbedded extends RegistryProvider {
   readonly accept: StreamAcceptor;
   /** The addresses of all voters if this node is one; otherwise empty. */
   readonly voters: () => readonly string[];
-  /** The health warnings of this node's voter, see `VoterDriver.findConcerns`. */
-  readonly findConcerns: () => readonly Concern[];
+  /** The health warnings of this node's voter, see `VoterDriver.findWarnings`. */
+  readonly findWarnings: () => readonly Concern[];
   /** Transfers the leadership to another voter, if this node is the leader. */
   handOver(): Promise<void>;
   stop(): Promise<void>;
@@ -55,7 +55,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       concerns: concernsOf(host),
       storage,
       firstVoters,
-      acceptDamage,
+      acceptCorruption: acceptDamage,
       createId,
       random: random.fork('registry'),
       dial: dialOverLinks(clock, (address) => parts.links.direct.dial(address)),
@@ -92,7 +92,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       const status = server.voter?.status;
       return status === undefined || status.role === 'standby' ? [] : status.voters;
     },
-    findConcerns: () => server.voter?.findConcerns() ?? [],
+    findWarnings: () => server.voter?.findWarnings() ?? [],
     handOver: () => server.handOver(),
     stop: () => server.stop().finally(() => metrics.stop()),
   };

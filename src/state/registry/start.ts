@@ -49,7 +49,7 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
     if (state === 'connected' || state === 'reconnected') clearConcern?.();
     reportState(host, state);
   });
-  concernsOf(host).addCheck(() => findConcerns(registry.state, embedded?.findConcerns() ?? []), 'registry');
+  concernsOf(host).addCheck(() => findConcerns(registry.state, embedded?.findWarnings() ?? []), 'registry');
   if (register !== undefined) registerNode(host, registry, register);
   const stop = async (): Promise<void> => {
     try {
@@ -98,7 +98,7 @@ function reportState(host: RegistryHost, now: RegistryState): void {
   if (now === 'suspended' || now === 'reconnected') logger.info(`the connection to the registry is ${now}`);
   if (now !== 'lost') return;
   // Voters that stop together lose their majority before the last one has ended.
-  if (host.stopAsked.cancelled) return logger.info('the session with the registry has ended while this node stops');
+  if (host.stopRequested.cancelled) return logger.info('the session with the registry has ended while this node stops');
   if (host.options.registry.onLost !== 'stop') {
     return logger.warn('the session with the registry is lost, with its locks: the node waits for the registry');
   }

@@ -8,9 +8,9 @@ import { isSelected, sourceOf, type StoredResource } from './stored-resource.js'
 
 export interface TestDeps extends Pick<CheckerDeps, 'self' | 'clock' | 'findKind' | 'others'> {
   /** The nodes that support `testHere`. Older releases do not. */
-  readonly ableNodes: () => readonly string[];
+  readonly capableNodes: () => readonly string[];
   /** Calls `testHere` on another node. */
-  readonly askToTest: (node: string, resource: StoredResource) => Promise<readonly ConnectionTest[]>;
+  readonly requestTest: (node: string, resource: StoredResource) => Promise<readonly ConnectionTest[]>;
 }
 
 /** Limit on the documents in one request, and on concurrent tests on one node. Each test may open 32 connections. */
@@ -30,13 +30,13 @@ export class ConnectionTests {
    * document.
    */
   async test(drafts: readonly StoredResource[]): Promise<readonly ConnectionTest[]> {
-    const { self, findKind, askToTest } = this.#deps;
+    const { self, findKind, requestTest } = this.#deps;
     const tested = drafts.filter(({ id }) => findKind(id)?.test !== undefined);
     if (tested.length === 0 || tested.length > testsMax) {
       throw new ClusterError('invalid-options', `give 1 to ${testsMax} documents of the kind bridge`, { ran: false });
     }
     const placed = tested.map((draft) => [draft, this.#chooseNode(draft)] as const);
-    const all = placed.map(([draft, node]) => (node === self.name ? this.testHere(draft) : askToTest(node, draft)));
+    const all = placed.map(([draft, node]) => (node === self.name ? this.testHere(draft) : requestTest(node, draft)));
     return (await Promise.all(all)).flat();
   }
 
@@ -53,9 +53,9 @@ export class ConnectionTests {
   }
 
   #chooseNode(draft: StoredResource): string {
-    const { self, others, ableNodes } = this.#deps;
+    const { self, others, capableNodes } = this.#deps;
     const selected = [self, ...others()].filter((node) => isSelected(draft, node)).map(({ name }) => name);
-    const able = new Set([self.name, ...ableNodes()]);
+    const able = new Set([self.name, ...capableNodes()]);
     const chosen = selected.find((name) => able.has(name));
     if (chosen !== undefined) return chosen;
     throw selected.length === 0

@@ -42,11 +42,11 @@ export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
     isSweeping = false;
   };
   mirror.changes.add(() => {
-    if (mirror.fault !== undefined || host.stopAsked.cancelled) return;
+    if (mirror.fault !== undefined || host.stopRequested.cancelled) return;
     owners.source ??= mirrorToSource(mirror);
     if (mirror.log.commits.at(-1)?.graces !== undefined) isClean = false;
   });
-  host.stopAsked.listen(onGrid(clock, lookMs, () => void look()));
+  host.stopRequested.listen(onGrid(clock, lookMs, () => void look()));
 }
 
 function mirrorToSource(mirror: ResourceMirror): OwnerSource {

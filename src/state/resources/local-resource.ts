@@ -34,7 +34,7 @@ const waitingTriesMax = 6;
 
 /**
  * Reconciles one resource on this node. It holds the desired version and the running instance, and reports why they
- * differ. `ResourceRunner` sets the desired version with `want`, and calls `apply` when `dueAt` has passed. A failed
+ * differ. `ResourceRunner` sets the desired version with `setDesired`, and calls `apply` when `dueAt` has passed. A failed
  * attempt is retried with backoff. At most one call of the kind is in progress at a time.
  */
 export class LocalResource {
@@ -93,7 +93,7 @@ export class LocalResource {
   }
 
   /** Sets the desired version and its kind. If `kind` is undefined, the resource should not run. */
-  want(kind: ResourceKind | undefined, wanted: StoredResource = this.#wanted): void {
+  setDesired(kind: ResourceKind | undefined, wanted: StoredResource = this.#wanted): void {
     const isSame = kind === this.#kind && wanted.digest === this.#wanted.digest && wanted.phase === this.#wanted.phase;
     this.#wanted = wanted;
     if (isSame) return;
@@ -138,7 +138,7 @@ export class LocalResource {
     const reason = this.#deps.forgotten.has(this.#wanted.id) ? 'replaced' : 'removed';
     try {
       await (kind === undefined ? this.#stopRunning(reason) : this.#start(kind));
-      // If `#dueAt` is set, `want` was called with a newer version in the meantime.
+      // If `#dueAt` is set, `setDesired` was called with a newer version in the meantime.
       if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready', this.#note());
     } catch (error) {
       if (this.#dueAt !== undefined) return;

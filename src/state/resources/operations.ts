@@ -91,7 +91,7 @@ export const operations = [
         await warnOfBreaks(work, sources);
         return confirmLosses<readonly Confirmable<ResourceSource>[]>(
           work,
-          (given) => work.ask(apply, given),
+          (given) => work.call(apply, given),
           input,
           (options) => Array.from(sources, (one) => ({ ...one, ...options, yes: input.yes })),
         );
@@ -120,8 +120,8 @@ export const operations = [
     http: 'POST /api/resources/check',
     right: ['manage', 'resources'],
     audit: false,
-    answer: (input, { ask, caller }) =>
-      ask(diff, toSources(input, caller)).then((): readonly DocumentFault[] => [], errorToFaults),
+    answer: (input, { invoke, caller }) =>
+      invoke(diff, toSources(input, caller)).then((): readonly DocumentFault[] => [], errorToFaults),
   }),
   defineOperation({
     summary: 'connect to each server of the bridges among documents, and write nothing',
@@ -130,7 +130,7 @@ export const operations = [
     http: 'POST /api/resources/test',
     // Needs `manage`, because a test sends secrets to the servers that the documents name, as `apply` does.
     right: ['manage', 'resources'],
-    answer: (input, { ask, caller }) => ask(test, toSources(input, caller), { timeoutMs: 30_000 }),
+    answer: (input, { invoke, caller }) => invoke(test, toSources(input, caller), { timeoutMs: 30_000 }),
     relay: (sources, request) => request.call(onlyDocuments(sources)),
     commands: ['bridge test'],
   }),
@@ -141,8 +141,8 @@ export const operations = [
     wire: get,
     tenants: getOfTenant,
     http: 'GET /api/resources',
-    answer: async ({ after = '', limit: wanted, ...query }, { ask }) => {
-      const rest = (await ask(get, query)).filter(({ id }) => id > after);
+    answer: async ({ after = '', limit: wanted, ...query }, { invoke }) => {
+      const rest = (await invoke(get, query)).filter(({ id }) => id > after);
       return takeRows(
         rest.toSorted((left, right) => (left.id < right.id ? -1 : 1)),
         wanted,
@@ -162,7 +162,8 @@ export const operations = [
     input: fields({ filter, limit }),
     wire: history,
     http: 'GET /api/resources/history',
-    answer: async ({ limit: wanted, ...query }, { ask }) => takeRows((await ask(history, query)).toReversed(), wanted),
+    answer: async ({ limit: wanted, ...query }, { invoke }) =>
+      takeRows((await invoke(history, query)).toReversed(), wanted),
     cli: {
       usage: 'history [resource] [name]',
       summary: 'list the commits: all, of KIND or of KIND/NAME',
@@ -194,7 +195,7 @@ export const operations = [
       send: (input, work) =>
         confirmLosses<Rollback>(
           work,
-          (given) => work.ask(rollback, given),
+          (given) => work.call(rollback, given),
           input,
           (options) => withoutUndefined({ ...toFilter(input), ...options, revision: input.revision, yes: input.yes }),
         ),
@@ -220,7 +221,7 @@ export const operations = [
         const ids = await findIds(input, work);
         return confirmLosses<Deletion>(
           work,
-          (given) => work.ask(remove, given),
+          (given) => work.call(remove, given),
           input,
           (options) => (input.yes && work.usesLogin() ? { ids, ...options, yes: true } : toDeletion(ids, options)),
         );
@@ -320,7 +321,7 @@ async function readFiles(input: Files, { variable, terminal }: Work): Promise<re
 }
 
 /** Warns before the commit about the rules that a changed product breaks. Only products can break other resources. */
-async function warnOfBreaks({ ask, terminal }: GuestWork, sources: readonly ResourceSource[]): Promise<void> {
+async function warnOfBreaks({ call: ask, terminal }: GuestWork, sources: readonly ResourceSource[]): Promise<void> {
   if (!sources.some(({ text }) => /\bkind\W+product\b/i.test(text))) return;
   // Ignore a failure: `apply` runs into the same error, and reports it.
   const [result] = await Promise.allSettled([ask(diff, sources)]);

@@ -74,7 +74,7 @@ async function readSource(
   for await (const document of documentsOf(given, reading)) {
     if (faults.length >= faultsMax) return;
     const { contents } = document.tree;
-    const fault = document.findFault();
+    const fault = document.findError();
     if (fault !== undefined) {
       const last = faults.at(-1);
       // Avoid duplicates: each invalid document of a file reports the first tab character in that file.

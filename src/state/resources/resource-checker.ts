@@ -38,7 +38,11 @@ export interface CheckerDeps {
   /** The nodes of older releases that do not support tenants. */
   readonly nodesWithoutTenants: () => readonly string[];
   /** Calls `checkHere` on another node. */
-  readonly ask: (node: string, resources: readonly StoredResource[], timeoutMs: number) => Promise<readonly Verdict[]>;
+  readonly requestCheck: (
+    node: string,
+    resources: readonly StoredResource[],
+    timeoutMs: number,
+  ) => Promise<readonly Verdict[]>;
 }
 
 /** State shared by the checks of one batch of documents. */
@@ -132,7 +136,7 @@ export async function checkInCluster(
   const waitMs = 1000 + 2 * open.size;
   for (const node of asked) {
     void deps
-      .ask(node.name, openAt(node), waitMs)
+      .requestCheck(node.name, openAt(node), waitMs)
       .then(
         (answer) => take(answer.filter(isTrusted)),
         (error: unknown) => logger.debug('a node did not check documents', { node: node.name, error }),

@@ -158,12 +158,12 @@ export class ResourceRunner {
       if (!isSelected(resource, self)) continue;
       const local = this.#locals.get(id) ?? new LocalResource(deps, resource);
       const kind = findKind(id);
-      local.want(this.#deps.isIsolated === true && kind?.stage === 'listener' ? undefined : kind, resource);
+      local.setDesired(this.#deps.isIsolated === true && kind?.stage === 'listener' ? undefined : kind, resource);
       wanted.push([id, local]);
     }
     const sorted = sortByNeeds(new Map(wanted.toSorted(([, left], [, right]) => stageOf(left) - stageOf(right))));
     const removed = [...this.#locals].filter(([id]) => !sorted.has(id)).toReversed();
-    for (const [, local] of removed) local.want(undefined);
+    for (const [, local] of removed) local.setDesired(undefined);
     this.#locals = new Map([...removed, ...sorted]);
     return [...this.#locals.values()];
   }

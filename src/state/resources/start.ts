@@ -158,7 +158,7 @@ function createChecker(
     kindNames: () => [...kinds.keys(), 'config'].filter((name) => !name.includes('/')).toSorted(),
     others: () => node.members().filter(({ name, status }) => name !== node.name && status === 'alive'),
     nodesWithoutTenants: () => findNodesWithoutTenants(node.rpc),
-    ask: (name, resources, timeoutMs) => client.check(resources, { node: name, timeoutMs }),
+    requestCheck: (name, resources, timeoutMs) => client.check(resources, { node: name, timeoutMs }),
   };
 }
 
@@ -194,8 +194,8 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
   const client = node.rpc.client(resourceContract);
   const tests = new ConnectionTests({
     ...checker,
-    ableNodes: () => nodesOf(node.rpc, resourceService, 'testHere'),
-    askToTest: (name, draft) => client.testHere(draft, { node: name, timeoutMs: 20_000 }),
+    capableNodes: () => nodesOf(node.rpc, resourceService, 'testHere'),
+    requestTest: (name, draft) => client.testHere(draft, { node: name, timeoutMs: 20_000 }),
   });
   node.rpc.register(
     resourceContract,

@@ -50,7 +50,7 @@ interface Drain {
    */
   closesFromMs: number;
   isRunning: boolean;
-  clearConcern?: () => void;
+  clearWarning?: () => void;
 }
 
 /**
@@ -151,7 +151,7 @@ export class Backlogs {
     for (const id of stray) this.open(id);
     for (const [id, drain] of this.#drains) {
       if (list.backlogs.has(id) && streams.isLeader(sinkIdToBacklog(id))) continue;
-      drain.clearConcern?.();
+      drain.clearWarning?.();
       this.#drains.delete(id);
     }
     for (const id of list.backlogs.keys()) {
@@ -172,7 +172,7 @@ export class Backlogs {
    * Deletes the registry key of a deleted sink's backlog, but retains its stream. If the sink is restored, `tick` finds
    * the records.
    */
-  async setAside(id: string): Promise<void> {
+  async detach(id: string): Promise<void> {
     const { list, logger } = this.#deps;
     if (!list.backlogs.has(id)) return;
     await this.#write(id, undefined, list.revisionOf(backlogPath(id))).catch((error: unknown) =>
@@ -274,7 +274,7 @@ export class Backlogs {
     const nodes = silence?.nodes?.join(', ') ?? '';
     const start = `Start a node that runs ${id}${nodes === '' ? '' : ` (${nodes})`}.`;
     const repair = cause === undefined ? 'Wait for it.' : `Repair what ${id} waits for.`;
-    drain.clearConcern = concerns.raise({
+    drain.clearWarning = concerns.raise({
       kind: 'stopped',
       subject: `the backlog of ${id}`,
       message: `${effect} Those that it has wait in the stream ${stream}: ${cause ?? 'it is catching up'}`,

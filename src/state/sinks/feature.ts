@@ -40,6 +40,6 @@ function startWithOthers(host: FeatureHost): void {
     });
   };
   const unlisten = links.listen(look);
-  host.stopAsked.listen(unlisten);
+  host.stopRequested.listen(unlisten);
   look();
 }

@@ -36,7 +36,7 @@ type LeaseState =
   // `sinceMs` is the first tick that noticed the expiry, and not the expiry itself, so that a pause of this process
   // does not count as an outage.
   | { readonly kind: 'expired'; readonly sinceMs: number }
-  | { readonly kind: 'outage'; readonly clearConcern: () => void };
+  | { readonly kind: 'outage'; readonly clearWarning: () => void };
 
 /**
  * Interval between renewals of a valid lease. It is a fifth of `leaseMs` (decision 47), so a few renewals may fail. An
@@ -121,7 +121,7 @@ export class ListLease {
   #updateState(): void {
     const { host, list } = this.#deps;
     if (list.isFresh) {
-      if (this.#state.kind === 'outage') this.#state.clearConcern();
+      if (this.#state.kind === 'outage') this.#state.clearWarning();
       this.#state = valid;
       return;
     }
@@ -136,7 +136,7 @@ export class ListLease {
       remedy:
         'Bring a majority of the voters back, or repair the network. If all voters run, check their CPU load and their disks. The node then resumes automatically.',
     });
-    this.#state = { kind: 'outage', clearConcern };
+    this.#state = { kind: 'outage', clearWarning: clearConcern };
     this.outages.tell();
   }
 

@@ -323,9 +323,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
     // A deleted bridge retains its backlog, like its queue. A deleted rule retains it only during the grace period in
     // which the rule can be restored.
     if (kind !== 'rule') return;
-    const isLost = dataOwnersOf(this.#host).listKeptRevisions(`rule/${name}`).length === 0;
+    const isLost = dataOwnersOf(this.#host).listRetainedRevisions(`rule/${name}`).length === 0;
     const backlogs = this.#streamAccess?.backlogs;
-    await (isLost ? backlogs?.remove(id) : backlogs?.setAside(id));
+    await (isLost ? backlogs?.remove(id) : backlogs?.detach(id));
   }
 
   async removeListed(kind: SinkKind, name: string): Promise<void> {
@@ -385,7 +385,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#publisher.releaseEarlyOutputs();
     this.#memory?.saveSoon();
     this.#showAwaited();
-    this.#sender.followList();
+    this.#sender.onListChanged();
     this.#repeatDeletions();
     this.#changes.tell(undefined);
   }

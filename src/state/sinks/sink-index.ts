@@ -39,7 +39,7 @@ export class SinkIndex {
     const sinks = this.#partitioned.get(groupText(entry)) ?? { key: partition, byIndex: new Map() };
     this.#partitioned.set(groupText(entry), sinks);
     sinks.byIndex.set(partition.index, entry);
-    this.#trie.touch();
+    this.#trie.invalidate();
     return sinks;
   }
 
@@ -47,7 +47,7 @@ export class SinkIndex {
   #removePartition(entry: SinkEntry, { index }: Partition): PartitionSinks | undefined {
     const sinks = this.#partitioned.get(groupText(entry));
     sinks?.byIndex.delete(index);
-    this.#trie.touch();
+    this.#trie.invalidate();
     if (sinks?.byIndex.size !== 0) return undefined;
     this.#partitioned.delete(groupText(entry));
     return sinks;

@@ -97,7 +97,7 @@ export class SinkSender {
   }
 
   /** Updates the queues. Call it after each change of the list. Events for a removed sink count as delivered. */
-  followList(): void {
+  onListChanged(): void {
     const { list } = this.#deps;
     for (const [id, queue] of this.#queues) {
       // Events whose direct attempt still hangs must enter the new backlog too, ahead of the later ones.

@@ -116,12 +116,12 @@ export class AppendQueue {
    */
   #appendAlone(record: NewRecord): Promise<AppendReceipt> | undefined {
     if (this.#store !== undefined) return undefined;
-    this.#hasCopies ??= this.#parts.hasCopies(this.#stream);
+    this.#hasCopies ??= this.#parts.isReplicated(this.#stream);
     try {
       const host = this.#hasCopies || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
       if (host?.appendOne !== undefined) return host.appendOne(this.#stream, record);
     } catch (error) {
-      this.#hasCopies = this.#parts.hasCopies(this.#stream);
+      this.#hasCopies = this.#parts.isReplicated(this.#stream);
       if (!this.#hasCopies) throw error;
     }
     if (this.#waiting.length < waitingMax) return undefined;
@@ -167,7 +167,7 @@ export class AppendQueue {
 
   /** Sends a batch. While a replicated stream changes its leader, it is resent if that cannot store records twice. */
   #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
-    const { clock, hasCopies } = this.#parts;
+    const { clock, isReplicated } = this.#parts;
     const onRetry = (error: unknown): void => {
       if (error instanceof ClusterError && classifyAppend(error) === 'unknown') tries.unknown = error;
     };
@@ -177,7 +177,7 @@ export class AppendQueue {
       untilMs: clock.now() + takeOverMs,
       isIdempotent: tries.records.every(({ head }) => head.id !== undefined),
       classify: (error) => {
-        this.#hasCopies ||= hasCopies(this.#stream);
+        this.#hasCopies ||= isReplicated(this.#stream);
         return this.#hasCopies ? classifyAppend(error) : 'final';
       },
       onRetry,
@@ -196,7 +196,7 @@ export class AppendQueue {
   }
 
   async #attempt(tries: Tries): Promise<readonly AppendResult[]> {
-    this.#hasCopies = this.#parts.hasCopies(this.#stream);
+    this.#hasCopies = this.#parts.isReplicated(this.#stream);
     try {
       return await this.#call(tries);
     } finally {

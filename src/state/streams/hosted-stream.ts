@@ -108,7 +108,7 @@ export class HostedStream {
     this.#openedAt = leader.log.next;
     this.#parts = parts;
     this.#bury = bury;
-    this.#state = leader.copied?.state ?? parts.store;
+    this.#state = leader.replicated?.state ?? parts.store;
     this.#settings = this.#state.table(`consumers/${leader.name}`);
     this.#lives = new LogLives(leader.name, leader.log, this.#state, parts);
     leader.useLives(this.#lives);
@@ -169,7 +169,7 @@ export class HostedStream {
     if (id !== undefined && id !== this.leader.log.id && id !== this.#lives.id) {
       throw new ClusterError('not-found', `stream ${this.leader.name} was opened again, or removed and defined again`);
     }
-    const { log, newest, copied } = this.leader;
+    const { log, newest, replicated } = this.leader;
     const syncs = request.log !== undefined && syncOf(this.definition) !== 'always';
     const source = new LogSource(log, request, {
       syncs,
@@ -179,7 +179,7 @@ export class HostedStream {
       endError: () => this.#endError,
     });
     // Wait here, with a deadline, because the latest records may be waiting for a replica that never responds.
-    if (copied !== undefined && request.untilNow) await Promise.all([log.stored(), copied.checkLeader()]);
+    if (replicated !== undefined && request.untilNow) await Promise.all([log.stored(), replicated.checkLeader()]);
     return source;
   }
 
@@ -190,7 +190,7 @@ export class HostedStream {
   }
 
   /** Returns the generations of the log, oldest first. */
-  lives(): readonly Life[] {
+  generations(): readonly Life[] {
     return this.#lives.list();
   }
 
@@ -223,7 +223,7 @@ export class HostedStream {
       if (last?.kind !== 'records' || last.next < position.next) await this.#state.stored();
       return position.next;
     } catch (error) {
-      this.#origins.doubt(log);
+      this.#origins.invalidate(log);
       throw error;
     }
   }
@@ -329,7 +329,7 @@ export class HostedStream {
     const listed = [...this.#consumers.values()].filter((consumer) => consumer.name !== '$job');
     const consumers = await Promise.all(listed.map((consumer) => consumer.info()));
     const { first, next, bytes } = log;
-    const copies = this.leader.copied?.copyNodes() ?? [];
+    const copies = this.leader.replicated?.inSyncFollowers() ?? [];
     const [copy] = copies;
     const all = definition.copies === 3 && { copyNodes: copies };
     const nodes = { home: this.#parts.self, ...(copy !== undefined && { copy }), ...all };
@@ -338,8 +338,8 @@ export class HostedStream {
   }
 
   reading(): Reading<'stream'> {
-    const { name, log, copied, definition } = this.leader;
-    const replicas = 1 + (copied?.copyNodes().length ?? 0);
+    const { name, log, replicated, definition } = this.leader;
+    const replicas = 1 + (replicated?.inSyncFollowers().length ?? 0);
     const { read, missed, gaps } = this.#counts;
     return {
       labels: { stream: name },
@@ -418,14 +418,14 @@ export class HostedStream {
       name,
       stream: this.leader.name,
       log: this.leader.log,
-      patientLog: this.leader.copied?.patientLog,
+      patientLog: this.leader.replicated?.patientLog,
       settings: () => this.#settingsOf(name),
       changeSettings: (given) => this.#changeSettings(name, given),
       filter: createFilter(this.#settingsOf(name).patterns, this.leader.newest),
       start,
       store: this.#state,
       states: this.#positions,
-      bury: (record, { attempt, reason }) => {
+      writeDeadLetter: (record, { attempt, reason }) => {
         const headers = {
           'dead-letter-reason': reason.slice(0, reasonLengthMax),
           'dead-letter-attempts': `${attempt}`,

@@ -142,7 +142,7 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   // Skip the shared prefix. A backup from before the stream got followers has the same log id, and the other leader
   // already has its older records.
   const { id, lives } = await target.sourceInfo(name);
-  const shared = id === log.id && lives !== undefined ? findLifeFork(stream.lives(), lives) : 1;
+  const shared = id === log.id && lives !== undefined ? findLifeFork(stream.generations(), lives) : 1;
   const source = local.readRetired(name, Math.min(Math.max(from, shared), log.next));
   try {
     for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {

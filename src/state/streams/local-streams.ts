@@ -86,7 +86,7 @@ export class LocalStreams implements StreamHost {
   readonly #rows: StateTable;
   readonly #streams = new Map<string, HostedStream>();
   #transfersOf: TransfersOf = () => Promise.resolve({});
-  /** The manager of replicated streams. `undefined` until `useCopies` is called during the start. */
+  /** The manager of replicated streams. `undefined` until `useReplicatedStreams` is called during the start. */
   #copies: StreamsWithCopies | undefined;
   #isStopped = false;
   readonly leaderParts: LeaderParts;
@@ -108,7 +108,7 @@ export class LocalStreams implements StreamHost {
     this.#rows = parts.store.table(streamsTable);
     this.#lost = new LostDefinitions(parts);
     this.closed = new ClosedStreams(parts);
-    this.#capacity = new StreamCapacity(parts, (name) => this.holdsCopy(name));
+    this.#capacity = new StreamCapacity(parts, (name) => this.holdsReplica(name));
     this.leaderParts = { logger: parts.logger, capacity: new IndexCapacity(parts) };
     this.scheduler = new Scheduler(parts);
     this.#metrics = new StreamMetrics(parts.metrics, parts.clock, () => this.#streams.values());
@@ -128,7 +128,7 @@ export class LocalStreams implements StreamHost {
 
   /** Searches for logs without a definition. Call it once the replicated streams are known too. */
   findLostDefinitions(): Promise<void> {
-    return this.#lost.find((name) => this.usesLog(name) || this.holdsCopy(name));
+    return this.#lost.find((name) => this.usesLog(name) || this.holdsReplica(name));
   }
 
   /**
@@ -169,7 +169,7 @@ export class LocalStreams implements StreamHost {
     this.#transfersOf = transfersOf;
   }
 
-  useCopies(copies: StreamsWithCopies): void {
+  useReplicatedStreams(copies: StreamsWithCopies): void {
     this.#copies = copies;
   }
 
@@ -196,7 +196,7 @@ export class LocalStreams implements StreamHost {
   }
 
   /** Returns true if this node has a replica of the stream. */
-  holdsCopy(name: string): boolean {
+  holdsReplica(name: string): boolean {
     return this.#copies?.has(name) === true;
   }
 
@@ -259,7 +259,7 @@ export class LocalStreams implements StreamHost {
     if (known !== undefined) return checkSameDefinition(name, known.definition, definition);
     const create = (): Promise<void> => this.#createNew(name, definition);
     // Records that are already on this node need no new capacity.
-    return this.holdsCopy(name) || this.#lost.has(name) ? create() : this.#capacity.admit(name, definition, create);
+    return this.holdsReplica(name) || this.#lost.has(name) ? create() : this.#capacity.admit(name, definition, create);
   }
 
   async #createNew(name: string, definition: StreamDefinition): Promise<void> {
@@ -303,12 +303,12 @@ export class LocalStreams implements StreamHost {
    * Raises a stream that this node leads to the replication factor of the node option. A large stream becomes strict
    * only in a later call, once a follower has caught up. Resolves with false if nothing has changed.
    */
-  raiseCopies(name: string, usual: Copies): Promise<boolean> {
+  raiseReplicationFactor(name: string, usual: Copies): Promise<boolean> {
     return this.#inTurn(async () => {
       const leader = this.#streams.get(name)?.leader;
       if (leader === undefined || !isBelow(leader.definition, usual)) return false;
-      const { definition: known, log, copied } = leader;
-      if (awaitsStrict(known) && copied?.copyNodes().length === 0) return false;
+      const { definition: known, log, replicated } = leader;
+      if (awaitsStrict(known) && replicated?.inSyncFollowers().length === 0) return false;
       const isSlow = known.copies === undefined && log.bytes > quickCopyBytes;
       await this.#change(name, (isSlow ? inheritCopiesOnly : inherit)(known, known.copies === 3 ? 3 : usual));
       return true;
@@ -320,7 +320,7 @@ export class LocalStreams implements StreamHost {
     if (textOf(definition) === textOf(stream.definition)) return;
     if (!isKeptAlike(definition, stream.definition)) checkChangeable(name, this.#parts.directory.dataNodes());
     this.owners?.noteChange(name, stream.definition, definition);
-    if (this.holdsCopy(name)) await this.#copies?.redefine(name, definition);
+    if (this.holdsReplica(name)) await this.#copies?.redefine(name, definition);
     else if ((definition.copies ?? 1) > 1) await this.#addCopies(name, stream, definition);
     else await this.#reopen(name, stream, definition);
     const updated = this.#find(name);
@@ -464,7 +464,7 @@ export class LocalStreams implements StreamHost {
     const stream = this.#find(name);
     // Read this first, so that a gap that is stored meanwhile lies before `next`.
     const failingSinceMs = stream.recorder?.failingSinceMs;
-    return { ...(await stream.info()), lives: stream.lives(), failingSinceMs };
+    return { ...(await stream.info()), lives: stream.generations(), failingSinceMs };
   }
 
   async acknowledge(request: ConsumerRequest, upTo: number): Promise<void> {
@@ -485,7 +485,7 @@ export class LocalStreams implements StreamHost {
   }
 
   #hasRecords(name: string): boolean {
-    return (this.#rows.has(name) && !this.closed.isDeleting(name)) || this.holdsCopy(name) || this.#lost.has(name);
+    return (this.#rows.has(name) && !this.closed.isDeleting(name)) || this.holdsReplica(name) || this.#lost.has(name);
   }
 
   #hasPartitions(name: string): boolean {

@@ -173,7 +173,7 @@ export class NodeStreams implements Streams {
       clock,
       logger,
       metrics: parts.metrics,
-      hasCopies,
+      isReplicated: hasCopies,
       canMerge: (stream) => hasCopies(stream) && this.definitionOf(stream)?.strict !== true,
       hostOf: (stream) => this.hostOf(stream),
       leaderOf: (stream) => parts.directory.find(stream)?.home,
@@ -192,7 +192,7 @@ export class NodeStreams implements Streams {
       backlogs: createBacklogStreams(this, appendToBacklog),
       replicasOf: (stream) => {
         // While a leader is offline, the directory may not know its last followers.
-        const own = parts.local?.holdsCopy(stream) === true ? [parts.self] : [];
+        const own = parts.local?.holdsReplica(stream) === true ? [parts.self] : [];
         return [...new Set([...parts.directory.replicasOf(stream), ...own])];
       },
       isRemoved: (stream, id) =>
@@ -658,7 +658,7 @@ export class NodeStreams implements Streams {
   async forgetRemoved(name: string): Promise<void> {
     const { self, directory, local } = this.#parts;
     const place = directory.find(name);
-    if (place === undefined || place.present || place.home === self || local?.holdsCopy(name) === true) return;
+    if (place === undefined || place.present || place.home === self || local?.holdsReplica(name) === true) return;
     const isGivenUp = place.definition.strict === true && (await this.#isGivenUp(name));
     const answer = isGivenUp ? 'none' : await this.#askFor(name, place.home);
     if (answer !== 'none' && answer !== 'creates' && answer !== 'has-partitions') return;

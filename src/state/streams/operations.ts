@@ -117,11 +117,11 @@ export const operations = [
       items({ stream: name, ...withoutUndefined({ from, partition, topics, untilNow }) }),
     http: 'GET /api/streams/{stream}/events',
     right: (input, caller) => caller.require('follow', input.stream),
-    answer: async (input, { node, clock, ask, options, holdItems }) => {
+    answer: async (input, { node, clock, invoke, options, holdItems }) => {
       let from: Start = input.from ?? 'start';
       const { partition } = input;
       if (input.last === true) {
-        const info = await ask(access.info, { stream: input.stream });
+        const info = await invoke(access.info, { stream: input.stream });
         if (info.partitions !== undefined && partition === undefined) throw sequenceError(input.stream, 'last');
         const { first = 1, next = 1 } = info.partitions?.[partition ?? 0] ?? info;
         from = { sequence: Math.max(first, next - countRows(input.limit)) };
@@ -163,7 +163,7 @@ export const operations = [
       ),
     }),
     wire: access.define,
-    answer: (input, { ask }) => ask(access.define, checkNoFile(input)),
+    answer: (input, { invoke }) => invoke(access.define, checkNoFile(input)),
     relay: (input, { call }) => call(checkNoFile(input)),
     http: 'POST /api/streams/{stream}/define',
     cli: {
@@ -194,7 +194,7 @@ export const operations = [
     http: 'POST /api/streams/{stream}/append',
     audit: ['topic'],
     recorded: { isFrequent: true },
-    answer: (input, { ask, caller, trace }) => ask(access.append, checkAppend(withTrace(input, trace), caller)),
+    answer: (input, { invoke, caller, trace }) => invoke(access.append, checkAppend(withTrace(input, trace), caller)),
     relay: (input, { call, caller }) => call(checkAppend(input, caller)),
     cli: {
       usage: 'stream append <stream> [value]',
@@ -216,8 +216,8 @@ export const operations = [
     summary: 'delete a stream with its records and consumers',
     input: fields({ stream, yes: flag('--yes', 'also if a running history or bridge needs it', boolean()) }),
     wire: access.remove,
-    answer: async (input, { ask }) => {
-      await ask(access.remove, checkNoFile(input));
+    answer: async (input, { invoke }) => {
+      await invoke(access.remove, checkNoFile(input));
     },
     relay: (input, { call }) => call(checkNoFile(input)),
     tenants: { input: toClusterStreamName, output: unchanged },
@@ -240,14 +240,14 @@ export const operations = [
   defineCommand({
     usage: 'consumer ls <stream>',
     summary: 'list the consumers of a stream',
-    run: async ({ ask, print }, input) => {
+    run: async ({ call: ask, print }, input) => {
       for (const one of (await ask(access.info, input)).consumers ?? []) print(one, consumerToLine(one));
     },
   }),
   defineCommand({
     usage: 'consumer info <stream> <consumer>',
     summary: 'show a consumer',
-    run: async ({ ask, print }, { consumer, ...input }) => {
+    run: async ({ call: ask, print }, { consumer, ...input }) => {
       const found = (await ask(access.info, input)).consumers?.find(({ name }) => name === consumer);
       if (found === undefined) {
         throw new ClusterError('not-found', `stream ${input.stream} has no consumer ${consumer}`);
@@ -267,7 +267,7 @@ export const operations = [
       ),
     }),
     wire: access.reset,
-    answer: (input, { ask }) => ask(access.reset, checkNoFile(input)),
+    answer: (input, { invoke }) => invoke(access.reset, checkNoFile(input)),
     relay: (input, { call }) => call(checkNoFile(input)),
     tenants: { input: toClusterStreamName, output: unchanged },
     http: 'POST /api/streams/{stream}/reset',

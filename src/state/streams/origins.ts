@@ -79,7 +79,7 @@ export class Origins {
    * Discards the cached position of an origin after a failed append, so that it is recovered from what was actually
    * stored.
    */
-  doubt(origin: string): void {
+  invalidate(origin: string): void {
     this.#positions.delete(origin);
     this.#merged.delete(origin);
   }

@@ -91,7 +91,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     arrivingFiles: { bytes: 0 },
     newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
   });
-  parts.local.useCopies(copies);
+  parts.local.useReplicatedStreams(copies);
   const handlers: CopyPeer = {
     status: (identity) => copies.status(identity),
     open: (request) => copies.open(request),

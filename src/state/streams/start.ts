@@ -90,7 +90,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
           ...shared,
           concerns: concernsOf(host),
           degraded: degradedNodesOf(host),
-          ownCopies: copiesOptionOf(host),
+          replicationOption: copiesOptionOf(host),
           zoneOf: host.clusterParts.zoneOf,
           storingMembers: () => findStoringMembers(host.clusterParts),
           namedNodeCount: () => countNamedNodes(host.options, host.address),
@@ -129,17 +129,17 @@ function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['s
  * scheduled event.
  */
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<CopiedScheduler | undefined> {
-  const { name: self, environment, storage, stopAsked } = host;
+  const { name: self, environment, storage, stopRequested } = host;
   const { clock, logger, secrets } = environment;
   const sinks = durablePublisherOf(host);
   if (sinks === undefined || storage === undefined || copiesOf(host) === undefined) return undefined;
   const life = bytesToHex(secrets.randomBytes(8), 0, 8);
   const running = await host.use(placement);
   const scheduler = new CopiedScheduler({ self, life, clock, logger, codec, sinks, placement: running.placement });
-  const join = (): void => (stopAsked.cancelled ? undefined : scheduler.join());
+  const join = (): void => (stopRequested.cancelled ? undefined : scheduler.join());
   if (hasStoredRole(storage.state, laterRole)) join();
   // Join after this turn, so that placement has processed the same table row first.
-  stopAsked.listen(watchRole(host.clusterParts.placementTable, laterRole, () => clock.afterTurn(join)));
+  stopRequested.listen(watchRole(host.clusterParts.placementTable, laterRole, () => clock.afterTurn(join)));
   return scheduler;
 }
 
@@ -212,7 +212,7 @@ function createStreams(
   const isGivenUp = (stream: string): Promise<boolean> => areReplicasLost(host.api(registry), stream);
   const findListed = async (stream: string): Promise<string | undefined> =>
     host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
-  const isSilent = (node: string): boolean => links.watch.measureUnansweredMs(node) > 0;
+  const isSilent = (node: string): boolean => links.watch.measureUnresponsiveMs(node) > 0;
   const asks = { isSilent, isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
   const more = {
     stopping: host.stopping,

@@ -84,7 +84,7 @@ export interface NodeStreamParts {
   /** Returns true while a member does not respond on its link, although others do. */
   readonly isSilent: (node: string) => boolean;
   /** Returns true for a replicated stream, whose leader can change. */
-  readonly hasCopies: (stream: string) => boolean;
+  readonly isReplicated: (stream: string) => boolean;
   /** Returns true for a stream that can have two leaders in a network partition. */
   readonly canMerge: (stream: string) => boolean;
 }
@@ -105,9 +105,9 @@ export interface CopiedStorage {
   /** The local log, without waiting for followers. */
   readonly ownLog: Log;
   /** Returns the number of nodes that have the most recently confirmed records. */
-  readonly copies: () => number;
+  readonly replicaCount: () => number;
   /** Returns the followers that have every confirmed record. */
-  readonly copyNodes: () => readonly string[];
+  readonly inSyncFollowers: () => readonly string[];
   /** Rejects if the stream is strict, and another node may have issued receipts. */
   readonly checkLeader: () => Promise<void>;
   /** True if this node has just defined the stream, so it has missed no events. */

@@ -36,7 +36,7 @@ export class RecentIds implements StreamIndex {
   readonly #sequences: IndexTable<number>;
 
   constructor(log: Log, place: IndexPlace) {
-    this.#sequences = new IndexTable(place, { kind: 'ids', sizeMax: idsMax, onForgotten: () => true });
+    this.#sequences = new IndexTable(place, { kind: 'ids', sizeMax: idsMax, onEvicted: () => true });
     this.ready = readStored(log, (stored) => Math.max(log.first, stored - idsMax), this);
   }
 

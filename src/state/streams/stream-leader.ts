@@ -51,7 +51,7 @@ export class StreamLeader {
   /** The limits at which appends are rejected. Set only with `whenFull: refuse`. */
   readonly #refusingAt: Partial<StreamRetention> | undefined;
   /** The replicated storage. `undefined` for an unreplicated stream. */
-  readonly copied: CopiedStorage | undefined;
+  readonly replicated: CopiedStorage | undefined;
   readonly #capacity: IndexCapacity | undefined;
   #watcher: RecordWatcher | undefined;
   #lives: LogLives | undefined;
@@ -85,7 +85,7 @@ export class StreamLeader {
     { logger, capacity }: LeaderParts,
   ) {
     const log = 'ownLog' in storage ? storage.log : storage;
-    this.copied = 'ownLog' in storage ? storage : undefined;
+    this.replicated = 'ownLog' in storage ? storage : undefined;
     this.name = name;
     this.definition = definition;
     this.log = log;
@@ -122,7 +122,7 @@ export class StreamLeader {
       // A failed write may have partly reached the disk, including this record.
       throw begun(ClusterError.from(error, 'disk-failed'));
     }
-    return this.copied === undefined ? receipt : withCopies(receipt, this.copied.copies());
+    return this.replicated === undefined ? receipt : withCopies(receipt, this.replicated.replicaCount());
   }
 
   /** Like `append` for each record, but all of them wait for one promise. */
@@ -146,7 +146,7 @@ export class StreamLeader {
       const failure = { error: begun(ClusterError.from(error, 'disk-failed')) };
       return results.map((result) => ('error' in result ? result : failure));
     }
-    const copies = this.copied?.copies();
+    const copies = this.replicated?.replicaCount();
     return copies === undefined
       ? results
       : results.map((result) => ('error' in result ? result : withCopies(result, copies)));
@@ -164,7 +164,7 @@ export class StreamLeader {
   /** With `eventsPerTopic`, loads the index of the newest records, and starts deleting superseded ones. */
   async open(): Promise<void> {
     await this.newest?.load();
-    void this.#cleaner?.look();
+    void this.#cleaner?.check();
   }
 
   /** Opens the stream, and then runs `start`. If either fails, the indexes release their heap budget. */
@@ -254,7 +254,7 @@ export class StreamLeader {
 
   /** The local log. The indexes read it because they must include unconfirmed records. */
   get #ownLog(): Log {
-    return this.copied?.ownLog ?? this.log;
+    return this.replicated?.ownLog ?? this.log;
   }
 
   get #hasIndex(): boolean {
@@ -290,8 +290,8 @@ export class StreamLeader {
     this.#heads?.release();
     this.#ids = undefined;
     this.#heads = undefined;
-    this.newest?.doubt();
-    void this.#cleaner?.look();
+    this.newest?.invalidate();
+    void this.#cleaner?.check();
   }
 
   /**
@@ -300,7 +300,7 @@ export class StreamLeader {
    */
   #prepare({ topic, head, expect }: ReceivedRecord): Promise<void> | undefined {
     // Register the topic first, so that all waiting records share one lookup.
-    const isForgotten = expect !== undefined && this.#heads?.ask(topic, expect) === true;
+    const isForgotten = expect !== undefined && this.#heads?.requestLookUp(topic, expect) === true;
     if (this.#loading !== undefined) return this.#loading;
     if (head.id !== undefined) {
       this.#ids ??= new RecentIds(this.#ownLog, this.indexPlace);

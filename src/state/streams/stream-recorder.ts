@@ -246,7 +246,7 @@ export class StreamRecorder {
     const sinceMs = this.#missedSinceMs;
     if (sinceMs === undefined) return;
     const missed = { sinceMs, untilMs: this.#parts.clock.wallMs() };
-    const headers = this.#claim !== undefined && this.#leader.copied !== undefined ? heldGapHeaders : {};
+    const headers = this.#claim !== undefined && this.#leader.replicated !== undefined ? heldGapHeaders : {};
     const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
     this.#leader.write({ topic: '', head, value: new Uint8Array(0) });
     this.#missedSinceMs = undefined;

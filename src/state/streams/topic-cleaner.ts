@@ -34,11 +34,11 @@ export class TopicCleaner {
   /** Call it for each appended record. */
   added(): void {
     this.#fresh += 1;
-    if (this.#fresh % lookEvery === 0) void this.look();
+    if (this.#fresh % lookEvery === 0) void this.check();
   }
 
   /** Trims the log to its oldest retained record, and compacts it if enough records have been added. */
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     this.#isDue = this.#isCleaning;
     if (this.#isCleaning) return;
     this.#isCleaning = true;
@@ -57,14 +57,14 @@ export class TopicCleaner {
     } finally {
       this.#isCleaning = false;
     }
-    if (this.#isDue) void this.look();
+    if (this.#isDue) void this.check();
   }
 
   async #clean(): Promise<void> {
     this.#fresh = 0;
     this.#left = 0;
     const isNeeded = (topic: string, sequence: number): boolean => {
-      const isKept = this.#newest.isKept(topic, sequence);
+      const isKept = this.#newest.isRetained(topic, sequence);
       if (isKept) this.#left += 1;
       return isKept;
     };

@@ -44,7 +44,7 @@ export class TopicFilter {
 
   matches(topic: string, sequence: number): boolean {
     // A record without a topic is a gap marker, which every reader gets.
-    return (topic === '' || this.#isWanted(topic)) && this.#newest?.isKept(topic, sequence) !== false;
+    return (topic === '' || this.#isWanted(topic)) && this.#newest?.isRetained(topic, sequence) !== false;
   }
 
   #isWanted(topic: string): boolean {

@@ -75,7 +75,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
 
   'keeps bytes that came before the first listener': async (network) => {
-    const { dialed, accepted } = await network.silentPair();
+    const { dialed, accepted } = await network.rawPair();
     const left = new RecordingEnd(dialed);
     left.connection.write(pattern(1000));
     // Receiving a byte from the other side proves that time has passed.
@@ -107,7 +107,7 @@ const cases: Readonly<Record<string, Case>> = {
       left.connection.write(flood.subarray(start, start + 65_536));
     }
     assert.ok(left.connection.bufferedBytes > 0);
-    await network.quiet(() => left.connection.bufferedBytes);
+    await network.untilStable(() => left.connection.bufferedBytes);
     assert.ok(left.connection.bufferedBytes > 0, 'a stalled receiver shows in bufferedBytes');
     assert.equal(left.drains, 0);
     assert.equal(right.length, 0, 'nothing is delivered while paused');
@@ -125,7 +125,7 @@ const cases: Readonly<Record<string, Case>> = {
     left.connection.write(sent);
     await network.until(() => right.length > 0);
     const first = right.length;
-    await network.quiet(() => right.length);
+    await network.untilStable(() => right.length);
     assert.equal(right.length, first);
     right.onBytes = undefined;
     right.connection.resume();
@@ -142,12 +142,12 @@ const cases: Readonly<Record<string, Case>> = {
     left.connection.write(Uint8Array.of(9));
     await network.until(() => left.ends.length > 0 && right.ends.length > 0);
     assert.ok(sameBytes(right.bytes(), sent));
-    await network.quiet(() => left.ends.length + right.ends.length);
+    await network.untilStable(() => left.ends.length + right.ends.length);
     assert.deepEqual([left.ends, right.ends], [['ended'], ['ended']]);
     right.connection.write(Uint8Array.of(9));
     right.connection.end();
     right.connection.destroy();
-    await network.quiet(() => left.length);
+    await network.untilStable(() => left.length);
     assert.equal(left.length, 0);
     assert.deepEqual([left.ends, right.ends], [['ended'], ['ended']]);
   },
@@ -183,7 +183,7 @@ const cases: Readonly<Record<string, Case>> = {
     right.connection.pause();
     left.connection.write(pattern(10_000));
     left.connection.end();
-    await network.quiet(() => right.length);
+    await network.untilStable(() => right.length);
     assert.deepEqual([right.length, right.ends], [0, []]);
     right.connection.resume();
     await network.until(() => right.ends.length > 0);
@@ -209,7 +209,7 @@ const cases: Readonly<Record<string, Case>> = {
     left.connection.write(Uint8Array.of(2));
     assert.equal(left.ends.length, 0, 'nothing is told inside destroy');
     await network.until(() => left.ends.length > 0 && right.ends.length > 0);
-    await network.quiet(() => left.ends.length + right.ends.length);
+    await network.untilStable(() => left.ends.length + right.ends.length);
     assert.deepEqual(left.ends, ['destroyed']);
     assert.deepEqual(right.ends, [network.fixture.tellsResets ? 'reset' : 'ended']);
     assert.equal(right.length, 1);
@@ -329,7 +329,7 @@ class TestNetwork {
   }
 
   /** Creates a connection without listeners. */
-  async silentPair(): Promise<{ dialed: Connection; accepted: Connection; server: ConnectionServer }> {
+  async rawPair(): Promise<{ dialed: Connection; accepted: Connection; server: ConnectionServer }> {
     const server = await this.listen();
     const dialed = await this.dial(server.local);
     await this.until(() => this.accepted.length === 1);
@@ -337,7 +337,7 @@ class TestNetwork {
   }
 
   async pair(): Promise<Pair> {
-    const { dialed, accepted, server } = await this.silentPair();
+    const { dialed, accepted, server } = await this.rawPair();
     return { left: new RecordingEnd(dialed), right: new RecordingEnd(accepted), server };
   }
 
@@ -350,7 +350,7 @@ class TestNetwork {
   }
 
   /** Lets time pass until the value no longer changes. */
-  async quiet(read: () => number): Promise<void> {
+  async untilStable(read: () => number): Promise<void> {
     for (let before = Number.NaN; before !== read();) {
       before = read();
       await this.fixture.rest();

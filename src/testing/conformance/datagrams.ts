@@ -35,14 +35,14 @@ const cases: Readonly<Record<string, Case>> = {
   'delivers bytes, and says from where, so that an answer finds back': async (network) => {
     const [left, right] = [await network.bind(), await network.bindOther()];
     const [leftSocket, rightSocket] = [new RecordingSocket(left), new RecordingSocket(right)];
-    left.send(network.otherText(right), Uint8Array.of(1, 2, 3));
+    left.send(network.otherAddressOf(right), Uint8Array.of(1, 2, 3));
     await network.until(() => rightSocket.got.length === 1);
     assert.deepEqual(rightSocket.got, ['1,2,3']);
-    assert.equal(rightSocket.from[0], network.text(left));
-    right.send(network.text(left), Uint8Array.of(4));
+    assert.equal(rightSocket.from[0], network.addressOf(left));
+    right.send(network.addressOf(left), Uint8Array.of(4));
     await network.until(() => leftSocket.got.length === 1);
     assert.deepEqual(leftSocket.got, ['4']);
-    assert.equal(leftSocket.from[0], network.otherText(right));
+    assert.equal(leftSocket.from[0], network.otherAddressOf(right));
   },
 
   'lets the sender reuse its bytes at once': async (network) => {
@@ -51,7 +51,7 @@ const cases: Readonly<Record<string, Case>> = {
     const bytes = Uint8Array.of(7, 7);
     for (let round = 0; round < 10; round += 1) {
       bytes[1] = round;
-      left.send(network.otherText(right), bytes);
+      left.send(network.otherAddressOf(right), bytes);
     }
     bytes.fill(255);
     await network.until(() => recorded.got.length === 10);
@@ -65,21 +65,21 @@ const cases: Readonly<Record<string, Case>> = {
     const [left, right] = [await network.bind(), await network.bindOther()];
     const lengths: number[] = [];
     right.listen((_, bytes) => lengths.push(bytes.length));
-    left.send(network.otherText(right), new Uint8Array(1));
-    left.send(network.otherText(right), new Uint8Array(datagramBytesMax));
+    left.send(network.otherAddressOf(right), new Uint8Array(1));
+    left.send(network.otherAddressOf(right), new Uint8Array(datagramBytesMax));
     await network.until(() => lengths.length === 2);
     assert.deepEqual(
       lengths.toSorted((a, b) => a - b),
       [1, datagramBytesMax],
     );
-    assert.throws(() => left.send(network.otherText(right), new Uint8Array(datagramBytesMax + 1)), TypeError);
+    assert.throws(() => left.send(network.otherAddressOf(right), new Uint8Array(datagramBytesMax + 1)), TypeError);
   },
 
   'refuses a taken port and leaves its owner alone': async (network) => {
     const left = await network.bind();
     await assert.rejects(network.bind(left.local.port), { code: 'address-in-use' });
     const [right, recorded] = [await network.bindOther(), new RecordingSocket(left)];
-    right.send(network.text(left), Uint8Array.of(1));
+    right.send(network.addressOf(left), Uint8Array.of(1));
     await network.until(() => recorded.got.length === 1);
   },
 
@@ -97,8 +97,8 @@ const cases: Readonly<Record<string, Case>> = {
       `${network.otherHost}:0`,
       `${network.otherHost}:99999`,
     ];
-    for (const to of [network.otherText(gone), ...strange]) left.send(to, Uint8Array.of(1));
-    left.send(network.otherText(right), Uint8Array.of(2));
+    for (const to of [network.otherAddressOf(gone), ...strange]) left.send(to, Uint8Array.of(1));
+    left.send(network.otherAddressOf(right), Uint8Array.of(2));
     await network.until(() => recorded.got.length === 1);
     assert.deepEqual(recorded.got, ['2']);
   },
@@ -106,7 +106,7 @@ const cases: Readonly<Record<string, Case>> = {
   'tells only the last listener': async (network) => {
     const [left, right] = [await network.bind(), await network.bindOther()];
     const [first, second] = [new RecordingSocket(right), new RecordingSocket(right)];
-    left.send(network.otherText(right), Uint8Array.of(1));
+    left.send(network.otherAddressOf(right), Uint8Array.of(1));
     await network.until(() => second.got.length === 1);
     assert.deepEqual(first.got, []);
   },
@@ -114,15 +114,15 @@ const cases: Readonly<Record<string, Case>> = {
   'delivers nothing after close, which may be called twice, and frees the port': async (network) => {
     const [left, right] = [await network.bind(), await network.bindOther()];
     const recorded = new RecordingSocket(right);
-    left.send(network.otherText(right), Uint8Array.of(1));
+    left.send(network.otherAddressOf(right), Uint8Array.of(1));
     const closed = right.close();
     const again = right.close();
     await network.settle(closed);
     await network.settle(again);
-    right.send(network.text(left), Uint8Array.of(9));
+    right.send(network.addressOf(left), Uint8Array.of(9));
     const next = await network.bindOther(right.local.port);
     const nextSocket = new RecordingSocket(next);
-    left.send(network.otherText(next), Uint8Array.of(2));
+    left.send(network.otherAddressOf(next), Uint8Array.of(2));
     await network.until(() => nextSocket.got.includes('2'));
     assert.deepEqual(recorded.got, []);
   },
@@ -160,11 +160,11 @@ class TestNetwork {
     return this.#open(this.#fixture.other, { host: this.otherHost, port });
   }
 
-  text(socket: DatagramSocket): string {
+  addressOf(socket: DatagramSocket): string {
     return addressToText({ host: this.#fixture.host, port: socket.local.port });
   }
 
-  otherText(socket: DatagramSocket): string {
+  otherAddressOf(socket: DatagramSocket): string {
     return addressToText({ host: this.otherHost, port: socket.local.port });
   }
 

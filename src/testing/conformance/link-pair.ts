@@ -64,7 +64,7 @@ export class LinkPair {
   }
 
   /** Sends a request that expects one response, and returns the sink that records it. */
-  ask(link: Link, data: Uint8Array): RecordingSink {
+  sendRequest(link: Link, data: Uint8Array): RecordingSink {
     const ear = new RecordingSink();
     this.open(link, { interaction: 'response', data }, ear);
     return ear;
@@ -126,7 +126,7 @@ export interface OpenedStream {
 
 /** A sink that records every callback. */
 export class RecordingSink implements StreamSink {
-  readonly heard: string[] = [];
+  readonly events: string[] = [];
   readonly lengths: number[] = [];
   fault: StreamFault | undefined;
   last: Uint8Array = emptyBytes;
@@ -134,7 +134,7 @@ export class RecordingSink implements StreamSink {
   bytes = 0;
   isOver = false;
   /** Set to false to only count the items, without storing their payloads. */
-  keepsText = true;
+  recordsPayloads = true;
   onItem: (() => void) | undefined;
   onPayload: ((payload: PayloadView) => void) | undefined;
   onMoreCredit: (() => void) | undefined;
@@ -143,35 +143,35 @@ export class RecordingSink implements StreamSink {
   onNext(payload: PayloadView): void {
     this.items += 1;
     this.bytes += payload.dataLength;
-    if (this.keepsText) {
+    if (this.recordsPayloads) {
       this.last = payload.data().slice();
       this.lengths.push(payload.dataLength);
-      this.heard.push(`next ${textOf(payload)}`);
+      this.events.push(`next ${textOf(payload)}`);
     }
     this.onItem?.();
     this.onPayload?.(payload);
   }
 
   onComplete(): void {
-    this.heard.push('complete');
+    this.events.push('complete');
     this.#end();
   }
 
   onFail(fault: StreamFault): void {
     this.fault = fault;
-    this.heard.push(
+    this.events.push(
       fault.kind === 'remote' ? `fail 0x${fault.code.toString(16)} ${bytesToText(fault.data)}` : `lost ${fault.reason}`,
     );
     this.#end();
   }
 
   onCredit(): void {
-    if (this.onMoreCredit === undefined) this.heard.push('credit');
+    if (this.onMoreCredit === undefined) this.events.push('credit');
     else this.onMoreCredit();
   }
 
   onCancel(): void {
-    this.heard.push('cancel');
+    this.events.push('cancel');
   }
 
   #end(): void {

@@ -40,7 +40,7 @@ const cases: Readonly<Record<string, Case>> = {
     const ear = new RecordingSink();
     pair.open(left, { interaction: 'response', metadata: textToBytes('who'), data: textToBytes('ping') }, ear);
     await pair.until(() => ear.isOver);
-    assert.deepEqual(ear.heard, ['next answer|pong', 'complete']);
+    assert.deepEqual(ear.events, ['next answer|pong', 'complete']);
     assert.deepEqual(seen, ['response scalebus who|ping 1']);
   },
 
@@ -53,10 +53,10 @@ const cases: Readonly<Record<string, Case>> = {
       });
     }
     const ears = [left, right].flatMap((link) =>
-      [1, 2, 3].map((count) => pair.ask(link, textToBytes(`${link.id} ${count}`))),
+      [1, 2, 3].map((count) => pair.sendRequest(link, textToBytes(`${link.id} ${count}`))),
     );
     await pair.until(() => ears.every((ear) => ear.isOver));
-    for (const ear of ears) assert.equal(ear.heard[1], 'complete');
+    for (const ear of ears) assert.equal(ear.events[1], 'complete');
   },
 
   'carries empty payloads and answers without an item': async (pair) => {
@@ -66,12 +66,12 @@ const cases: Readonly<Record<string, Case>> = {
       else incoming.stream.complete();
       return new RecordingSink();
     });
-    const response = pair.ask(left, emptyBytes);
+    const response = pair.sendRequest(left, emptyBytes);
     const none = new RecordingSink();
     pair.open(left, { interaction: 'stream', credit: 5 }, none);
     await pair.until(() => response.isOver && none.isOver);
-    assert.deepEqual(response.heard, ['next |', 'complete']);
-    assert.deepEqual(none.heard, ['complete']);
+    assert.deepEqual(response.events, ['next |', 'complete']);
+    assert.deepEqual(none.events, ['complete']);
   },
 
   'delivers fire-and-forget in order': async (pair) => {
@@ -106,7 +106,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(ear.items, 7);
     stream.request(100);
     await pair.until(() => ear.isOver);
-    assert.deepEqual(ear.heard.slice(-2), ['next |10', 'complete']);
+    assert.deepEqual(ear.events.slice(-2), ['next |10', 'complete']);
   },
 
   'runs a channel both ways, each with its own credit': async (pair) => {
@@ -120,17 +120,17 @@ const cases: Readonly<Record<string, Case>> = {
     const other = opened.stream ?? stream;
     assert.equal(opened.first, '|first');
     other.request(2);
-    await pair.until(() => near.heard.includes('credit'));
+    await pair.until(() => near.events.includes('credit'));
     assert.equal(stream.credit, 2);
     stream.next(emptyBytes, textToBytes('a'));
     stream.nextAndComplete(emptyBytes, textToBytes('b'));
-    await pair.until(() => far.heard.includes('complete'));
+    await pair.until(() => far.events.includes('complete'));
     other.next(emptyBytes, textToBytes('x'));
     await pair.until(() => near.items === 1);
     other.complete();
     await pair.until(() => near.isOver);
-    assert.deepEqual(far.heard, ['next |a', 'next |b', 'complete']);
-    assert.deepEqual(near.heard, ['credit', 'next |x', 'complete']);
+    assert.deepEqual(far.events, ['next |a', 'next |b', 'complete']);
+    assert.deepEqual(near.events, ['credit', 'next |x', 'complete']);
   },
 
   'carries a failure with its code and data': async (pair) => {
@@ -143,13 +143,13 @@ const cases: Readonly<Record<string, Case>> = {
       const ear = new RecordingSink();
       pair.open(left, { interaction }, ear);
       await pair.until(() => ear.isOver);
-      assert.deepEqual(ear.heard, ['fail 0x301 no']);
+      assert.deepEqual(ear.events, ['fail 0x301 no']);
     }
   },
 
   'refuses what nobody takes as not executed': async (pair) => {
     const { left } = await pair.links();
-    const ear = pair.ask(left, textToBytes('?'));
+    const ear = pair.sendRequest(left, textToBytes('?'));
     await pair.until(() => ear.isOver);
     assert.equal(ear.fault?.kind === 'remote' ? ear.fault.code : 0, streamErrorCodes.rejected);
   },
@@ -163,11 +163,11 @@ const cases: Readonly<Record<string, Case>> = {
     await pair.until(() => opened.stream !== undefined);
     stream.cancel();
     opened.stream?.next(emptyBytes, textToBytes('late'));
-    await pair.until(() => far.heard.includes('cancel'));
+    await pair.until(() => far.events.includes('cancel'));
     opened.stream?.next(emptyBytes, textToBytes('later'));
     await pair.rest();
-    assert.deepEqual(near.heard, []);
-    assert.deepEqual(far.heard, ['cancel']);
+    assert.deepEqual(near.events, []);
+    assert.deepEqual(far.events, ['cancel']);
   },
 
   'lets a responder end the requester of a channel and go on itself': async (pair) => {
@@ -177,20 +177,20 @@ const cases: Readonly<Record<string, Case>> = {
     const stream = pair.open(left, { interaction: 'channel', credit: 10 }, near);
     await pair.until(() => opened.stream !== undefined);
     opened.stream?.cancel();
-    await pair.until(() => near.heard.includes('cancel'));
+    await pair.until(() => near.events.includes('cancel'));
     assert.equal(stream.credit, 0);
     opened.stream?.nextAndComplete(emptyBytes, textToBytes('still'));
     await pair.until(() => near.isOver);
-    assert.deepEqual(near.heard, ['cancel', 'next |still', 'complete']);
+    assert.deepEqual(near.events, ['cancel', 'next |still', 'complete']);
   },
 
   'carries 15 MiB both ways': async (pair) => {
     const { left } = await pair.links();
     pair.echo('rpc');
     const long = pattern(15 * 1024 * 1024);
-    const ear = pair.ask(left, long);
+    const ear = pair.sendRequest(left, long);
     await pair.until(() => ear.isOver);
-    assert.equal(ear.heard.at(-1), 'complete');
+    assert.equal(ear.events.at(-1), 'complete');
     assert.ok(sameBytes(ear.last, long));
   },
 
@@ -200,7 +200,7 @@ const cases: Readonly<Record<string, Case>> = {
       incoming.stream.nextAndComplete(emptyBytes, pattern(17 * 1024 * 1024));
       return new RecordingSink();
     });
-    const ear = pair.ask(left, textToBytes('more than 16 MiB, please'));
+    const ear = pair.sendRequest(left, textToBytes('more than 16 MiB, please'));
     await pair.until(() => ear.isOver);
     assert.equal(ear.last.length, 17 * 1024 * 1024);
   },
@@ -213,8 +213,8 @@ const cases: Readonly<Record<string, Case>> = {
       incoming.stream.nextAndComplete(emptyBytes, emptyBytes);
       return new RecordingSink();
     });
-    const long = pair.ask(left, pattern(15 * 1024 * 1024));
-    const short = pair.ask(left, pattern(100));
+    const long = pair.sendRequest(left, pattern(15 * 1024 * 1024));
+    const short = pair.sendRequest(left, pattern(100));
     await pair.until(() => short.isOver && long.isOver);
     assert.deepEqual(order, [100, 15 * 1024 * 1024]);
   },
@@ -247,7 +247,7 @@ const cases: Readonly<Record<string, Case>> = {
       return sink;
     });
     const ear = new RecordingSink();
-    ear.keepsText = false;
+    ear.recordsPayloads = false;
     pair.open(left, { interaction: 'stream', credit: 0x7fff_ffff }, ear);
     await pair.until(() => ear.isOver);
     assert.ok(sentInOneGo < offered / 2, `${sentInOneGo} bytes were offered at once`);
@@ -268,17 +268,17 @@ const cases: Readonly<Record<string, Case>> = {
     await pair.until(() => near.isOver && far.isOver && !left.up && !right.up);
     await pair.until(() => told.includes('down'));
     assert.deepEqual(told.slice(0, 2), ['stream', 'down']);
-    assert.equal(near.heard.length, 1);
+    assert.equal(near.events.length, 1);
     assert.ok(near.fault?.kind === 'link' && near.fault.written);
     assert.equal(left.open(request({ interaction: 'response' }), new RecordingSink()), 'down');
   },
 
   'proves that a request was never written': async (pair) => {
     const { left } = await pair.links();
-    const ear = pair.ask(left, textToBytes('not yet flushed'));
-    const long = pair.ask(left, pattern(1_000_000));
+    const ear = pair.sendRequest(left, textToBytes('not yet flushed'));
+    const long = pair.sendRequest(left, pattern(1_000_000));
     left.close('reset');
-    assert.deepEqual(ear.heard, [], 'nothing is told inside close');
+    assert.deepEqual(ear.events, [], 'nothing is told inside close');
     await pair.until(() => ear.isOver && long.isOver);
     for (const one of [ear, long]) assert.ok(one.fault?.kind === 'link' && !one.fault.written);
   },
@@ -303,9 +303,9 @@ const cases: Readonly<Record<string, Case>> = {
       throw new Error('on purpose');
     };
     pair.open(left, { interaction: 'response', data: textToBytes('bad') }, bad);
-    const good = pair.ask(left, textToBytes('good'));
+    const good = pair.sendRequest(left, textToBytes('good'));
     await pair.until(() => good.isOver);
-    assert.deepEqual(good.heard, ['next |good', 'complete']);
+    assert.deepEqual(good.events, ['next |good', 'complete']);
     assert.ok(left.up);
   },
 
@@ -321,7 +321,7 @@ const cases: Readonly<Record<string, Case>> = {
     stream.fail(0x201, emptyBytes);
     stream.next(emptyBytes, emptyBytes);
     await pair.rest();
-    assert.deepEqual(ear.heard, ['next |x', 'complete']);
+    assert.deepEqual(ear.events, ['next |x', 'complete']);
   },
 
   'refuses a second acceptor of one kind, and takes one after the first is gone': async (pair) => {

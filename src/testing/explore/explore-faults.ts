@@ -87,7 +87,7 @@ export async function exploreFaults(
   const settings = { createTest, settleMs, signal };
   const explored = { runs: 0, faults: 0, stepsDone: 0, fingerprint: 0 };
   const run = async (plan: Plan, drawn: readonly FaultKind[]): Promise<RunResult> => {
-    const result = await new ProgramRun(plan, { ...settings, drawn, isTold: replay !== undefined }).run();
+    const result = await new ProgramRun(plan, { ...settings, drawn, recordsStory: replay !== undefined }).run();
     if (result.failure !== undefined) throw await explain(result, result.failure, settings, replay !== undefined);
     explored.runs += 1;
     explored.faults += result.plan.faults.length;
@@ -129,7 +129,7 @@ function assertSomeStepDone({ stepsDone, stepErrors }: RunResult): void {
 async function explain(found: RunResult, failure: Failure, settings: RunSettings, isReplay: boolean): Promise<unknown> {
   if (failure.isFinal === true) return failure.error;
   const runAgain = (plan: Plan, isTold = false): Promise<RunResult> =>
-    new ProgramRun(plan, { ...settings, isTold }).run();
+    new ProgramRun(plan, { ...settings, recordsStory: isTold }).run();
   const stillFails = async (plan: Plan): Promise<boolean> => (await runAgain(plan)).failure?.what === failure.what;
   const told = isReplay ? found : await runAgain(await shrinkPlan(found.plan, found.names, stillFails), true);
   const { plan, story } = told;

@@ -14,7 +14,7 @@ export interface ExternalsUser {
   runAs(owner: SimProcess, work: () => unknown): unknown;
   /** Consumes a fault of this kind that is armed for the node's next call. Returns false if there is none. */
   takesFault(node: string, kind: 'lose' | 'refuse'): boolean;
-  tell(describe: () => Omit<StoryLine, 'atMs'>): void;
+  record(describe: () => Omit<StoryLine, 'atMs'>): void;
   onActivity(owner: SimProcess): void;
   onThrown(system: string, error: unknown): void;
 }
@@ -136,7 +136,7 @@ export class ExternalSystems {
 
   async #perform({ owner: { name: node }, place, system, describe, run }: ExternalCall): Promise<unknown> {
     const tell = (text: () => string, isFault = false): void =>
-      this.#user.tell(() => ({ node, text: `${describe()} ${text()}`, place, isFault }));
+      this.#user.record(() => ({ node, text: `${describe()} ${text()}`, place, isFault }));
     if (this.#user.takesFault(node, 'refuse')) {
       tell(() => 'fails without an effect', true);
       throw createSocketError(`${system} refuses the connection`, 'ECONNREFUSED');

@@ -14,7 +14,7 @@ export interface NodesUser {
   /** Checks whether a program has to expect this error during a fault. */
   isExpected(error: unknown): boolean;
   onEnd(process: SimProcess): void;
-  tell(name: string, text: string, isFault?: boolean): void;
+  record(name: string, text: string, isFault?: boolean): void;
   fail(name: string, what: string, error: unknown): void;
 }
 
@@ -81,7 +81,7 @@ export class ProgramNodes {
     } catch (error) {
       if (!this.#user.isExpected(error)) this.#user.fail(name, 'a setup fails', error);
       if (!process.isAlive || this.#stopping.has(process)) return;
-      this.#user.tell(name, `ends, because its setup has failed: ${errorToLine(error)}`);
+      this.#user.record(name, `ends, because its setup has failed: ${errorToLine(error)}`);
       // This restart does not extend the run, because a setup that always fails would otherwise keep it from ending.
       const busyUntilMs = this.#busyUntilMs;
       this.#end(name, restartMs);
@@ -90,22 +90,22 @@ export class ProgramNodes {
   }
 
   /** Injects a fault. Nodes that are down are skipped. */
-  strike(fault: Fault): void {
+  inject(fault: Fault): void {
     const { kind, node, forMs } = fault;
     for (const name of this.#names.filter((one) => node === allNodes || one === node)) {
       const process = this.#processOf(name);
       if (!process.isAlive) continue;
-      const places = this.#time.placesOf(process).slice(-3);
+      const places = this.#time.sourceLinesOf(process).slice(-3);
       const waiting = places.length === 0 ? '' : ` while it waits at ${places.join(', ')}`;
       if (kind === 'lose' || kind === 'refuse') this.#armed.push(fault);
       else if (kind === 'restart') void this.#stop(process, forMs);
       else if (kind === 'cut') this.cut(name, 'is partitioned from the other nodes', forMs);
       else if (kind === 'pause') {
-        this.#user.tell(name, `is paused for ${forMs / 1000} s${waiting}`, true);
+        this.#user.record(name, `is paused for ${forMs / 1000} s${waiting}`, true);
         this.#cluster.network.machine(name).loop.pause(forMs);
         this.#later(forMs, () => undefined);
       } else {
-        this.#user.tell(name, `${kind === 'kill' ? 'is killed' : 'loses its power'}${waiting}`, true);
+        this.#user.record(name, `${kind === 'kill' ? 'is killed' : 'loses its power'}${waiting}`, true);
         this.#end(name, forMs, kind === 'power');
       }
     }
@@ -126,7 +126,7 @@ export class ProgramNodes {
 
   cut(name: string, text: string, forMs: number): void {
     const { faults } = this.#cluster.network;
-    this.#user.tell(name, `${text} for ${forMs / 1000} s`, true);
+    this.#user.record(name, `${text} for ${forMs / 1000} s`, true);
     this.#cut.push(name);
     faults.isolate(name);
     this.#later(forMs, () => {
@@ -148,14 +148,14 @@ export class ProgramNodes {
     const { name } = process;
     if (!this.#cluster.running.includes(name) || this.#stopping.has(process)) return;
     this.#stopping.add(process);
-    this.#user.tell(name, 'is told to stop', true);
+    this.#user.record(name, 'is told to stop', true);
     try {
       await this.runOn(name, () => this.#cluster.node(name).stop());
     } catch (error) {
       this.#user.fail(name, 'stop() fails', error);
     }
     if (!process.isAlive) return;
-    this.#user.tell(name, 'has stopped, and its process ends');
+    this.#user.record(name, 'has stopped, and its process ends');
     this.#end(name, forMs);
   }
 
@@ -169,7 +169,7 @@ export class ProgramNodes {
 
   #startAgain(name: string): void {
     this.#cluster.network.revive(name);
-    this.#user.tell(name, 'starts again');
+    this.#user.record(name, 'starts again');
     void this.setUp(name, () => this.#cluster.start(name, this.#user.optionsOf(name)));
   }
 

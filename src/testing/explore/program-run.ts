@@ -24,7 +24,7 @@ export interface RunSettings {
   /** The kinds of faults that the run draws at random and adds to its plan. */
   readonly drawn?: readonly FaultKind[];
   /** Records the story. This is costly, because it takes a stack trace for each timer and call. */
-  readonly isTold?: boolean;
+  readonly recordsStory?: boolean;
 }
 
 /** Why a run has failed. */
@@ -114,10 +114,10 @@ export class ProgramRun implements Sandboxed {
     this.#random = this.#cluster.simulator.random.fork('faults');
     this.time = new ProgramTime(this.#cluster.simulator, (owner) => this.#onActivity(owner));
     this.#externals = new ExternalSystems(this.time, {
-      findCaller: () => ({ owner: this.#sandbox.owner, place: this.findPlace() }),
+      findCaller: () => ({ owner: this.#sandbox.owner, place: this.findSourceLine() }),
       runAs: (owner, work) => this.#sandbox.runAs(owner, work),
       takesFault: (name, kind) => this.#nodes?.takeArmed(name, kind) !== undefined,
-      tell: (describe) => this.#tell(describe),
+      record: (describe) => this.#tell(describe),
       onActivity: (owner) => this.#onActivity(owner),
       onThrown: (system, error) => void this.#failsIfAssertion(system, error),
     });
@@ -161,8 +161,8 @@ export class ProgramRun implements Sandboxed {
     this.#cluster.simulator.step();
   }
 
-  findPlace(): string | undefined {
-    return this.#settings.isTold === true ? findPlace() : undefined;
+  findSourceLine(): string | undefined {
+    return this.#settings.recordsStory === true ? findPlace() : undefined;
   }
 
   onRealIo({ name }: SimProcess, what: string): void {
@@ -218,7 +218,7 @@ export class ProgramRun implements Sandboxed {
       setUp: (node) => this.#test.nodes[node.name]?.(node),
       isExpected: (error) => this.#faults.length > 0 && this.#isExpected(error),
       onEnd: (process) => this.#externals.onEnd(process),
-      tell: (node, text, isFault = false) => this.#tell(() => ({ node, text, isFault })),
+      record: (node, text, isFault = false) => this.#tell(() => ({ node, text, isFault })),
       fail: (name, what, error) => this.#fail(name, what, error),
     });
     this.#nodes = nodes;
@@ -260,7 +260,7 @@ export class ProgramRun implements Sandboxed {
 
   #planFault(fault: Fault): void {
     this.#faults.push(fault);
-    this.time.at((this.#startMs ?? 0) + fault.atMs + faultOffsetMs, () => this.#nodes?.strike(fault));
+    this.time.at((this.#startMs ?? 0) + fault.atMs + faultOffsetMs, () => this.#nodes?.inject(fault));
   }
 
   /**
@@ -393,12 +393,13 @@ export class ProgramRun implements Sandboxed {
   }
 
   #tell(describe: () => Omit<StoryLine, 'atMs'>): void {
-    if (this.#settings.isTold === true && !this.isOver) this.#story.push({ atMs: this.time.nowMs, ...describe() });
+    if (this.#settings.recordsStory === true && !this.isOver)
+      this.#story.push({ atMs: this.time.nowMs, ...describe() });
   }
 
   #fail(node: string, what: string, error: unknown, isFinal = false): void {
     if (this.#failure !== undefined) return;
-    if (this.#settings.isTold === true) {
+    if (this.#settings.recordsStory === true) {
       this.#story.push({ atMs: this.time.nowMs, node, text: what, place: findPlace(error) });
     }
     this.#failure = { what, error, isFinal };

@@ -122,7 +122,7 @@ export class ProgramTime {
   }
 
   /** Returns the source lines of the program at which a process is waiting. */
-  placesOf(owner: SimProcess): string[] {
+  sourceLinesOf(owner: SimProcess): string[] {
     const waiting = [...this.#timers.keys()].filter((timer) => timer.owner === owner && timer.isPending());
     return [...new Set(waiting.flatMap(({ place }) => place ?? []))];
   }

@@ -10,7 +10,7 @@ describe('an adaptive timeout', () => {
     const answerAfter = async (waitMs: number): Promise<number> => {
       const sentMs = simulator.now();
       await cluster.pass(waitMs);
-      timeout.answered(sentMs);
+      timeout.recordResponse(sentMs);
       return timeout.at(simulator.now());
     };
     assert.deepEqual([await answerAfter(200), await answerAfter(500), await answerAfter(300)], [1000, 2000, 2000]);

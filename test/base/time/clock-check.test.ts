@@ -30,7 +30,7 @@ class Machine {
   /** Returns `aheadMs` afterwards. Other machines with these offsets vote each ten minutes. */
   run(durationMs: number, ...others: readonly number[]): number {
     for (let leftMs = durationMs; ; leftMs -= 10 * minuteMs) {
-      for (const [index, offsetMs] of others.entries()) this.check.hear(`m${index}`, this.trueMs + offsetMs);
+      for (const [index, offsetMs] of others.entries()) this.check.recordVote(`m${index}`, this.trueMs + offsetMs);
       const aheadMs = this.check.aheadMs();
       if (leftMs <= 0) return aheadMs;
       this.trueMs += Math.min(leftMs, 10 * minuteMs);
@@ -39,10 +39,10 @@ class Machine {
   }
 
   restart(downMs: number, offsetMs = this.offsetMs): void {
-    const { memory } = this.check;
+    const { savedState } = this.check;
     [this.trueMs, this.offsetMs, this.#upMs] = [this.trueMs + downMs, offsetMs, 0];
     this.check = this.#createCheck();
-    this.check.restore(memory);
+    this.check.restore(savedState);
   }
 
   #createCheck(): ClockCheck {

@@ -19,7 +19,7 @@ function create() {
       ...more,
     } as const;
     if (!limit.allows(login)) return 'held';
-    limit.note(login, secret === 'right');
+    limit.recordResult(login, secret === 'right');
     return secret === 'right' ? 'in' : 'wrong';
   };
   /** Returns how many of the guesses were checked. */

@@ -27,7 +27,7 @@ describe('thousands of steps that wait for a full stream', () => {
     const sinks = { keepOutput: mock.fn<never>(), mayBeListed: () => true };
     const outputs = new KeptOutputs({ sinks, clock, cancel, tenant, refused: assert.ifError });
     const firsts = numbers(count).map(() => outputs.send({ kind: 'stream', name: 'full' }, append));
-    return { cancel, kept: Promise.allSettled(firsts).then(() => outputs.kept()) };
+    return { cancel, kept: Promise.allSettled(firsts).then(() => outputs.whenStored()) };
   }
 
   it('are retried a few at a time, and all resume promptly when it has capacity', async () => {
@@ -110,7 +110,7 @@ describe('thousands of steps that wait for a full stream', () => {
     const run = async (): Promise<void> => {
       const outputs = new KeptOutputs(deps);
       await assert.rejects(outputs.send({ kind: 'stream', name: 'full' }, () => Promise.reject(full)));
-      assert.equal(await outputs.kept(), false);
+      assert.equal(await outputs.whenStored(), false);
       if (inTurn === 0) clock.afterTurn(() => (inTurn = 0));
       turnMax = Math.max(turnMax, (inTurn += 1));
       endedCount += 1;
@@ -205,7 +205,7 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
       const request = { origin: 'http://one', timeoutMs, cancel: new CancelSource() };
       return Promise.allSettled(numbers(count).map(() => requests.run('acme', request, send)));
     };
-    return { clock, run, countWarnings: () => requests.findConcerns('acme').length };
+    return { clock, run, countWarnings: () => requests.findWarnings('acme').length };
   }
 
   it('fail no request of another rule, whose responses do not suppress the warning', async () => {

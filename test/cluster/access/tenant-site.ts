@@ -152,7 +152,7 @@ export class TenantSite {
       body: textToBytes(body === undefined ? '' : JSON.stringify(body)),
       gone: new CancelSource(),
     };
-    return this.loading(this.#app.answer(request));
+    return this.loading(this.#app.respond(request));
   }
 }
 

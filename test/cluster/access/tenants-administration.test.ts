@@ -285,7 +285,7 @@ describe('the administrators of tenants', () => {
       String,
     );
     const { source, needs } = must(drafts.get('rule/tenant--acme.x'), 'the rule').resource;
-    assert.notEqual([...parseYaml(source)][0]?.findFault(), undefined);
+    assert.notEqual([...parseYaml(source)][0]?.findError(), undefined);
     assert.deepEqual(needs, ['tenant/acme']);
   });
 

@@ -74,7 +74,7 @@ describe('rules that one node stops much later than the others @slow', () => {
   it('do not block the removal of their tenant, even if a replica missed their deletion', async () => {
     const placement = await site.loading(partsOf(site.plant.node('b')).placement());
     assert.ok(placement instanceof NodePlacement);
-    assert.ok(placement.keepCopies({ name: 'rule/tenant--acme.earlier', slots: 64, strict: true }));
+    assert.ok(placement.holdReplicas({ name: 'rule/tenant--acme.earlier', slots: 64, strict: true }));
     await site.read('root', 'tenants/remove', { name: 'acme', yes: true });
     await site.plant.pass(120_000);
     assert.doesNotMatch(await site.read('root', 'tenants'), /acme/);

@@ -92,9 +92,9 @@ describe('the usage of a node', () => {
     const clock = new Simulator({ seed: 1 });
     const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 750, limitBytes: 1000 }) });
     const fleet = usage.open(payer('fleet'));
-    for (let round = 0; round < 100; round += 1) fleet.leave('boiler/1', 10);
+    for (let round = 0; round < 100; round += 1) fleet.chargeLeftover('boiler/1', 10);
     assert.equal(fleet.findRefusal('devices'), undefined);
-    for (let id = 0; id < 100; id += 1) fleet.leave(`boiler/${id}`, 10);
+    for (let id = 0; id < 100; id += 1) fleet.chargeLeftover(`boiler/${id}`, 10);
     assert.equal(fleet.findRefusal('devices')?.limit, 'heap');
   });
 
@@ -103,7 +103,7 @@ describe('the usage of a node', () => {
     const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 750, limitBytes: 1000 }) });
     const leave = (owner: string, count: number): void => {
       const holding = usage.open(payer(owner));
-      for (let id = 0; id < count; id += 1) holding.leave(`${owner}/${id}`, 10);
+      for (let id = 0; id < count; id += 1) holding.chargeLeftover(`${owner}/${id}`, 10);
       holding.close();
     };
     const findRefused = (): string[] => ['early', 'late'].filter((owner) => usage.isShortOfHeap(owner));

@@ -72,8 +72,8 @@ export class TestCluster {
     const membership = this.#memberships.get(observer);
     const member = membership?.findMember(name);
     if (membership === undefined || member === undefined) return;
-    membership.tell('failed', member);
-    membership.tell('joined', member);
+    membership.update('failed', member);
+    membership.update('joined', member);
   }
 
   async stop(): Promise<void> {
@@ -84,7 +84,7 @@ export class TestCluster {
   #tell(kind: 'suspect' | 'alive', observer: string, name: string): void {
     const membership = this.#memberships.get(observer);
     const member = membership?.findMember(name);
-    if (membership !== undefined && member !== undefined) membership.tell(kind, member);
+    if (membership !== undefined && member !== undefined) membership.update(kind, member);
   }
 
   async #end(name: string): Promise<void> {

@@ -134,7 +134,7 @@ describe('link manager', () => {
       const address = { host: '10.0.0.1', port: 7000 };
       // The epoch is part of the seed of a node's random numbers here.
       const node = makeNode({ name: 'a', epoch, address, clock: simulator, connections: nobody });
-      node.membership.tell('joined', memoryMember({ name: 'b', epoch: 1 }, '10.0.0.2:7000'));
+      node.membership.update('joined', memoryMember({ name: 'b', epoch: 1 }, '10.0.0.2:7000'));
       await simulator.runAsync(400_000);
       await simulator.settle(node.links.stop(0), 10_000);
       return dialedAt.slice(1).map((at, index) => at - (dialedAt[index] ?? 0));
@@ -177,7 +177,7 @@ describe('link manager', () => {
     const lost = new RecordingSink();
     left.links.findLink('b')?.open(request({ interaction: 'stream' }), lost);
     const reborn = await world.add('b', {}, 2);
-    reborn.membership.tell('joined', memoryMember(left.links.self, left.links.self.address));
+    reborn.membership.update('joined', memoryMember(left.links.self, left.links.self.address));
     await world.until(() => left.links.findLink('b')?.peer.epoch === 2);
     assert.deepEqual(left.events, ['up b@1', 'down b@1 replaced', 'up b@2']);
     await world.until(() => lost.isOver);
@@ -198,7 +198,7 @@ describe('link manager', () => {
     network.kill('10.0.0.2', 'silent');
     network.revive('10.0.0.2');
     const again = await simNode(network, 'b', '10.0.0.2');
-    again.membership.tell('joined', memoryMember(left.links.self, left.links.self.address));
+    again.membership.update('joined', memoryMember(left.links.self, left.links.self.address));
     assert.ok(await simulator.runUntil(() => again.links.findLink('a') !== undefined, 10_000));
     assert.deepEqual(left.events, ['up b@1', 'down b@1 replaced', 'up b@1']);
   });
@@ -222,12 +222,12 @@ describe('link manager', () => {
     const second = new RecordingSink();
     link.open(request({ interaction: 'response' }), second);
     await world.until(() => second.isOver);
-    assert.deepEqual(second.heard, ['fail 0x202 this node is leaving']);
+    assert.deepEqual(second.events, ['fail 0x202 this node is leaving']);
     assert.ok(!first.isOver);
     running[0]?.nextAndComplete(emptyBytes, textToBytes('done'));
     await world.simulator.settle(stopped, 1000);
     await world.until(() => left.events.length === 2);
-    assert.deepEqual(first.heard, ['next |done', 'complete']);
+    assert.deepEqual(first.events, ['next |done', 'complete']);
     assert.equal(left.events[1], 'down b@1 left');
     await right.links.stop(0);
     await world.stop();
@@ -247,7 +247,7 @@ describe('link manager', () => {
     await world.simulator.settle(right.links.stop(3000), 10_000);
     assert.ok(world.simulator.now() - start >= 3000);
     await world.until(() => sink.isOver);
-    assert.deepEqual(sink.heard, ['lost left']);
+    assert.deepEqual(sink.events, ['lost left']);
     await world.stop();
   });
 
@@ -257,7 +257,7 @@ describe('link manager', () => {
     const right = await world.add('b');
     introduce(left, right);
     await world.until(() => left.events.length === 1);
-    left.membership.tell('failed', memoryMember(right.links.self, right.links.self.address));
+    left.membership.update('failed', memoryMember(right.links.self, right.links.self.address));
     await world.until(() => left.events.length === 2);
     assert.equal(left.events[1], 'down b@1 closed');
     await world.stop();
@@ -562,7 +562,7 @@ describe('guests', () => {
     const sink = new RecordingSink();
     link.open(request({ interaction: 'response', data: textToBytes('hi') }), sink);
     await world.until(() => sink.isOver);
-    assert.deepEqual(sink.heard, ['next |hi', 'complete']);
+    assert.deepEqual(sink.events, ['next |hi', 'complete']);
     assert.deepEqual(node.events, ['up cli@1']);
     assert.equal(node.links.links()[0]?.peer.role, 'guest');
     await world.simulator.settle(guest.stop(), 1000);
@@ -602,7 +602,7 @@ describe('guests', () => {
   it('are refused without the key, and under the name of a member', async () => {
     const world = new LinkWorld();
     const node = await world.add('a', { keys: [keyA] });
-    node.membership.tell('joined', memoryMember({ name: 'b', epoch: 1 }, '10.9.9.9:1'));
+    node.membership.update('joined', memoryMember({ name: 'b', epoch: 1 }, '10.9.9.9:1'));
     const dial = (name: string, key: Uint8Array): Promise<unknown> =>
       world.simulator.settle(newGuest(world, name, [key]).dial('10.0.0.1:7000'), 9000);
     await assert.rejects(dial('cli', keyB), { code: 'unauthorized' });
@@ -779,7 +779,7 @@ describe('RSocket clients', () => {
     introduce(node, member);
     const guest = newGuest(world, 'cli', []);
     await world.simulator.settle(guest.dial('10.0.0.1:7000'), 5000);
-    node.membership.tell('joined', memoryMember({ name: 'far', epoch: 1 }, '10.9.9.8:1'));
+    node.membership.update('joined', memoryMember({ name: 'far', epoch: 1 }, '10.9.9.8:1'));
     await world.until(() => node.links.findLink('b') !== undefined);
     const before = [...node.events];
     for (name of ['server', 'b', 'far', 'cli']) {

@@ -125,8 +125,8 @@ export function makeNode(parts: NodeParts): LinkNode {
 
 /** Adds each of two nodes to the members of the other. */
 export function introduce(left: LinkNode, right: LinkNode): void {
-  left.membership.tell('joined', memoryMember(right.links.self, right.links.self.address));
-  right.membership.tell('joined', memoryMember(left.links.self, left.links.self.address));
+  left.membership.update('joined', memoryMember(right.links.self, right.links.self.address));
+  right.membership.update('joined', memoryMember(left.links.self, left.links.self.address));
 }
 
 /** Nodes on one simulated network. */

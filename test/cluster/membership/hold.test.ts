@@ -51,7 +51,7 @@ describe('a SWIM cluster stays stable', () => {
     await sim.until(() => sim.get('n1').members().length === 3, 'the split to be seen', 30_000);
     const faults: string[] = [];
     const earlier = sim.get('n6');
-    earlier.listenFault((fault) => faults.push(fault.code));
+    earlier.listenError((fault) => faults.push(fault.code));
     const { membership: later, started } = await sim.start('n6', { host: 'twin' });
     await sim.simulator.settle(started, 5000);
     sim.network.faults.heal();

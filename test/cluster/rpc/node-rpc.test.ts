@@ -253,7 +253,7 @@ describe('the RPC of a node', () => {
     await simulator.runAsync(100);
     const isSuspect = node.membership.findMember('a');
     assert.ok(isSuspect);
-    node.membership.tell('suspect', { ...isSuspect, status: 'suspect' });
+    node.membership.update('suspect', { ...isSuspect, status: 'suspect' });
     const client = rpc.client(thermostat, { select: 'round-robin' });
     for (let index = 0; index < 6; index += 1) {
       assert.equal((await simulator.settle(client.read({ id: 'x' }), 1000)).at, 'b');
@@ -306,7 +306,7 @@ describe('the RPC of a node', () => {
     const told: string[] = [];
     const watching = rpc.instances$(thermostat).subscribe(({ kind }) => told.push(kind));
     for (const late of ['left', 'failed', 'left'] as const) {
-      node.membership.tellOnly({ kind: late, member: { ...member, status: late } });
+      node.membership.notifyOnly({ kind: late, member: { ...member, status: late } });
       await simulator.runAsync(200);
       assert.deepEqual(
         rpc.instances(thermostat).map((one) => `${one.node}@${one.epoch}`),

@@ -103,7 +103,7 @@ describe('the recorded fleet history @slow', function record() {
     await startGateway('g', 10);
     await cluster.pass(2000);
     const { fleet } = serveConsole(cluster.node('a'));
-    const answers = await cluster.settle(Promise.all([fleet.readPresent(), fleet.readPresent()]));
+    const answers = await cluster.settle(Promise.all([fleet.readCurrent(), fleet.readCurrent()]));
     assert.deepEqual([invoke.mock.callCount(), answers.map(({ devices }) => devices)], [1, [10, 10]]);
   });
 });

@@ -82,7 +82,7 @@ export class BrokerFixture {
       packetBytesMax,
       counters,
       concerns: new Concerns(simulator),
-      otherNodes: { lacksSeeds: () => false, watchLost: () => () => undefined },
+      otherNodes: { hasMissingSeeds: () => false, watchLost: () => () => undefined },
       gate: this.gate,
       ...(readHeap && {
         users: new UserQuotas(new Usage({ clock: simulator, readHeap, watchHeap, onLoss }), {

@@ -37,7 +37,7 @@ function createPeers() {
     () => undefined,
   );
   const answerLast = (): void => sinks.at(-1)?.onNext({ data: () => encode(replyLayout, reply) } as PayloadView);
-  return { sim, counts, peers, answerLast, ask: () => peers.ask('b', { kind: 'offline' }) };
+  return { sim, counts, peers, answerLast, ask: () => peers.request('b', { kind: 'offline' }) };
 }
 
 describe('the requests to other brokers', () => {

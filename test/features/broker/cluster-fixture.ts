@@ -11,7 +11,7 @@ export const nodes = ['a', 'b', 'c'] as const;
 export async function startBrokers(limits: BrokerLimits = {}, options: NodeOptions = {}): Promise<SimBrokers> {
   const brokers = await new SimBrokers(1, nodes, limits, options).startAll();
   await brokers.cluster.pass(6000);
-  await brokers.calm();
+  await brokers.untilStable();
   return brokers;
 }
 
@@ -83,6 +83,6 @@ export async function cutOff({ cluster }: SimBrokers, node: string): Promise<voi
 
 export async function heal(brokers: SimBrokers): Promise<void> {
   brokers.cluster.network.faults.heal();
-  await brokers.calm();
+  await brokers.untilStable();
   await brokers.cluster.pass(5000);
 }

@@ -67,7 +67,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     client.drop();
     await publish(brokers, 'a', 't', ['kept']);
     brokers.cluster.kill(brokers.placeOf('me').owner, 'reset');
-    await brokers.calm();
+    await brokers.untilStable();
     await brokers.startAll();
     await brokers.cluster.pass(10_000);
     assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['kept']);

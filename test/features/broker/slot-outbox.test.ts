@@ -9,13 +9,13 @@ describe('the outbox of a broker', () => {
   it('times out each late command once, even after a slot has confirmed some of them', async () => {
     const clock = new Simulator({ seed: 1 });
     const replies: Pending<PeerReply>[] = [];
-    const ask = (): Promise<PeerReply> => {
+    const request = (): Promise<PeerReply> => {
       const reply = new Pending<PeerReply>();
       replies.push(reply);
       return reply.promise;
     };
     const counters = { slotRetries: 0, slotTimeouts: 0, messagesRefused: 0 };
-    const peers = { ask } as unknown as BrokerPeers;
+    const peers = { request } as unknown as BrokerPeers;
     const outbox = new SlotOutbox({ clock, peers, source: 's', findOwner: () => 'b', counters });
     const answered: string[] = [];
     const post = (filter: string): void => outbox.post([0, 1], { kind: 'probe', filter }, () => answered.push(filter));
@@ -41,7 +41,7 @@ describe('the outbox of a broker', () => {
     ] as const) {
       const clock = new Simulator({ seed: 1 });
       const counters = { slotRetries: 0, slotTimeouts: 0, messagesRefused: 0 };
-      const peers = { ask: async () => ({ confirmed: [], answers: [] }) } as unknown as BrokerPeers;
+      const peers = { request: async () => ({ confirmed: [], answers: [] }) } as unknown as BrokerPeers;
       const outbox = new SlotOutbox({ clock, peers, source: 's', findOwner: () => 'b', counters });
       for (let left = count; left > 0; left -= 1) outbox.post([0], { kind: 'probe', filter: 'a' });
       for (let ticks = 20; ticks > 0; ticks -= 1) {

@@ -11,7 +11,7 @@ describe('the lists of a broker', () => {
     .map((number) => `t/${number}`)
     .toSorted();
   // oxlint-disable-next-line typescript/unbound-method -- it is put back, and called with its object
-  const { ask } = BrokerPeers.prototype;
+  const { request: ask } = BrokerPeers.prototype;
   let brokers: SimBrokers;
 
   before(async () => {
@@ -24,13 +24,13 @@ describe('the lists of a broker', () => {
   });
 
   afterEach(() => {
-    BrokerPeers.prototype.ask = ask;
+    BrokerPeers.prototype.request = ask;
   });
 
   /** Returns the requests for lists, as they are made. `older` knows none of them. */
   function watchRequests(older?: string): string[] {
     const asked: string[] = [];
-    BrokerPeers.prototype.ask = function watch(this: BrokerPeers, node, request) {
+    BrokerPeers.prototype.request = function watch(this: BrokerPeers, node, request) {
       const isList = request.kind === 'sessions' || request.kind === 'messages';
       if (isList || request.kind === 'commands') asked.push(`${request.kind} ${node}`);
       return isList && node === older ? Promise.resolve(undefined) : ask.call(this, node, request);

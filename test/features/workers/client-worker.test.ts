@@ -7,7 +7,7 @@ describe('a client worker that only receives retry', () => {
   it('stops long before its lease expires, and does not treat its task as lost', async () => {
     const sim = new SimCluster(1, ['a']);
     const requests = new ConsoleRequests('http://127.0.0.1', {}, sim.simulator);
-    requests.ask = async () => JSON.parse('{"tasks": [{"status": "retry"}]}');
+    requests.request = async () => JSON.parse('{"tasks": [{"status": "retry"}]}');
     requests.follow = async (_path, _body, _abort, receive) => {
       receive('ready', '{"id": "worker", "leaseMs": 43200000}');
       receive('task', '{"id": "task"}');

@@ -80,7 +80,7 @@ export class WorkerSite extends Plant {
 
   #post(at: string, operation: string, body: object, gone = new CancelSource()): Promise<Answer> {
     const authorization = `Basic ${btoa(`${this.user}:${key}`)}`;
-    const answer = this.#apps.get(at)?.answer({
+    const answer = this.#apps.get(at)?.respond({
       method: 'POST',
       path: `/api/work/${operation}`,
       query: new URLSearchParams(),

@@ -176,9 +176,9 @@ async function callAll(link: Link): Promise<void> {
     await waiter.until(() => sink.isOver);
     return sink;
   };
-  assert.deepEqual((await ask(textToBytes('ping'))).heard, ['next |ping', 'complete']);
+  assert.deepEqual((await ask(textToBytes('ping'))).events, ['next |ping', 'complete']);
   assert.equal((await ask(pattern(1_000_000))).last.length, 1_000_000);
-  assert.match((await ask(textToBytes('fail'))).heard.join(' '), /^fail 0x201 no/);
+  assert.match((await ask(textToBytes('fail'))).events.join(' '), /^fail 0x201 no/);
 
   const numbers = new RecordingSink();
   const stream = link.open(request({ interaction: 'stream', credit: 2, data: textToBytes('5') }), numbers);
@@ -187,7 +187,7 @@ async function callAll(link: Link): Promise<void> {
   assert.equal(numbers.items, 2);
   if (typeof stream !== 'string') stream.request(10);
   await waiter.until(() => numbers.isOver);
-  assert.deepEqual(numbers.heard.slice(-2), ['next |5', 'complete']);
+  assert.deepEqual(numbers.events.slice(-2), ['next |5', 'complete']);
 
   const echo = new RecordingSink();
   const channel = link.open(request({ interaction: 'channel', credit: 10, data: textToBytes('a') }), echo);
@@ -198,7 +198,7 @@ async function callAll(link: Link): Promise<void> {
   channel.nextAndComplete(emptyBytes, textToBytes('c'));
   await waiter.until(() => echo.isOver);
   assert.deepEqual(
-    echo.heard.filter((line) => line !== 'credit'),
+    echo.events.filter((line) => line !== 'credit'),
     ['next |a', 'next |b', 'next |c', 'complete'],
   );
   const note = new RecordingSink();

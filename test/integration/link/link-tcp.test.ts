@@ -119,7 +119,7 @@ describe('links over TCP', () => {
       return sink;
     });
     await waiter.until(() => sinks.every((sink) => sink.isOver));
-    assert.ok(sinks.every((sink) => sink.heard.at(-1) === 'complete'));
+    assert.ok(sinks.every((sink) => sink.events.at(-1) === 'complete'));
     await left.stop();
     await right.stop();
   });
@@ -141,7 +141,7 @@ describe('links over TCP', () => {
       const sink = new RecordingSink();
       left.node.links.findLink('b')?.open(request({ interaction: 'response' }), sink);
       await waiter.until(() => sink.isOver);
-      assert.deepEqual(sink.heard, ['next |', 'complete']);
+      assert.deepEqual(sink.events, ['next |', 'complete']);
     }
     assert.deepEqual([left.node.events, right.node.events], [['up b@1'], ['up a@1']]);
     await left.stop();

@@ -21,7 +21,7 @@ describe('the limit for unauthenticated connections', () => {
   it('closes the oldest silent connection of the address that has the most, counts it and warns once', () => {
     const { enter, dropped, warned, metrics } = create({ connectionsMax: 4 });
     enter('10.0.0.1:1');
-    enter('10.0.0.2:1')?.hear(10);
+    enter('10.0.0.2:1')?.addReceivedBytes(10);
     for (const remote of ['10.0.0.2:2', '10.0.0.2:3', '10.0.0.2:4', '10.0.0.3:1']) assert.ok(enter(remote));
     assert.deepEqual(dropped, ['10.0.0.2:2 full', '10.0.0.2:3 full']);
     assert.deepEqual(warned, [{ port: 'mqtt', address: '10.0.0.2' }]);
@@ -31,7 +31,7 @@ describe('the limit for unauthenticated connections', () => {
   it('lets the pending logins of one address finish, but evicts one for another address', () => {
     const { enter, dropped } = create({ connectionsMax: 2 });
     enter('10.0.0.1:1', () => 5);
-    enter('10.0.0.1:2')?.hear(5);
+    enter('10.0.0.1:2')?.addReceivedBytes(5);
     assert.equal(enter('10.0.0.1:3'), undefined);
     assert.ok(enter('10.0.0.2:1'));
     assert.deepEqual(dropped, ['10.0.0.1:1 full']);
@@ -48,10 +48,10 @@ describe('the limit for unauthenticated connections', () => {
   it('closes the oldest large senders when the total is too large, but never a login of normal size', async () => {
     const { enter, dropped, clock } = create({});
     const [small, admitted] = [enter('10.0.0.1:1'), enter('10.0.0.1:2')];
-    small?.hear(4000);
-    admitted?.hear(9e6);
+    small?.addReceivedBytes(4000);
+    admitted?.addReceivedBytes(9e6);
     admitted?.leave();
-    enter('10.0.0.2:1')?.hear(9e6);
+    enter('10.0.0.2:1')?.addReceivedBytes(9e6);
     enter('10.0.0.3:1', () => 9e6);
     await clock.runAsync(150);
     assert.deepEqual(dropped, ['10.0.0.2:1 bytes']);
@@ -74,7 +74,7 @@ describe('the limit for unauthenticated connections', () => {
       const open = new Map<object, { readonly host: number; readonly stranger: Stranger }>();
       for (const [step, host] of given) {
         const [key = {}, own] = [...open].find(([, one]) => one.host === host) ?? [];
-        if (step === 'hear') own?.stranger.hear(1);
+        if (step === 'hear') own?.stranger.addReceivedBytes(1);
         else if (step === 'leave' && open.delete(key)) own?.stranger.leave();
         else if (step === 'enter') {
           const [next, before] = [{}, open.size];

@@ -26,8 +26,8 @@ describe('replicas for the rules of other nodes', () => {
         },
       },
       placement: {
-        keepCopies: () => !isLeaving && (joinCount += 1) > 0,
-        findCopyOnly: () => (joinCount === 0 ? undefined : { erase: () => Promise.resolve() }),
+        holdReplicas: () => !isLeaving && (joinCount += 1) > 0,
+        findReplicaOnly: () => (joinCount === 0 ? undefined : { erase: () => Promise.resolve() }),
       },
     });
     await cluster.pass(500);

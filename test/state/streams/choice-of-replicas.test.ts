@@ -24,7 +24,7 @@ function goesFirst(own: Candidate, all: readonly Candidate[]): boolean {
     node,
     status: { kind: 'holder', ...rest } satisfies ReplicaStatus,
   }));
-  return new OtherReplicas(row, own, answers).better.length === 0;
+  return new OtherReplicas(row, own, answers).higherRanked.length === 0;
 }
 
 describe('three replicas with the same records', () => {

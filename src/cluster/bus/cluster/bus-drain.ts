@@ -78,7 +78,7 @@ export class BusDrain {
   }
 
   /** True while a subscription or responder is still working on the events that it had at the withdrawal. */
-  get hasEarly(): boolean {
+  get hasEarlierWork(): boolean {
     return this.#goals.some(({ part, count }) => countEnded(part) < count && countRunning(part) > 0);
   }
 
@@ -112,9 +112,9 @@ export class BusDrain {
  */
 export async function deliverArrived(outlet: ClusterOutlet, clock: Clock, deadline: MonotonicMs): Promise<void> {
   const listHolding = (): readonly InLane[] =>
-    outlet.peers().flatMap(({ inLanes }) => [...inLanes.values()].filter(({ isHolding }) => isHolding));
+    outlet.peers().flatMap(({ inLanes }) => [...inLanes.values()].filter(({ hasDeferred }) => hasDeferred));
   while (listHolding().length > 0 && clock.now() < deadline) await sleep(clock, stragglersMs);
-  for (const lane of listHolding()) lane.deliverHeld();
+  for (const lane of listHolding()) lane.deliverDeferred();
 }
 
 function isOfProgram({ options }: Subscriber | Responder): boolean {

@@ -166,7 +166,7 @@ export class ClusterOutlet implements Outlet {
   }
 
   sayFinal(): void {
-    for (const peer of this.#peers.peers()) for (const lane of peer.outLanes()) lane.sayFinal();
+    for (const peer of this.#peers.peers()) for (const lane of peer.outLanes()) lane.sendFinal();
   }
 
   peers(): readonly Peer[] {
@@ -255,7 +255,7 @@ export class ClusterOutlet implements Outlet {
     return this.#peers.routes.findResponders(topic);
   }
 
-  ask(responder: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource {
+  sendRequest(responder: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource {
     const link = this.#peers.find(responder.node)?.link;
     if (link !== undefined) return askLink(link, this.#deps, request, sink);
     sink.onEnd(new ClusterError('not-executed', `there is no link to ${responder.node} any more`));
@@ -353,7 +353,7 @@ export class ClusterOutlet implements Outlet {
     }
     if (incoming.interaction === 'stream') {
       const origin = { node: this.#deps.self.name, exposeStacks: this.#deps.exposeStacks };
-      return answerStream({ ...this.#deps, origin, answer: this.#answer }, incoming);
+      return answerStream({ ...this.#deps, origin, serve: this.#answer }, incoming);
     }
     const peer = stream.link.peer.role === 'peer' ? this.#peers.get(stream.link.peer) : undefined;
     return this.#acceptor.accept(peer, incoming);
@@ -362,7 +362,7 @@ export class ClusterOutlet implements Outlet {
   readonly #answer = (request: BusRequest, source: string, sink: AnswerSink): AnswerSource => {
     const { topic } = request;
     if (this.#core.isAllowed({ action: 'request', topic, node: source })) {
-      return this.#core.requests.answerFor(request, source, sink);
+      return this.#core.requests.serveRemote(request, source, sink);
     }
     this.#meter.forbidden.add();
     sink.onEnd(new ClusterError('unauthorized', `${source} may not request ${topic}`));

@@ -171,5 +171,5 @@ const noRecipients: Recipients = {
 function wantsIt(subscriber: Subscriber, { topic, head }: ArrivedEvent): readonly Subscriber[] {
   // A stopped member must refuse, so that the sender chooses another one.
   if (subscriber.stopped) return nobody;
-  return head.broadcast || subscriber.filter.wants(topic) ? [subscriber] : nobody;
+  return head.broadcast || subscriber.filter.accepts(topic) ? [subscriber] : nobody;
 }

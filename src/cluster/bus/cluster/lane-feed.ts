@@ -26,7 +26,7 @@ export class LaneFeed {
   add(lane: FedLane): void {
     this.#granted.set(lane, 0);
     this.#subscriber.state.laneCapacity += this.#batchMax;
-    this.#subscriber.state.laneCapacityKept += this.#batchMax;
+    this.#subscriber.state.laneCapacityWithheld += this.#batchMax;
     this.#grant();
   }
 
@@ -36,7 +36,7 @@ export class LaneFeed {
     if (granted !== undefined && granted > 0) {
       this.#granted.set(lane, granted - 1);
       this.#subscriber.state.reserved -= this.#batchMax;
-      if (granted === 1) this.#subscriber.state.laneCapacityKept += this.#batchMax;
+      if (granted === 1) this.#subscriber.state.laneCapacityWithheld += this.#batchMax;
     }
     this.#grant();
   }
@@ -51,7 +51,7 @@ export class LaneFeed {
       for (const [lane, granted] of this.#granted) {
         if (granted >= grantedMax || !this.#hasPlace(granted)) continue;
         this.#subscriber.state.reserved += this.#batchMax;
-        if (granted === 0) this.#subscriber.state.laneCapacityKept -= this.#batchMax;
+        if (granted === 0) this.#subscriber.state.laneCapacityWithheld -= this.#batchMax;
         // Moves the lane to the end, so that others come first next time.
         this.#granted.delete(lane);
         this.#granted.set(lane, granted + 1);
@@ -70,7 +70,7 @@ export class LaneFeed {
       this.#granted.delete(lane);
       this.#subscriber.state.reserved -= granted * this.#batchMax;
       this.#subscriber.state.laneCapacity -= this.#batchMax;
-      if (granted === 0) this.#subscriber.state.laneCapacityKept -= this.#batchMax;
+      if (granted === 0) this.#subscriber.state.laneCapacityWithheld -= this.#batchMax;
     }
   }
 
@@ -80,10 +80,10 @@ export class LaneFeed {
    */
   #hasPlace(granted: number): boolean {
     const { capacity, state } = this.#subscriber;
-    const { reserved, laneCapacity, laneCapacityKept } = state;
+    const { reserved, laneCapacity, laneCapacityWithheld } = state;
     if (granted === 0) return capacity >= this.#batchMax;
-    const isCommon = reserved + laneCapacityKept + this.#batchMax <= this.#reservedMax + laneCapacity;
-    return isCommon && capacity - laneCapacityKept >= this.#batchMax;
+    const isCommon = reserved + laneCapacityWithheld + this.#batchMax <= this.#reservedMax + laneCapacity;
+    return isCommon && capacity - laneCapacityWithheld >= this.#batchMax;
   }
 }
 

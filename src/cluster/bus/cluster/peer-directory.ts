@@ -103,7 +103,7 @@ export class PeerDirectory {
     if (peer === undefined) return;
     if (kind === 'left' || kind === 'failed') {
       if (member.epoch >= peer.id.epoch) this.#end(peer);
-    } else if (peer.isLifeOf(member)) {
+    } else if (peer.isSameEpoch(member)) {
       peer.isSuspect = kind === 'suspect';
       this.#deps.onCapacity();
     }
@@ -112,7 +112,7 @@ export class PeerDirectory {
   interestChanged(change: TableChange): void {
     if (change.kind === 'gone') {
       const known = this.#peers.get(change.node.name);
-      if (known?.isLifeOf(change.node) === true) this.#dropInterest(known);
+      if (known?.isSameEpoch(change.node) === true) this.#dropInterest(known);
       return;
     }
     const peer = this.get(change.node);

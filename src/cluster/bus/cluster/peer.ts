@@ -70,7 +70,7 @@ export class Peer {
     this.reports.delete(key);
   }
 
-  isLifeOf(id: NodeId): boolean {
+  isSameEpoch(id: NodeId): boolean {
     return isSameNode(this.id, id);
   }
 }

@@ -46,7 +46,7 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
   }
   /** Created at the first large response. All later responses go through it, to keep their order. */
   let queue: LongValueQueue | undefined;
-  const take = (value: unknown): void => sink.onAnswer(value, noHeaders);
+  const take = (value: unknown): void => sink.onResponse(value, noHeaders);
   const fail = (error: unknown): void => {
     sink.onEnd(ClusterError.from(error, 'protocol'));
     cancel();
@@ -99,7 +99,7 @@ export interface AnswerHost extends CodecHost {
   /** The node name and options for error messages. */
   readonly origin: ErrorOrigin;
   /** Passes a request to the responders of this node. */
-  answer(request: BusRequest, source: string, sink: AnswerSink): AnswerSource;
+  serve(request: BusRequest, source: string, sink: AnswerSink): AnswerSource;
 }
 
 /** Serves a request from a peer. */
@@ -204,7 +204,7 @@ class AnsweringStream implements StreamSink {
       this.#pump();
     };
     try {
-      return this.#host.answer(request, source, { onAnswer: (value) => this.#answer(value), onEnd: end });
+      return this.#host.serve(request, source, { onResponse: (value) => this.#answer(value), onEnd: end });
     } catch (error) {
       end(ClusterError.from(error, 'internal'));
       return noAnswers;

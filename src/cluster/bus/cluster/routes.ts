@@ -181,7 +181,7 @@ export class Routes {
       peer.interest.delete(wantKey);
       for (const pattern of patternsOf(want)) this.#events.remove(pattern, want);
     }
-    this.#events.touch();
+    this.#events.invalidate();
   }
 }
 

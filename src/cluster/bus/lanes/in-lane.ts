@@ -159,12 +159,12 @@ export class InLane {
   }
 
   /** True while received events are deferred to a later turn. */
-  get isHolding(): boolean {
+  get hasDeferred(): boolean {
     return !this.#held.isEmpty;
   }
 
   /** Delivers all deferred events synchronously. */
-  deliverHeld(): void {
+  deliverDeferred(): void {
     this.#held.finish();
   }
 

@@ -19,7 +19,7 @@ export class LaneFrames {
   /** The wire version of the current link. */
   wireVersion: number = wireVersionMin;
   /** Last sequence number that the peer learned of on this connection, from an event or a `base` record. */
-  toldTo = 0;
+  lastAnnounced = 0;
 
   constructor(window: SendWindow<OutEvent>, batchMax: number, onResent: (event: OutEvent) => void) {
     this.#window = window;
@@ -28,7 +28,7 @@ export class LaneFrames {
   }
 
   /** Resets the sent definitions and topics for a new connection. */
-  forget(): void {
+  resetDictionary(): void {
     this.#definitionsSent = 0;
     this.#topicsSent = [];
   }
@@ -44,9 +44,9 @@ export class LaneFrames {
     frameRun.write();
     // The last events were dropped. Send a `base` record, or the receiver would not notice the gap before the next
     // event.
-    if (this.#window.peek() === undefined && this.toldTo < this.#window.last) {
+    if (this.#window.peek() === undefined && this.lastAnnounced < this.#window.last) {
       writeNumberRecord(frameWriter, recordKind.base, this.#window.last + 1);
-      this.toldTo = this.#window.last;
+      this.lastAnnounced = this.#window.last;
     }
     sendFrame(stream, frameWriter);
     return true;
@@ -66,7 +66,7 @@ export class LaneFrames {
   #fill(): boolean {
     const window = this.#window;
     let event = window.peek();
-    if (event === undefined && this.toldTo >= window.last) return false;
+    if (event === undefined && this.lastAnnounced >= window.last) return false;
     beginFrame(frameWriter, this.wireVersion);
     let bytes = 0;
     for (let events = 0; event !== undefined && events < this.#batchMax; events += 1) {
@@ -81,7 +81,7 @@ export class LaneFrames {
 
   #writeEvent(event: OutEvent, number: number, isFirst: boolean): void {
     if (!this.#isKnown(event.topicId) || event.definitions > this.#definitionsSent) this.#introduce(event);
-    if (isFirst || number !== this.toldTo + 1) {
+    if (isFirst || number !== this.lastAnnounced + 1) {
       frameRun.write();
       writeNumberRecord(frameWriter, recordKind.base, number);
     }
@@ -97,7 +97,7 @@ export class LaneFrames {
       if (frameRun.length <= keptBytesMax) frameRun.write();
     }
     if (event.rest !== undefined) frameRun.add(event.rest, 0, event.rest.length);
-    this.toldTo = number;
+    this.lastAnnounced = number;
   }
 
   #isKnown(topicId: number): boolean {

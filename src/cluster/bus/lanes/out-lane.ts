@@ -138,7 +138,7 @@ export class OutLane implements LaneStreamOwner {
    * link. Events lost with an earlier connection do not count.
    */
   #mayBeHeld(): boolean {
-    return this.#frames.toldTo - this.#window.acked < Math.max(this.#options.window.eventsMax, unansweredMin);
+    return this.#frames.lastAnnounced - this.#window.acked < Math.max(this.#options.window.eventsMax, unansweredMin);
   }
 
   /**
@@ -191,7 +191,7 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /** Stops accepting events, and sends the `final` record after the queued ones. */
-  sayFinal(): void {
+  sendFinal(): void {
     if (this.#phase === 'open') this.#phase = 'closing';
     this.#flush();
   }
@@ -258,7 +258,7 @@ export class OutLane implements LaneStreamOwner {
 
   onLost(fault?: StreamFault): void {
     const wasReady = this.#stream?.isReady === true;
-    if (fault !== undefined && wasReady && this.#frames.toldTo > this.#window.acked) this.#stuck.ended(fault);
+    if (fault !== undefined && wasReady && this.#frames.lastAnnounced > this.#window.acked) this.#stuck.ended(fault);
     if (this.#phase === 'retired') {
       this.end();
       return;
@@ -295,7 +295,7 @@ export class OutLane implements LaneStreamOwner {
   #resume(known: boolean, received: number): void {
     const stream = this.#stream;
     if (stream === undefined || stream.isReady || this.#phase === 'retired') return;
-    this.#frames.forget();
+    this.#frames.resetDictionary();
     // Release the charge of all sent events now. Some may have been evicted, and those are acknowledged only with a
     // later event.
     this.#load.settle(this.#window.sent);
@@ -304,14 +304,14 @@ export class OutLane implements LaneStreamOwner {
       this.#confirms.delivered(this.#window.acked);
       if (unknown !== undefined) this.#host.onUnknown(this, unknown);
       if (this.#stuck.isStuckAt(received)) this.#giveUp();
-      this.#frames.toldTo = received;
+      this.#frames.lastAnnounced = received;
     } else if (this.#window.sent > 0) {
       // The peer no longer knows this window. Start a new one, so that events it may have received are not delivered
       // twice.
       this.#renew();
       return;
     } else {
-      this.#frames.toldTo = 0;
+      this.#frames.lastAnnounced = 0;
     }
     stream.isReady = true;
     this.#wasReady = true;
@@ -320,7 +320,7 @@ export class OutLane implements LaneStreamOwner {
 
   /** Discards the sent but unacknowledged events of a stuck lane, and reports them as unknown. */
   #giveUp(): void {
-    const range = this.#window.giveUpSent();
+    const range = this.#window.discardSent();
     this.#confirms.lost(this.#window.sent);
     if (range !== undefined) this.#host.onUnknown(this, range);
   }
@@ -349,7 +349,7 @@ export class OutLane implements LaneStreamOwner {
     const { unknown, unsent } = this.#window.abandon();
     this.#load.settle(Infinity);
     const neverSent = new Set(unsent.map((event) => event.confirm));
-    this.#frames.toldTo = 0;
+    this.#frames.lastAnnounced = 0;
     if (unknown !== undefined) this.#host.onUnknown(this, unknown);
     if (unsent.length > 0 && !kept) this.#host.onUnsent(this, unsent.length);
     this.#confirms.end(neverSent, kept);

@@ -27,7 +27,7 @@ export class PendingConfirms {
   /**
    * Length of the backing array, for tests. Beyond the first few hundred entries, it stays a small multiple of `size`.
    */
-  get placesHeld(): number {
+  get backingLength(): number {
     return this.#items.length;
   }
 

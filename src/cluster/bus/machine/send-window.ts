@@ -121,7 +121,7 @@ export class SendWindow<T> {
   }
 
   /** Evicts all sent but unacknowledged events, so the receiver will see a gap. Returns those not reported before. */
-  giveUpSent(): NumberRange | undefined {
+  discardSent(): NumberRange | undefined {
     while (this.#head < this.#tail && this.#numberAt(this.#head) <= this.#sent) this.#forgetOldest();
     return this.#takeUnknown(this.#sent);
   }

@@ -80,7 +80,7 @@ export class TopicTrie<T extends object, M> {
   }
 
   /** Invalidates all cached results. Call it when something that `build` depends on has changed. */
-  touch(): void {
+  invalidate(): void {
     this.#generation += 1;
   }
 

@@ -64,7 +64,7 @@ export class Assembly {
   }
 
   /** Points the view at the whole payload. The receiver may keep its bytes. Called once, at the end. */
-  show(view: PayloadView): PayloadView {
+  toView(view: PayloadView): PayloadView {
     let whole = this.#whole;
     if (whole === undefined) this.#join((whole = new Uint8Array(this.#length)));
     // Fewer bytes arrived than were announced, so trim the buffer.

@@ -14,7 +14,7 @@ export interface ConnectionHost {
   readonly metadataForm: 'scalebus' | 'composite';
   readonly streamCount: number;
   /** True if a frame from the peer was read before the current one. */
-  readonly isAnswered: boolean;
+  readonly hasReceivedFrame: boolean;
   /** Opens the connection after the peer's SETUP, or with `waits` holds it until the owner has decided. */
   beginOpen(waits: boolean): void;
   /** Sends an ERROR and ends the connection. */
@@ -24,7 +24,7 @@ export interface ConnectionHost {
   /** The peer echoed a flow-control probe of this side. */
   onProbe(probe: number): void;
   /** Responds to a KEEPALIVE by echoing its data. */
-  answerKeepAlive(data: Uint8Array): void;
+  echoKeepAlive(data: Uint8Array): void;
   /** Counts a frame that cannot be read. */
   onMalformed(): void;
 }
@@ -104,7 +104,7 @@ export class ConnectionFrames {
 
   #onKeepAlive(data: Uint8Array): void {
     if (data.length <= echoMaxBytes) {
-      this.#host.answerKeepAlive(data);
+      this.#host.echoKeepAlive(data);
       return;
     }
     this.#host.counters.oversize += 1;
@@ -120,7 +120,7 @@ export class ConnectionFrames {
     const code = frame.readI32(bytes, at);
     const { connectionError, connectionClose } = frame.connectionErrorCodes;
     // SETUP and RESUME errors only apply to a client that has received no frame yet (Handling the Unexpected).
-    if (code < connectionError && (!this.#isClient || this.#host.isAnswered)) {
+    if (code < connectionError && (!this.#isClient || this.#host.hasReceivedFrame)) {
       this.#host.counters.ignored += 1;
       return;
     }

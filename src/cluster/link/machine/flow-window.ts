@@ -79,7 +79,7 @@ export class FlowWindow {
   }
 
   /** Handles the echo of a probe. Unknown and repeated echoes are ignored. */
-  onAnswer(now: MonotonicMs, probe: number): void {
+  onEcho(now: MonotonicMs, probe: number): void {
     if (probe <= this.#lastAnswered || probe > this.#lastSent || probe + probesMax <= this.#lastSent) return;
     const slot = probe % probesMax;
     this.#lastAnswered = probe;

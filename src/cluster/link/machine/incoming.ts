@@ -171,7 +171,7 @@ export class Incoming {
     if (follows) return;
     const assembly = this.#assemblies.take(stream);
     if (assembly === undefined) return;
-    const view = assembly.show(this.#host.view);
+    const view = assembly.toView(this.#host.view);
     if (assembly.type === frame.typePayload) stream.onPayload(assembly.flags, view);
     else this.#begin(stream, assembly.flags);
   }
@@ -197,7 +197,7 @@ export class Incoming {
     if (refusal !== undefined) {
       if (refusal === longRefusal) this.#host.counters.oversize += 1;
       else this.#host.counters.refused += 1;
-      if (type !== frame.typeRequestFnf) this.#host.answerError(id, refusal.code, refusal.data);
+      if (type !== frame.typeRequestFnf) this.#host.sendErrorFrame(id, refusal.code, refusal.data);
       return;
     }
     const stream = new RsocketStream(this.#host, id, interactionOf(type), false);
@@ -260,7 +260,7 @@ export class Incoming {
 export interface IncomingHost extends StreamHost {
   /** Passes a request to its acceptor. Throws what the acceptor throws. */
   accept(stream: RsocketStream): StreamSink;
-  answerError(id: number, code: number, data: Uint8Array): void;
+  sendErrorFrame(id: number, code: number, data: Uint8Array): void;
   /** Counts a frame that cannot be read, and ends the connection after too many. */
   onMalformed(): void;
   /** Sends an ERROR and ends the connection. */

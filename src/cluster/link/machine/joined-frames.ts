@@ -118,7 +118,7 @@ function typeOf(bytes: Uint8Array): number {
 }
 
 function toFrame(head: Uint8Array, assembly: Assembly): Uint8Array {
-  const { bytes, metadataLength } = assembly.show(new PayloadView());
+  const { bytes, metadataLength } = assembly.toView(new PayloadView());
   const flags = assembly.flags & ~frame.flagFollows;
   const lengthBytes = (flags & frame.flagMetadata) === 0 ? 0 : frame.metadataLengthBytes;
   const whole = new Uint8Array(head.length + lengthBytes + bytes.length);

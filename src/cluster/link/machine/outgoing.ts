@@ -68,7 +68,7 @@ export class Outgoing {
 
   /** Handles the echo of a flow-control probe. */
   onProbe(now: MonotonicMs, probe: number): void {
-    this.#flowWindow.onAnswer(now, probe);
+    this.#flowWindow.onEcho(now, probe);
     if (!this.#long.isEmpty && this.#mayPump()) this.#askFlush();
   }
 
@@ -94,7 +94,7 @@ export class Outgoing {
 
   /** True if the whole request of a stream has been written to the connection. */
   wasWritten(stream: RsocketStream): boolean {
-    return stream.requestEnd <= this.#buffer.handedBytes;
+    return stream.requestEnd <= this.#buffer.writtenBytes;
   }
 
   /** Encodes a request, or queues it when it is long. */
@@ -249,7 +249,7 @@ export class Outgoing {
       if (!stream.isWaiting) continue;
       stream.isWaiting = false;
       // This reads `credit`, which puts the stream back on the list if too many bytes wait again.
-      stream.tellCredit();
+      stream.notifyCredit();
     }
   }
 

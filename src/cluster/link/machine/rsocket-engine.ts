@@ -70,7 +70,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   /** The format of metadata in the peer's requests. Scalebus nodes and guests use `scalebus`, other clients `composite`. */
   metadataForm: 'scalebus' | 'composite' = 'scalebus';
   /** True if a frame from the peer was read before the current one. */
-  isAnswered = false;
+  hasReceivedFrame = false;
   readonly #effects: RsocketEffects;
   readonly #options: EngineOptions;
   readonly #reader: FrameReader;
@@ -272,7 +272,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     if (this.#state === 'setup') this.#connection.onFirstFrame(id, mark, bytes.subarray(start, end));
     else if (id === 0) this.#connection.onFrame(mark, bytes, start, end);
     else if (!this.#incoming.onFrame(id, bytes, start, end)) this.#connection.onUnexpectedFrame(mark);
-    this.isAnswered = true;
+    this.hasReceivedFrame = true;
   }
 
   onOversize(length: number): void {
@@ -291,7 +291,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#out.onProbe(this.#now, probe);
   }
 
-  answerKeepAlive(data: Uint8Array): void {
+  echoKeepAlive(data: Uint8Array): void {
     if (this.#state !== 'open') return;
     this.#out.keepAlive(false, data);
     this.#checkAnswers();
@@ -320,7 +320,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   }
 
   sendError(stream: RsocketStream, code: number, data: Uint8Array): void {
-    this.answerError(stream.id, code, data);
+    this.sendErrorFrame(stream.id, code, data);
   }
 
   sendRequestN(stream: RsocketStream, count: number): void {
@@ -373,7 +373,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     }
   }
 
-  answerError(id: number, code: number, data: Uint8Array): void {
+  sendErrorFrame(id: number, code: number, data: Uint8Array): void {
     if (this.#state !== 'open') return;
     this.#out.error(id, code, data);
     this.#checkAnswers();
@@ -393,7 +393,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.releaseIfDone(stream);
     if (!stream.isWaiting) return;
     stream.isWaiting = false;
-    stream.tellCredit();
+    stream.notifyCredit();
   };
 
   #end(end: EngineEnd): void {

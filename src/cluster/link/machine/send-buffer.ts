@@ -36,7 +36,7 @@ export class SendBuffer {
   }
 
   /** Count of all bytes written to the connection so far. */
-  get handedBytes(): number {
+  get writtenBytes(): number {
     return this.#handedBytes;
   }
 

@@ -225,11 +225,11 @@ export class RsocketStream implements Stream, IncomingStream {
     if (!this.isSending || this.interaction === 'response') return;
     const before = this.sendCredit;
     this.sendCredit = Math.min(before + count, int31Max);
-    if (before === 0) this.tellCredit();
+    if (before === 0) this.notifyCredit();
   }
 
   /** Calls the sink's `onCredit` if items can be sent now. */
-  tellCredit(): void {
+  notifyCredit(): void {
     if (this.credit === 0) return;
     try {
       this.sink.onCredit();

@@ -116,7 +116,7 @@ export class AntiEntropy {
     const isOther = (slot: number): boolean => table.isAlive(slot) && table.nameOf(slot) !== self.life.name;
     pickSlots(random, { capacity: table.capacity, count: 1 }, isOther, this.#picked);
     const slot = this.#picked[0];
-    const other = slot === undefined ? undefined : { address: table.lifeOf(slot).address, slot };
+    const other = slot === undefined ? undefined : { address: table.generationOf(slot).address, slot };
     this.#firstTries += 1;
     // A node that responded to the join may be overloaded or not up yet, so alternate with other members that are known
     // by now.
@@ -165,14 +165,14 @@ export class AntiEntropy {
     // responds to the next.
     const own = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
     const sync = { kind: 'sync', bits, leaves } as const;
-    this.#outbox.question({ ...peer, share: 1 }, introduces ? [own, sync] : [sync, own], out);
+    this.#outbox.sendRequest({ ...peer, share: 1 }, introduces ? [own, sync] : [sync, own], out);
   }
 
   /**
    * Responds with the members of the leaves that differ. Unknown senders get nothing, except that a node with an old
    * epoch learns of the later one.
    */
-  answer(now: MonotonicMs, peer: SyncPeer & { readonly head: PacketHead }, sync: SyncMessage, out: SwimEffects): void {
+  respond(now: MonotonicMs, peer: SyncPeer & { readonly head: PacketHead }, sync: SyncMessage, out: SwimEffects): void {
     const { counts, options, table } = this.#parts;
     const freePackets = Math.floor(this.#rate.available(now));
     if (peer.slot < 0) this.#tellLaterLife(peer, out);
@@ -263,8 +263,8 @@ export class AntiEntropy {
   #tellLaterLife(peer: SyncPeer & { readonly head: PacketHead }, out: SwimEffects): void {
     const { table } = this.#parts;
     const slot = table.findSlot(peer.head.name);
-    if (slot < 0 || table.lifeOf(slot).epoch <= peer.head.epoch) return;
-    const record = { kind: 'record', life: table.lifeOf(slot), incarnation: table.incarnationOf(slot) } as const;
+    if (slot < 0 || table.generationOf(slot).epoch <= peer.head.epoch) return;
+    const record = { kind: 'record', life: table.generationOf(slot), incarnation: table.incarnationOf(slot) } as const;
     this.#outbox.toAddress(peer.address, -1, [record], out);
   }
 
@@ -303,7 +303,7 @@ export class AntiEntropy {
   *#records(slots: readonly number[]): Iterable<RecordMessage | SuspectMessage> {
     const { table } = this.#parts;
     for (const slot of slots) {
-      yield { kind: 'record', life: table.lifeOf(slot), incarnation: table.statedOf(slot) };
+      yield { kind: 'record', life: table.generationOf(slot), incarnation: table.announcedIncarnationOf(slot) };
       const suspicion = this.#findSuspicion(slot);
       if (suspicion !== undefined) yield suspicion;
     }
@@ -313,8 +313,8 @@ export class AntiEntropy {
     const { table, suspicions } = this.#parts;
     const incarnation = table.incarnationOf(slot);
     const from = suspicions.find(slot)?.accusers[0];
-    if (incarnation === table.statedOf(slot) || from === undefined) return undefined;
-    const { name, epoch } = table.lifeOf(slot);
+    if (incarnation === table.announcedIncarnationOf(slot) || from === undefined) return undefined;
+    const { name, epoch } = table.generationOf(slot);
     return { kind: 'suspect', name, epoch, incarnation, from, refused: false };
   }
 }

@@ -79,7 +79,7 @@ export class MemberCatalogue {
     this.#freeSlots.push(slot);
   }
 
-  lifeOf(life: number): MemberLife {
+  generationOf(life: number): MemberLife {
     return must(this.#lives[life], 'a life that is in use');
   }
 
@@ -87,7 +87,7 @@ export class MemberCatalogue {
    * Adds a reference to a generation and returns its number. A description equal to the slot's latest one shares its
    * number.
    */
-  retainLife(slot: number, life: MemberLife): number {
+  retainGeneration(slot: number, life: MemberLife): number {
     const latest = this.#latest[slot] ?? 0;
     const known = this.#lives[latest];
     if (known !== undefined && isSameLife(known, life)) {
@@ -107,7 +107,7 @@ export class MemberCatalogue {
     this.#lifeUses[life] = (this.#lifeUses[life] ?? 0) + 1;
   }
 
-  releaseLife(life: number): void {
+  releaseGeneration(life: number): void {
     const uses = (this.#lifeUses[life] ?? 0) - 1;
     this.#lifeUses[life] = uses;
     if (uses > 0) return;

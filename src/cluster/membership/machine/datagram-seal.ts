@@ -105,7 +105,7 @@ export class DatagramSeal {
     if (!session.window.isFresh(number)) return 'replay';
     const associated = this.#associated(bytes.subarray(0, headBytes));
     const plain = this.#deps.cipher.open(session.key, bytes.subarray(headBytes), associated);
-    if (plain !== undefined) session.window.take(number);
+    if (plain !== undefined) session.window.accept(number);
     return plain;
   }
 

@@ -6,15 +6,15 @@ import type { RecordMessage } from './messages.js';
 /** Callbacks through which `Facts` notifies and queries the other parts of the state machine. */
 export interface FactsOwner {
   /** Another node reports a later generation of this node's own name. */
-  laterOwnLife(now: MonotonicMs, life: MemberLife, out: SwimEffects): void;
+  onLaterOwnGeneration(now: MonotonicMs, life: MemberLife, out: SwimEffects): void;
   /** True if a later generation of the member at `slot` must first be confirmed by a response from its address. */
   isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean;
   /** True while this node refutes accusations: from when it is up until it leaves. */
-  answersAccusations(): boolean;
+  refutesAccusations(): boolean;
   /** Metadata of a member, if it has been fetched. */
   findMetadata(slot: number): Uint8Array | undefined;
   /** A member joined, for the first time or again. */
-  came(slot: number): void;
+  onJoined(slot: number): void;
   /** A member is gone. Its slot still holds its name and address. */
-  went(now: MonotonicMs, slot: number, status: 'failed' | 'left'): void;
+  onGone(now: MonotonicMs, slot: number, status: 'failed' | 'left'): void;
 }

@@ -65,7 +65,7 @@ export class Facts {
       else this.#admit(now, record, out);
       return;
     }
-    const known = table.lifeOf(slot);
+    const known = table.generationOf(slot);
     if (life.epoch < known.epoch) return;
     if (life.epoch > known.epoch) {
       if (this.#owner.isUnconfirmed(now, slot, record, out)) return;
@@ -75,7 +75,7 @@ export class Facts {
     const knownIncarnation = table.incarnationOf(slot);
     if (incarnation <= knownIncarnation) {
       // Another node still considers a member alive that has failed here, so probe it before contradicting.
-      if (table.findStatus(slot) === 'failed' && incarnation === knownIncarnation) workQueue.wantProbe(slot);
+      if (table.findStatus(slot) === 'failed' && incarnation === knownIncarnation) workQueue.queueProbe(slot);
       if (table.findStatus(slot) === 'left') this.#spread(slot);
       return;
     }
@@ -91,7 +91,7 @@ export class Facts {
   /** Records that this node's own probe of a member failed, or that the member's host refused a connection. */
   accuse(now: MonotonicMs, slot: number, refused: boolean, out: SwimEffects): void {
     const { table, self } = this.#parts;
-    const { name, epoch } = table.lifeOf(slot);
+    const { name, epoch } = table.generationOf(slot);
     const report = { name, epoch, incarnation: table.incarnationOf(slot), from: self.life.name };
     if (table.isLive(slot)) {
       this.#accuse(now, slot, { kind: 'suspect', ...report, refused }, out);
@@ -119,7 +119,7 @@ export class Facts {
     if (suspicion.accusers.length > suspicion.times.confirmations) return;
     // Queue this node's accusation again: only one update is queued per member, so simultaneous accusations can
     // displace each other.
-    const { name, epoch } = table.lifeOf(slot);
+    const { name, epoch } = table.generationOf(slot);
     const report = { name, epoch, incarnation: suspicion.incarnation, from: self.life.name };
     gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused: false }));
   }
@@ -176,7 +176,7 @@ export class Facts {
         continue;
       }
       counts['failed-by-us'] += 1;
-      const { name, epoch } = table.lifeOf(suspicion.slot);
+      const { name, epoch } = table.generationOf(suspicion.slot);
       const report = { name, epoch, incarnation: suspicion.incarnation, from: self.life.name };
       this.#remove(now, suspicion.slot, { kind: 'failed', ...report }, out);
     }
@@ -188,7 +188,7 @@ export class Facts {
     let swept = 0;
     for (const slot of table.goneSlots()) {
       if (now - (table.findGoneAt(slot) ?? now) < options.tombstoneMs) break;
-      lastEpochs.note(table.nameOf(slot), table.lifeOf(slot).epoch);
+      lastEpochs.note(table.nameOf(slot), table.generationOf(slot).epoch);
       table.forget(slot);
       wrongVerdicts.forget(slot);
       gossip.forget(slot);
@@ -215,7 +215,7 @@ export class Facts {
   /** Describes a member for users. */
   toMember(slot: number): Member {
     const { table } = this.#parts;
-    const { name, epoch, address, wireMin, wireMax } = table.lifeOf(slot);
+    const { name, epoch, address, wireMin, wireMax } = table.generationOf(slot);
     return {
       name,
       epoch,
@@ -231,7 +231,7 @@ export class Facts {
 
   /** Reports an event about a member to the driver. */
   emit(kind: MemberEvent['kind'], slot: number, out: SwimEffects): void {
-    if (kind === 'joined') this.#owner.came(slot);
+    if (kind === 'joined') this.#owner.onJoined(slot);
     out.changed({ kind, member: this.toMember(slot) });
   }
 
@@ -239,8 +239,8 @@ export class Facts {
     const { life, incarnation } = record;
     const { self } = this.#parts;
     if (life.epoch > self.life.epoch) {
-      this.#owner.laterOwnLife(now, life, out);
-    } else if (life.epoch === self.life.epoch && this.#owner.answersAccusations()) {
+      this.#owner.onLaterOwnGeneration(now, life, out);
+    } else if (life.epoch === self.life.epoch && this.#owner.refutesAccusations()) {
       // This node's own announcements come back here. Anything else under its epoch did not come from it, and must be
       // overridden.
       const isOurs =
@@ -267,7 +267,7 @@ export class Facts {
     this.#reportedLeaves.delete(slot);
     if (wasLive) {
       table.mark(slot, 'failed', table.incarnationOf(slot), now);
-      this.#owner.went(now, slot, 'left');
+      this.#owner.onGone(now, slot, 'left');
       this.emit('failed', slot, out);
     }
     table.put(record.life, record.incarnation);
@@ -281,10 +281,10 @@ export class Facts {
     const { life, incarnation } = record;
     const { table, suspicions, counts } = this.#parts;
     const before = table.findStatus(slot);
-    const known = table.lifeOf(slot);
+    const known = table.generationOf(slot);
     if (suspicions.find(slot) !== undefined) counts['suspicion-refuted'] += 1;
     suspicions.close(slot);
-    this.#parts.peerLags.heard(slot);
+    this.#parts.peerLags.endSilence(slot);
     this.#reportedLeaves.delete(slot);
     table.put(life, incarnation);
     if (known.metadataVersion !== life.metadataVersion) this.#wantMetadata(slot);
@@ -308,7 +308,7 @@ export class Facts {
     const { table, self, health, counts } = this.#parts;
     if (report.name === self.life.name) {
       const accused = report.epoch === self.life.epoch && report.incarnation >= self.incarnation;
-      if (accused && this.#owner.answersAccusations()) {
+      if (accused && this.#owner.refutesAccusations()) {
         counts['refuted-self'] += 1;
         health.change(1);
         // An incarnation that this node never had comes from a forged message or a wrong clock. The refutation must
@@ -318,7 +318,7 @@ export class Facts {
       return -1;
     }
     const slot = table.findSlot(report.name);
-    if (slot < 0 || table.lifeOf(slot).epoch !== report.epoch) return -1;
+    if (slot < 0 || table.generationOf(slot).epoch !== report.epoch) return -1;
     if (report.incarnation < table.incarnationOf(slot)) return -1;
     return table.isLive(slot) || this.#reviveIfNewer(now, slot, { kind, incarnation: report.incarnation }, out)
       ? slot
@@ -348,7 +348,7 @@ export class Facts {
     // Of two tombstones the later one wins. At the same incarnation, `left` wins.
     const wasLeft = table.findStatus(slot) === 'left';
     if (isNewer || (kind === 'left' && !wasLeft)) table.mark(slot, kind, incarnation, now);
-    if (kind === 'left' && !wasLeft) this.#owner.went(now, slot, 'left');
+    if (kind === 'left' && !wasLeft) this.#owner.onGone(now, slot, 'left');
     return false;
   }
 
@@ -387,7 +387,7 @@ export class Facts {
     if (!options.dogpile) return;
     const others = Math.max(1, table.liveCount);
     if (others > options.dogpileNodes && random.below(others) >= options.dogpileNodes) return;
-    workQueue.wantProbe(suspicion.slot);
+    workQueue.queueProbe(suspicion.slot);
     suspectNotices.schedule(suspicion);
   }
 
@@ -412,7 +412,7 @@ export class Facts {
     this.#changedAt = now;
     gossip.add(slot, partToBytes(update));
     this.#reviewConfirmers();
-    this.#owner.went(now, slot, update.kind);
+    this.#owner.onGone(now, slot, update.kind);
     this.emit(update.kind, slot, out);
   }
 
@@ -428,14 +428,14 @@ export class Facts {
 
   #spread(slot: number): void {
     const { table, gossip } = this.#parts;
-    const { name, epoch } = table.lifeOf(slot);
+    const { name, epoch } = table.generationOf(slot);
     const incarnation = table.incarnationOf(slot);
     if (table.findStatus(slot) === 'left') gossip.add(slot, partToBytes({ kind: 'left', name, epoch, incarnation }));
-    else gossip.add(slot, partToBytes({ kind: 'alive', life: table.lifeOf(slot), incarnation }));
+    else gossip.add(slot, partToBytes({ kind: 'alive', life: table.generationOf(slot), incarnation }));
   }
 
   #wantMetadata(slot: number): void {
-    if (this.#parts.table.lifeOf(slot).metadataVersion > 0) this.#parts.workQueue.wantMetadata(slot);
+    if (this.#parts.table.generationOf(slot).metadataVersion > 0) this.#parts.workQueue.queueMetadata(slot);
   }
 }
 

@@ -85,7 +85,7 @@ export class SelfState {
   }
 
   /** Starts a new generation with the same name and metadata, and resets the incarnation. */
-  startNewLife(epoch: number): void {
+  startNewGeneration(epoch: number): void {
     const hasMetadata = this.#life.metadataVersion > 0;
     this.#incarnation = hasMetadata ? 1 : 0;
     this.#life = { ...this.#life, epoch, metadataVersion: this.#incarnation };

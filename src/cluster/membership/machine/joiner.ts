@@ -11,7 +11,7 @@ import type { SwimParts } from './swim-parts.js';
 
 export interface JoinerDeps {
   readonly parts: SwimParts;
-  readonly facts: Facts;
+  readonly memberStates: Facts;
   readonly outbox: Outbox;
   readonly antiEntropy: AntiEntropy;
   readonly now: MonotonicMs;
@@ -74,7 +74,7 @@ export class Joiner {
     for (const address of addresses) {
       if (address === self.life.address) continue;
       const join = { kind: 'join', nonce: this.#nonce, life: self.life, incarnation: self.incarnation } as const;
-      this.#deps.outbox.padded(address, [join], out);
+      this.#deps.outbox.sendPadded(address, [join], out);
     }
   }
 
@@ -82,7 +82,7 @@ export class Joiner {
   comeUp(now: MonotonicMs, out: SwimEffects): void {
     if (this.#phase !== 'idle' && this.#phase !== 'joining') return;
     this.enter('up', undefined, out);
-    this.#deps.facts.announce();
+    this.#deps.memberStates.announce();
     this.#deps.antiEntropy.beginEagerly(now);
     if (this.#welcomer !== undefined) this.#introduce(now, this.#welcomer, out);
   }
@@ -91,7 +91,7 @@ export class Joiner {
    * Responds to a `join` with what is known about the sender's name. Nodes that are still joining respond too, so that
    * nodes that start together find each other.
    */
-  asked(from: string, join: JoinMessage, out: SwimEffects): void {
+  onJoin(from: string, join: JoinMessage, out: SwimEffects): void {
     if (this.#phase !== 'joining' && this.#phase !== 'up') return;
     const { table } = this.#deps.parts;
     const { liveCount: count, hash } = table;
@@ -102,7 +102,7 @@ export class Joiner {
   }
 
   /** Handles the response to a `join`. `peer.slot` is -1 if the sender is not in the member table. */
-  welcomed(now: MonotonicMs, peer: SyncPeer, welcome: WelcomeMessage, out: SwimEffects): void {
+  onWelcome(now: MonotonicMs, peer: SyncPeer, welcome: WelcomeMessage, out: SwimEffects): void {
     if (welcome.nonce !== this.#nonce) return;
     if (this.#phase === 'joining') this.#judgeJoin(now, peer, welcome, out);
     else if (this.#phase === 'up') this.#judgeUp(now, peer, welcome, out);
@@ -116,7 +116,7 @@ export class Joiner {
   }
 
   /** Handles a report of a later generation of this node's own name. */
-  laterOwnLife(now: MonotonicMs, life: MemberLife, out: SwimEffects): void {
+  onLaterOwnGeneration(now: MonotonicMs, life: MemberLife, out: SwimEffects): void {
     const { parts } = this.#deps;
     if (life.epoch <= parts.self.life.epoch || (this.#phase !== 'up' && this.#phase !== 'joining')) return;
     if (life.address !== parts.self.life.address) {
@@ -174,13 +174,13 @@ export class Joiner {
   }
 
   #judgeUp(now: MonotonicMs, peer: SyncPeer, welcome: WelcomeMessage, out: SwimEffects): void {
-    const { parts, facts, antiEntropy } = this.#deps;
+    const { parts, memberStates, antiEntropy } = this.#deps;
     const { known } = welcome;
     const { life, incarnation } = parts.self;
     if (known?.epoch === life.epoch) {
-      if (known.status !== 'alive' && known.incarnation >= incarnation) facts.refute(known.incarnation);
+      if (known.status !== 'alive' && known.incarnation >= incarnation) memberStates.refute(known.incarnation);
     } else if (known !== undefined && known.epoch > life.epoch) {
-      this.laterOwnLife(now, { ...life, epoch: known.epoch, address: known.address }, out);
+      this.onLaterOwnGeneration(now, { ...life, epoch: known.epoch, address: known.address }, out);
     }
     if (known?.epoch !== life.epoch || known.status !== 'alive') this.#introduce(now, peer, out);
     else antiEntropy.compare(now, peer, welcome, out);
@@ -210,12 +210,12 @@ export class Joiner {
    * forged message can cause.
    */
   #renewEpoch(epoch: number, out: SwimEffects): void {
-    const { parts, facts } = this.#deps;
+    const { parts, memberStates } = this.#deps;
     if (!hasEpochAbove(epoch)) return;
-    parts.self.startNewLife(drawEpoch(0, epoch, parts.random));
+    parts.self.startNewGeneration(drawEpoch(0, epoch, parts.random));
     parts.table.put(parts.self.life, parts.self.incarnation);
-    if (this.#phase === 'up') facts.announce();
-    facts.emit('updated', parts.table.findSlot(parts.self.life.name), out);
+    if (this.#phase === 'up') memberStates.announce();
+    memberStates.emit('updated', parts.table.findSlot(parts.self.life.name), out);
   }
 
   #knownOf(name: string): KnownLife | undefined {
@@ -223,7 +223,7 @@ export class Joiner {
     const slot = table.findSlot(name);
     const status = slot < 0 ? undefined : table.findStatus(slot);
     if (status === undefined) return undefined;
-    const { epoch, address } = table.lifeOf(slot);
+    const { epoch, address } = table.generationOf(slot);
     return { epoch, address, status, incarnation: table.incarnationOf(slot) };
   }
 

@@ -88,15 +88,15 @@ export class MemberTable {
   }
 
   /**
-   * The incarnation at which the member itself announced what `lifeOf` returns. A suspicion may have raised
+   * The incarnation at which the member itself announced what `generationOf` returns. A suspicion may have raised
    * `incarnationOf` above it.
    */
-  statedOf(slot: number): number {
+  announcedIncarnationOf(slot: number): number {
     return this.#stated[slot] ?? 0;
   }
 
-  lifeOf(slot: number): MemberLife {
-    return this.#catalogue.lifeOf(this.#life[slot] ?? 0);
+  generationOf(slot: number): MemberLife {
+    return this.#catalogue.generationOf(this.#life[slot] ?? 0);
   }
 
   nameOf(slot: number): string {
@@ -129,8 +129,8 @@ export class MemberTable {
     const slot = known >= 0 ? known : this.#catalogue.retainSlot(life.name);
     this.#reserve(slot);
     if (known >= 0) this.#count(slot, -1);
-    const number = this.#catalogue.retainLife(slot, life);
-    if (known >= 0) this.#catalogue.releaseLife(this.#life[slot] ?? 0);
+    const number = this.#catalogue.retainGeneration(slot, life);
+    if (known >= 0) this.#catalogue.releaseGeneration(this.#life[slot] ?? 0);
     this.#life[slot] = number;
     this.#incarnation[slot] = incarnation;
     this.#stated[slot] = incarnation;
@@ -156,7 +156,7 @@ export class MemberTable {
   forget(slot: number): void {
     this.#count(slot, -1);
     this.#goneAt.delete(slot);
-    this.#catalogue.releaseLife(this.#life[slot] ?? 0);
+    this.#catalogue.releaseGeneration(this.#life[slot] ?? 0);
     this.#status[slot] = 0;
     this.#life[slot] = 0;
     this.#catalogue.releaseSlot(slot);
@@ -189,7 +189,10 @@ export class MemberTable {
   /** Adds a live member to the digest and the counts (`step` 1) or removes it (-1). XOR is its own inverse. */
   #count(slot: number, step: 1 | -1): void {
     if (!this.isLive(slot)) return;
-    const hash = addHash(addHash(this.#catalogue.hashOf(slot), this.lifeOf(slot).epoch), this.incarnationOf(slot));
+    const hash = addHash(
+      addHash(this.#catalogue.hashOf(slot), this.generationOf(slot).epoch),
+      this.incarnationOf(slot),
+    );
     const leaf = this.leafOf(slot, leafBitsMax);
     this.#leaves[leaf] = (this.#leaves[leaf] ?? 0) ^ hash;
     this.#hash = (this.#hash ^ hash) >>> 0;

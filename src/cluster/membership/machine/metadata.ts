@@ -64,7 +64,7 @@ export class Metadata {
   /** A member's current metadata, if it was fetched. */
   find(slot: number): Uint8Array | undefined {
     const { table, self } = this.#parts;
-    const life = table.lifeOf(slot);
+    const life = table.generationOf(slot);
     if (life.name === self.life.name) return self.metadata;
     if (life.metadataVersion === 0) return emptyBytes;
     const held = this.#held.get(slot);
@@ -74,10 +74,10 @@ export class Metadata {
   /** Starts queued fetches, up to `pullsMax` in progress. */
   begin(now: MonotonicMs, out: SwimEffects): void {
     const { workQueue, table } = this.#parts;
-    while (workQueue.wantsMetadata && this.#pulls.size < pullsMax) {
+    while (workQueue.hasQueuedMetadata && this.#pulls.size < pullsMax) {
       const slot = workQueue.takeMetadata();
       if (slot === undefined || !table.isLive(slot)) continue;
-      const { epoch, metadataVersion: version, metadataBytes } = table.lifeOf(slot);
+      const { epoch, metadataVersion: version, metadataBytes } = table.generationOf(slot);
       if (this.find(slot) !== undefined) continue;
       const bytes = new Uint8Array(metadataBytes);
       const ranges = Math.ceil(metadataBytes / this.#rangeBytes);
@@ -90,14 +90,14 @@ export class Metadata {
   }
 
   /** Responds to a request for a range. Requests of unknown senders are dropped. */
-  answer(asker: SyncPeer, wanted: MetadataWantedMessage, out: SwimEffects): void {
+  respond(asker: SyncPeer, wanted: MetadataWantedMessage, out: SwimEffects): void {
     const { table, counts } = this.#parts;
     const slot = table.findSlot(wanted.name);
     if (asker.slot < 0 || slot < 0) {
       counts['drop-stranger'] += 1;
       return;
     }
-    const life = table.lifeOf(slot);
+    const life = table.generationOf(slot);
     const bytes = this.find(slot);
     const isCurrent = life.epoch === wanted.epoch && life.metadataVersion === wanted.version;
     if (bytes === undefined || !isCurrent || wanted.offset >= bytes.length) return;
@@ -159,7 +159,7 @@ export class Metadata {
   #isWanted(pull: Pull): boolean {
     const { table } = this.#parts;
     if (!table.isLive(pull.slot)) return false;
-    const life = table.lifeOf(pull.slot);
+    const life = table.generationOf(pull.slot);
     return life.epoch === pull.epoch && life.metadataVersion === pull.version;
   }
 
@@ -188,7 +188,7 @@ export class Metadata {
     const { epoch, version } = pull;
     const offset = index * this.#rangeBytes;
     const wanted = { kind: 'metadata-wanted', name: table.nameOf(pull.slot), epoch, version, offset } as const;
-    this.#outbox.question({ address: table.lifeOf(from).address, slot: -1, share: 0.3 }, [wanted], out);
+    this.#outbox.sendRequest({ address: table.generationOf(from).address, slot: -1, share: 0.3 }, [wanted], out);
   }
 
   /**
@@ -201,7 +201,7 @@ export class Metadata {
 
   #finish(now: MonotonicMs, pull: Pull, out: SwimEffects): void {
     const { table, counts } = this.#parts;
-    if (this.#isWanted(pull) && hashBytes(pull.bytes) !== table.lifeOf(pull.slot).metadataHash) {
+    if (this.#isWanted(pull) && hashBytes(pull.bytes) !== table.generationOf(pull.slot).metadataHash) {
       counts['metadata-broken'] += 1;
       pull.broken += 1;
       if (pull.broken < brokenMax && pull.got.length > 0) {

@@ -37,7 +37,7 @@ export class Outbox {
     for (const message of messages) this.#writer.add(message);
     this.#addNotice(slot);
     this.#packUpdates();
-    this.#send(table.lifeOf(slot).address, out);
+    this.#send(table.generationOf(slot).address, out);
   }
 
   /**
@@ -52,7 +52,7 @@ export class Outbox {
       const { table, datagramSeal, isAt } = this.#parts;
       // Without encryption, anyone can send a request in a member's name from another address. The response must not
       // carry the queued gossip there.
-      const isSafe = datagramSeal !== undefined || isAt(table.lifeOf(slot).address, address);
+      const isSafe = datagramSeal !== undefined || isAt(table.generationOf(slot).address, address);
       if (isSafe) this.#packUpdates();
     }
     this.#send(address, out);
@@ -65,7 +65,7 @@ export class Outbox {
     this.#addNotice(slot);
     this.#packUpdates();
     if (this.#writer.space === before) return false;
-    this.#send(this.#parts.table.lifeOf(slot).address, out);
+    this.#send(this.#parts.table.generationOf(slot).address, out);
     return true;
   }
 
@@ -75,7 +75,7 @@ export class Outbox {
    */
   sendNotice(slot: number, out: SwimEffects): void {
     const { table, suspicions } = this.#parts;
-    const { name, epoch, address } = table.lifeOf(slot);
+    const { name, epoch, address } = table.generationOf(slot);
     this.#begin(slot);
     if (suspicions.find(slot)?.isPrivate === true) this.#writer.add({ kind: 'ping', seq: unusedSeq, name, epoch });
     else this.#addNotice(slot);
@@ -87,11 +87,11 @@ export class Outbox {
     const { self, table } = this.#parts;
     this.#begin(slot);
     this.#writer.add({ kind: 'alive', life: self.life, incarnation: self.incarnation });
-    this.#send(table.lifeOf(slot).address, out);
+    this.#send(table.generationOf(slot).address, out);
   }
 
   /** Sends a request padded to a full datagram, so that a forged sender address cannot amplify traffic. */
-  padded(address: string, messages: readonly SwimMessage[], out: SwimEffects): void {
+  sendPadded(address: string, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(-1);
     for (const message of messages) this.#writer.add(message);
     this.#pad(this.#writer.space);
@@ -102,7 +102,7 @@ export class Outbox {
    * Sends a request whose response may need several datagrams. Without encryption it is padded, because its length
    * limits that of the response.
    */
-  question(to: QuestionTarget, messages: readonly SwimMessage[], out: SwimEffects): void {
+  sendRequest(to: QuestionTarget, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(to.slot);
     for (const message of messages) this.#writer.add(message);
     const { datagramSeal, options } = this.#parts;
@@ -115,7 +115,7 @@ export class Outbox {
   overStream(slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(slot);
     for (const message of messages) this.#writer.add(message);
-    const { address, name } = this.#parts.table.lifeOf(slot);
+    const { address, name } = this.#parts.table.generationOf(slot);
     const bytes = this.#writer.finish();
     out.exchange(address, name, this.#parts.datagramSeal?.seal(bytes) ?? bytes);
   }
@@ -160,7 +160,7 @@ export class Outbox {
   #begin(slot: number): void {
     const { self, table } = this.#parts;
     const { wireMin, wireMax, name, epoch } = self.life;
-    const known = slot < 0 ? this.#unknownPeerVersion : table.lifeOf(slot).wireMax;
+    const known = slot < 0 ? this.#unknownPeerVersion : table.generationOf(slot).wireMax;
     const version = Math.max(wireMin, Math.min(wireMax, known));
     this.#writer.begin(version, name, epoch);
   }
@@ -175,7 +175,7 @@ export class Outbox {
     const { options, table, suspicions, self } = this.#parts;
     // A private suspicion is not revealed to the suspect either.
     if (!options.buddy || table.isAlive(slot) || suspicions.find(slot)?.isPrivate === true) return;
-    const { name, epoch } = table.lifeOf(slot);
+    const { name, epoch } = table.generationOf(slot);
     const incarnation = table.incarnationOf(slot);
     const from = suspicions.find(slot)?.accusers[0] ?? self.life.name;
     const status = table.findStatus(slot);

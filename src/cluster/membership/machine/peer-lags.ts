@@ -14,7 +14,7 @@ export class PeerLags {
   }
 
   /** Sets the current time, up to which silences are measured. */
-  reach(now: MonotonicMs): void {
+  advanceTo(now: MonotonicMs): void {
     this.#now = now;
   }
 
@@ -24,7 +24,7 @@ export class PeerLags {
   }
 
   /** Ends a member's silence. Its duration counts as the lag until the member reports its own delay. */
-  heard(slot: number): void {
+  endSilence(slot: number): void {
     const from = this.#silent.get(slot);
     if (from === undefined) return;
     this.#silent.delete(slot);
@@ -32,7 +32,7 @@ export class PeerLags {
   }
 
   /** Records the event loop delay that a member reported in an ack. */
-  answered(slot: number, lagMs: number): void {
+  recordLag(slot: number, lagMs: number): void {
     if (lagMs > 0) this.#late.set(slot, lagMs);
     else this.#late.delete(slot);
   }

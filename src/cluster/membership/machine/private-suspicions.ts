@@ -23,9 +23,9 @@ export class PrivateSuspicions {
    * Returns true if a failed probe is probably this node's own failure: there are other members, but nothing has been
    * received since `waitedFrom`.
    */
-  isOwnFault(waitedFrom: MonotonicMs): boolean {
+  isLocalFailure(waitedFrom: MonotonicMs): boolean {
     const { options, table, contactCheck } = this.#parts;
-    return options.holdWhenDeaf && table.liveCount >= deafMembersMin && contactCheck.heardAt < waitedFrom;
+    return options.holdWhenDeaf && table.liveCount >= deafMembersMin && contactCheck.lastReceivedAt < waitedFrom;
   }
 
   /** Suspects a member without notifying other nodes. */
@@ -52,7 +52,7 @@ export class PrivateSuspicions {
       counts['suspicion-withdrawn'] += 1;
       suspicions.close(slot);
       table.mark(slot, 'alive', suspicion.incarnation, suspicion.startedAt);
-      workQueue.wantProbe(slot);
+      workQueue.queueProbe(slot);
       this.#facts.emit('alive', slot, out);
     }
   }

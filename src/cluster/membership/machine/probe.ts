@@ -11,7 +11,7 @@ import { RoundTrips } from './round-trips.js';
 
 export interface ProberDeps {
   readonly parts: SwimParts;
-  readonly facts: Facts;
+  readonly memberStates: Facts;
   readonly privateSuspicions: PrivateSuspicions;
   readonly outbox: Outbox;
   readonly now: MonotonicMs;
@@ -66,9 +66,9 @@ export class Prober {
   #probe: Probe | undefined;
   #nextProbeAt: MonotonicMs;
 
-  constructor({ parts, facts, privateSuspicions, outbox, ...start }: ProberDeps) {
+  constructor({ parts, memberStates, privateSuspicions, outbox, ...start }: ProberDeps) {
     this.#parts = parts;
-    this.#facts = facts;
+    this.#facts = memberStates;
     this.#privateSuspicions = privateSuspicions;
     this.#outbox = outbox;
     this.#ring = new Ring(parts.table);
@@ -118,7 +118,7 @@ export class Prober {
    * Counts other traffic from the member, seen at `at`, as a response. Traffic from before the probe began does not
    * count.
    */
-  heard(slot: number, at: number): void {
+  onTraffic(slot: number, at: number): void {
     if (this.#probe?.slot === slot && at >= this.#probe.startedAt) this.#probe.phase = 'answered';
   }
 
@@ -143,7 +143,7 @@ export class Prober {
     counts['address-taken'] += 1;
     // Another process at the address is as strong evidence as a refused connection, unless the table already has the
     // member's new generation.
-    if (table.isLive(probe.slot) && table.lifeOf(probe.slot).epoch === probe.epoch) {
+    if (table.isLive(probe.slot) && table.generationOf(probe.slot).epoch === probe.epoch) {
       this.#facts.accuse(now, probe.slot, true, out);
     }
     return true;
@@ -172,7 +172,7 @@ export class Prober {
     const longestMs = options.pingTimeoutMs;
     const timeoutMs =
       (options.adaptiveTimeout ? this.#trips.timeoutMs(options.pingTimeoutMinMs, longestMs) : longestMs) * factor;
-    const { name, epoch } = table.lifeOf(slot);
+    const { name, epoch } = table.generationOf(slot);
     const seq = this.#drawSeq();
     this.#probe = {
       slot,
@@ -197,7 +197,7 @@ export class Prober {
     }
     const own = this.#ownSlot();
     this.#isRingTurn = options.ringProbes && !this.#isRingTurn;
-    if (this.#isRingTurn) return this.#ring.follower(own);
+    if (this.#isRingTurn) return this.#ring.successor(own);
     return this.#order.next(table.capacity, (slot) => slot !== own && table.isLive(slot));
   }
 
@@ -213,7 +213,7 @@ export class Prober {
     const count = table.isAlive(probe.slot) ? indirectProbes : Math.min(indirectProbes, suspectIndirectProbes);
     const wanted = { capacity: table.capacity, count };
     pickSlots(random, wanted, isRelay, this.#picked);
-    const { name, epoch, address } = table.lifeOf(probe.slot);
+    const { name, epoch, address } = table.generationOf(probe.slot);
     // The nack must arrive before the deadline, or a healthy node would count it as missing.
     const spareMs = Math.max(1, probe.deadlineAt - now);
     const nackMs = Math.floor(Math.min(probe.timeoutMs, spareMs) * options.nackShare);
@@ -236,10 +236,11 @@ export class Prober {
     // that case too.
     if (!options.healthTrustsNacks || probe.nacksDue === 0) health.change(1);
     if (missed > 0) health.change(1);
-    const isSameLife = table.findStatus(probe.slot) !== undefined && table.lifeOf(probe.slot).epoch === probe.epoch;
+    const isSameLife =
+      table.findStatus(probe.slot) !== undefined && table.generationOf(probe.slot).epoch === probe.epoch;
     if (!isSameLife) return;
     this.#parts.peerLags.silentFrom(probe.slot, probe.startedAt);
-    if (this.#privateSuspicions.isOwnFault(probe.nacksDue > 0 ? probe.timeoutAt : probe.startedAt)) {
+    if (this.#privateSuspicions.isLocalFailure(probe.nacksDue > 0 ? probe.timeoutAt : probe.startedAt)) {
       this.#privateSuspicions.suspect(now, probe.slot, out);
     } else {
       this.#facts.accuse(now, probe.slot, false, out);

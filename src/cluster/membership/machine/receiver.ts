@@ -19,8 +19,8 @@ import type { TableDigests } from './table-digests.js';
 
 export interface ReceiverDeps {
   readonly parts: SwimParts;
-  readonly facts: Facts;
-  readonly newLifeCheck: NewLifeCheck;
+  readonly memberStates: Facts;
+  readonly restartCheck: NewLifeCheck;
   readonly privateSuspicions: PrivateSuspicions;
   readonly outbox: Outbox;
   readonly antiEntropy: AntiEntropy;
@@ -127,7 +127,7 @@ export class Receiver {
   #hear(now: MonotonicMs, out: SwimEffects): void {
     const { parts, privateSuspicions } = this.#deps;
     const { options, contactCheck, table, suspicions } = parts;
-    const silentMs = contactCheck.heard(now, options.probePeriodMs);
+    const silentMs = contactCheck.recordDatagram(now, options.probePeriodMs);
     privateSuspicions.endAll(out);
     // Time in which this node received nothing must not count against the suspects.
     if (silentMs > 0 && options.holdWhenDeaf && table.liveCount >= deafMembersMin) {
@@ -139,36 +139,36 @@ export class Receiver {
     const { joiner } = this.#deps;
     if (message.kind === 'ack') this.#acked(now, sender, message, out);
     else if (message.kind === 'gone') this.#gone(now, message.seq, out);
-    else if (message.kind === 'join') joiner.asked(sender.address, message, out);
-    else if (message.kind === 'welcome') joiner.welcomed(now, sender, message, out);
+    else if (message.kind === 'join') joiner.onJoin(sender.address, message, out);
+    else if (message.kind === 'welcome') joiner.onWelcome(now, sender, message, out);
     // A node that is not up yet ignores all other messages.
     else if (message.kind !== 'pad' && joiner.isRunning) this.#dispatchUp(now, sender, message, out);
   }
 
   #dispatchUp(now: MonotonicMs, sender: Sender, message: UpMessage, out: SwimEffects): void {
-    const { facts, antiEntropy, metadata, prober, relay, spread } = this.#deps;
+    const { memberStates, antiEntropy, metadata, prober, relay, spread } = this.#deps;
     switch (message.kind) {
       case 'ping':
         return this.#pinged(sender, message, out);
       case 'ask':
-        return relay.ask(now, sender, message, out);
+        return relay.onPingRequest(now, sender, message, out);
       case 'nack':
         return prober.nacked(message.seq);
       case 'alive':
       case 'record':
-        return facts.learn(now, message, out);
+        return memberStates.learn(now, message, out);
       case 'suspect':
-        return facts.suspect(now, message, out);
+        return memberStates.suspect(now, message, out);
       case 'failed':
-        return facts.failed(now, message, out);
+        return memberStates.failed(now, message, out);
       case 'left':
-        return facts.left(now, message, sender.head.name, out);
+        return memberStates.left(now, message, sender.head.name, out);
       case 'sync':
-        return antiEntropy.answer(now, sender, message, out);
+        return antiEntropy.respond(now, sender, message, out);
       case 'sync-end':
         return antiEntropy.ended(now, sender, message, out);
       case 'metadata-wanted':
-        return metadata.answer(sender, message, out);
+        return metadata.respond(sender, message, out);
       case 'metadata':
         return metadata.receive(now, message, out);
       case 'spread':
@@ -203,25 +203,25 @@ export class Receiver {
   #successorOf(sender: Sender): readonly RecordMessage[] {
     const { table } = this.#deps.parts;
     const slot = sender.slot >= 0 ? -1 : table.findSlot(sender.head.name);
-    if (slot < 0 || !table.isLive(slot) || table.lifeOf(slot).epoch <= sender.head.epoch) return noRecords;
-    return [{ kind: 'alive', life: table.lifeOf(slot), incarnation: table.statedOf(slot) }];
+    if (slot < 0 || !table.isLive(slot) || table.generationOf(slot).epoch <= sender.head.epoch) return noRecords;
+    return [{ kind: 'alive', life: table.generationOf(slot), incarnation: table.announcedIncarnationOf(slot) }];
   }
 
   #gone(now: MonotonicMs, seq: number, out: SwimEffects): void {
-    const { joiner, relay, prober, newLifeCheck } = this.#deps;
-    if (!joiner.gone(now, seq, out) && !relay.gone(seq) && !newLifeCheck.gone(seq)) prober.gone(now, seq, out);
+    const { joiner, relay, prober, restartCheck } = this.#deps;
+    if (!joiner.gone(now, seq, out) && !relay.gone(seq) && !restartCheck.gone(seq)) prober.gone(now, seq, out);
   }
 
   #acked(now: MonotonicMs, sender: Sender, ack: AckMessage, out: SwimEffects): void {
-    const { joiner, relay, prober, antiEntropy, digests, newLifeCheck, facts } = this.#deps;
+    const { joiner, relay, prober, antiEntropy, digests, restartCheck, memberStates } = this.#deps;
     if (joiner.acked(now, ack.seq, out) || !joiner.isRunning) return;
-    const proved = newLifeCheck.acked(ack.seq, sender.head);
-    if (proved !== undefined) facts.learn(now, proved, out);
+    const proved = restartCheck.acked(ack.seq, sender.head);
+    if (proved !== undefined) memberStates.learn(now, proved, out);
     if (!relay.acked(ack.seq, out)) prober.acked(now, ack.seq);
     if (sender.slot < 0) return;
-    this.#deps.parts.peerLags.answered(sender.slot, ack.lagMs);
+    this.#deps.parts.peerLags.recordLag(sender.slot, ack.lagMs);
     antiEntropy.compare(now, sender, ack, out);
-    if (ack.tables.length > 0) digests.heard({ name: sender.head.name, epoch: sender.head.epoch }, ack.tables);
+    if (ack.tables.length > 0) digests.receive({ name: sender.head.name, epoch: sender.head.epoch }, ack.tables);
   }
 }
 
@@ -234,7 +234,7 @@ interface Sender extends SyncPeer {
 /** The sender's slot, or -1 if its name is unknown or the table has another epoch for it. */
 function findSender(table: SwimParts['table'], head: PacketHead): number {
   const slot = table.findSlot(head.name);
-  return slot >= 0 && table.lifeOf(slot).epoch === head.epoch ? slot : -1;
+  return slot >= 0 && table.generationOf(slot).epoch === head.epoch ? slot : -1;
 }
 
 function isAccusationOf({ name, epoch }: NodeId, message: SwimMessage): boolean {

@@ -41,7 +41,7 @@ export class Relay {
    * Handles a ping-req from `asker`. Requests of unknown senders are dropped, since they could make this node ping any
    * address.
    */
-  ask(
+  onPingRequest(
     now: MonotonicMs,
     asker: { readonly address: string; readonly slot: number },
     ask: AskMessage,
@@ -67,11 +67,11 @@ export class Relay {
       nacked: false,
     });
     const known = table.findSlot(ask.name);
-    const slot = known >= 0 && table.lifeOf(known).epoch === ask.epoch ? known : -1;
+    const slot = known >= 0 && table.generationOf(known).epoch === ask.epoch ? known : -1;
     const ping = { kind: 'ping', seq, name: ask.name, epoch: ask.epoch } as const;
     // Even if the epoch differs, the ping goes to the address in the table, never to the one in the request.
     if (slot >= 0) this.#outbox.toMember(slot, [ping], out);
-    else if (known >= 0) this.#outbox.toAddress(table.lifeOf(known).address, known, [ping], out);
+    else if (known >= 0) this.#outbox.toAddress(table.generationOf(known).address, known, [ping], out);
     else counts['drop-stranger'] += 1;
   }
 

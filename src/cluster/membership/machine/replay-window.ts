@@ -14,7 +14,7 @@ export class ReplayWindow {
   }
 
   /** Accepts a number. Call it only after the datagram was authenticated: a forged number would move the window. */
-  take(number: number): void {
+  accept(number: number): void {
     if (number - this.#highest >= windowMax) this.#bits.fill(0);
     else for (let passed = this.#highest + 1; passed < number; passed += 1) this.#clear(passed);
     this.#bits[wordOf(number)] = (this.#bits[wordOf(number)] ?? 0) | maskOf(number);

@@ -16,7 +16,7 @@ export class Ring {
   }
 
   /** The slot of the successor of `own`, or -1 if there is none. */
-  follower(own: number): number {
+  successor(own: number): number {
     if (this.#table.hash === this.#hash && this.#follower >= 0 && this.#table.isLive(this.#follower)) {
       return this.#follower;
     }

@@ -52,7 +52,7 @@ export class Spread {
     checkSize(topic, bytes);
     const { table } = this.#parts;
     const slot = table.findSlot(to.name);
-    if (slot < 0 || !table.isLive(slot) || table.lifeOf(slot).epoch !== to.epoch) return false;
+    if (slot < 0 || !table.isLive(slot) || table.generationOf(slot).epoch !== to.epoch) return false;
     this.#outbox.toMember(slot, [{ kind: 'direct', topic, bytes }], out);
     return true;
   }
@@ -69,7 +69,7 @@ export class Spread {
     }
     if (!origin.window.isFresh(number)) return;
     origin.heardAt = now;
-    origin.window.take(number);
+    origin.window.accept(number);
     if (spreads.size < spreadsMax * 4) this.#tell(message);
     else counts['drop-spread-full'] += 1;
     this.#heard({ from: { name, epoch }, topic, bytes: bytes.slice(), direct: false });

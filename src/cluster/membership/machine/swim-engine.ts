@@ -84,15 +84,15 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const later: { joiner?: Joiner; metadata?: Metadata } = {};
   const newLifeCheck = new NewLifeCheck(parts, outbox, start.drawSeq);
   const owner: FactsOwner = {
-    laterOwnLife: (at, life, out) => later.joiner?.laterOwnLife(at, life, out),
+    onLaterOwnGeneration: (at, life, out) => later.joiner?.onLaterOwnGeneration(at, life, out),
     isUnconfirmed: (at, slot, record, out) => newLifeCheck.isUnconfirmed(at, slot, record, out),
-    answersAccusations: () => later.joiner?.isUp ?? false,
+    refutesAccusations: () => later.joiner?.isUp ?? false,
     findMetadata: (slot) =>
       parts.table.nameOf(slot) === parts.self.life.name ? parts.self.shownMetadata : later.metadata?.find(slot),
-    came: (slot) => reconnect.found(parts.table.lifeOf(slot).address),
-    went: (at, slot, status) => {
+    onJoined: (slot) => reconnect.found(parts.table.generationOf(slot).address),
+    onGone: (at, slot, status) => {
       later.metadata?.forget(slot);
-      const { address } = parts.table.lifeOf(slot);
+      const { address } = parts.table.generationOf(slot);
       if (status === 'failed') reconnect.lost(at, address);
       else reconnect.found(address);
     },
@@ -100,9 +100,9 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const facts = new Facts(parts, owner, now);
   const antiEntropy = new AntiEntropy(parts, facts, outbox, now);
   const privateSuspicions = new PrivateSuspicions(parts, facts);
-  const prober = new Prober({ parts, facts, privateSuspicions, outbox, ...start });
+  const prober = new Prober({ parts, memberStates: facts, privateSuspicions, outbox, ...start });
   const relay = new Relay(parts, outbox, start.drawSeq);
-  const joiner = new Joiner({ parts, facts, outbox, antiEntropy, ...start });
+  const joiner = new Joiner({ parts, memberStates: facts, outbox, antiEntropy, ...start });
   const metadata = new Metadata(parts, facts, outbox);
   later.joiner = joiner;
   later.metadata = metadata;
@@ -110,8 +110,8 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const spread = new Spread(parts, outbox, setup.heard ?? (() => undefined));
   const receiver = new Receiver({
     parts,
-    facts,
-    newLifeCheck,
+    memberStates: facts,
+    restartCheck: newLifeCheck,
     privateSuspicions,
     outbox,
     antiEntropy,

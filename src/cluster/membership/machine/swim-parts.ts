@@ -48,7 +48,7 @@ export class WorkQueue {
   readonly #pulls = new Set<number>();
 
   /** Queues a member to be probed before its turn. */
-  wantProbe(slot: number): void {
+  queueProbe(slot: number): void {
     if (this.#probes.length < probesQueuedMax && !this.#probes.includes(slot)) this.#probes.push(slot);
   }
 
@@ -56,7 +56,7 @@ export class WorkQueue {
     return this.#probes.shift();
   }
 
-  wantMetadata(slot: number): void {
+  queueMetadata(slot: number): void {
     if (this.#pulls.size < metadataQueuedMax) this.#pulls.add(slot);
   }
 
@@ -68,7 +68,7 @@ export class WorkQueue {
     return undefined;
   }
 
-  get wantsMetadata(): boolean {
+  get hasQueuedMetadata(): boolean {
     return this.#pulls.size > 0;
   }
 }
@@ -85,7 +85,7 @@ export class ContactCheck {
   #heardAt: MonotonicMs;
   /** Number of consecutive probes during which no datagram arrived. */
   #unansweredProbes = 0;
-  /** When `heard` last reported a silence, by which the caller extends the suspicions. */
+  /** When `recordDatagram` last reported a silence, by which the caller extends the suspicions. */
   #compensatedAt: MonotonicMs;
 
   constructor(now: MonotonicMs) {
@@ -98,7 +98,7 @@ export class ContactCheck {
   }
 
   /** Time of the last datagram. */
-  get heardAt(): MonotonicMs {
+  get lastReceivedAt(): MonotonicMs {
     return this.#heardAt;
   }
 
@@ -111,7 +111,7 @@ export class ContactCheck {
   }
 
   /** Records a received datagram. Returns the length of the silence before it, or 0 if the gap was normal. */
-  heard(now: MonotonicMs, periodMs: number): number {
+  recordDatagram(now: MonotonicMs, periodMs: number): number {
     const silentMs = this.isSilent(now, periodMs) ? now - this.#heardAt : 0;
     this.#heardAt = now;
     this.#unansweredProbes = 0;
@@ -128,7 +128,7 @@ export class ContactCheck {
     return now - this.#heardAt;
   }
 
-  /** Records a stall of the event loop. Returns true if `heard` already compensated for some of that time. */
+  /** Records a stall of the event loop. Returns true if `recordDatagram` already compensated for some of that time. */
   stalled(now: MonotonicMs, stallMs: number): boolean {
     this.#unansweredProbes = 0;
     return now - this.#compensatedAt < stallMs;

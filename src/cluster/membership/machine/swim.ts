@@ -110,7 +110,7 @@ export class SwimMachine {
   /** Handles one datagram, or the response to an `exchange`. */
   receive(now: MonotonicMs, from: string, bytes: Uint8Array, out: SwimEffects): void {
     if (this.phase !== 'joining' && !this.#isRunning) return;
-    this.#engine.parts.peerLags.reach(now);
+    this.#engine.parts.peerLags.advanceTo(now);
     this.#engine.receiver.receive(now, from, bytes, out);
     this.#engine.metadata.begin(now, out);
   }
@@ -119,7 +119,7 @@ export class SwimMachine {
     const { prober, relay, joiner, facts, newLifeCheck, metadata, antiEntropy, reconnect, parts } = this.#engine;
     if (this.phase === 'joining') joiner.tick(now, out);
     if (!this.#isRunning) return;
-    parts.peerLags.reach(now);
+    parts.peerLags.advanceTo(now);
     joiner.tick(now, out);
     prober.tick(now, out);
     relay.tick(now, out);
@@ -171,10 +171,10 @@ export class SwimMachine {
   report(now: MonotonicMs, evidence: LinkEvidence, out: SwimEffects): void {
     const { parts, prober, facts } = this.#engine;
     const slot = parts.table.findSlot(evidence.node.name);
-    if (this.phase !== 'up' || slot < 0 || parts.table.lifeOf(slot).epoch !== evidence.node.epoch) return;
+    if (this.phase !== 'up' || slot < 0 || parts.table.generationOf(slot).epoch !== evidence.node.epoch) return;
     if (evidence.node.name === parts.self.life.name || !parts.table.isLive(slot)) return;
     if (evidence.kind === 'heard') {
-      prober.heard(slot, now - (evidence.agoMs ?? 0));
+      prober.onTraffic(slot, now - (evidence.agoMs ?? 0));
       return;
     }
     if (evidence.kind === 'silent') {
@@ -183,7 +183,7 @@ export class SwimMachine {
       facts.accuseSilent(now, slot, out);
       return;
     }
-    parts.workQueue.wantProbe(slot);
+    parts.workQueue.queueProbe(slot);
     prober.hurry(now);
     if (evidence.kind === 'refused') this.#accuseRefusing(now, slot, out);
   }
@@ -199,7 +199,7 @@ export class SwimMachine {
    */
   learnOwnEpoch(now: MonotonicMs, epoch: number, out: SwimEffects): void {
     const { parts, joiner } = this.#engine;
-    joiner.laterOwnLife(now, { ...parts.self.life, epoch }, out);
+    joiner.onLaterOwnGeneration(now, { ...parts.self.life, epoch }, out);
   }
 
   /** Changes this node's metadata. Throws `too-large`. */

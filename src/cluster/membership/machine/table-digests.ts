@@ -42,7 +42,7 @@ export class TableDigests {
   }
 
   /** Passes another node's digests to the attached tables. Tables that are not attached here are skipped. */
-  heard(from: NodeId, digests: readonly NumberedDigest[]): void {
+  receive(from: NodeId, digests: readonly NumberedDigest[]): void {
     for (const { table, revision, hash } of digests) this.#sources.get(table)?.source.heard(from, { revision, hash });
   }
 }

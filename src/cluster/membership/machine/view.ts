@@ -41,14 +41,14 @@ export class SwimView {
     const { table, lastEpochs } = this.#parts;
     const slot = table.findSlot(name);
     if (slot < 0) return lastEpochs.find(name);
-    return table.isLive(slot) ? 0 : table.lifeOf(slot).epoch;
+    return table.isLive(slot) ? 0 : table.generationOf(slot).epoch;
   }
 
   /** Returns true if an alive member has this address. Scans all members, so use it rarely. */
   isMemberAt(address: string): boolean {
     const { table, isAt } = this.#parts;
     for (let slot = 0; slot < table.capacity; slot += 1) {
-      if (table.isAlive(slot) && isAt(table.lifeOf(slot).address, address)) return true;
+      if (table.isAlive(slot) && isAt(table.generationOf(slot).address, address)) return true;
     }
     return false;
   }

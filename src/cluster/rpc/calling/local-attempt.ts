@@ -22,7 +22,7 @@ export class LocalAttempt implements StreamAttempt {
   }
 
   get credit(): number {
-    return this.port.ended ? 0 : this.port.inputs;
+    return this.port.ended ? 0 : this.port.inputCredit;
   }
 
   request(count: number): void {
@@ -34,7 +34,7 @@ export class LocalAttempt implements StreamAttempt {
   next(value: unknown): void {
     if (this.port.ended) return;
     const item = this.#check.passItem(value);
-    this.port.inputs -= 1;
+    this.port.inputCredit -= 1;
     this.served?.receive(item);
   }
 
@@ -61,7 +61,7 @@ export class LocalPort implements AnswerPort {
   /** Credit of the handler: the number of items that it may send. */
   answers: number;
   /** Credit of the caller: the number of items that it may send. */
-  inputs = 0;
+  inputCredit = 0;
   ended = false;
 
   constructor(listener: AttemptListener, credit: number, origin: ErrorOrigin, check: LocalCheck) {
@@ -106,7 +106,7 @@ export class LocalPort implements AnswerPort {
 
   request(count: number): void {
     if (this.ended) return;
-    this.inputs += count;
+    this.inputCredit += count;
     this.#listener.credited();
   }
 }

@@ -46,7 +46,7 @@ export class LocalCheck {
   }
 
   /** Like `passItem`, and checks the first response for a warning. */
-  passAnswer(value: unknown): unknown {
+  passResponse(value: unknown): unknown {
     if (!this.#isAnswerDue) return this.passItem(value);
     this.#isAnswerDue = false;
     this.#check('answer', value);

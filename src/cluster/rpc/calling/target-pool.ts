@@ -84,7 +84,7 @@ export class TargetPool {
       if (others.length > 0) candidates = others;
     }
     if (hasClosed(candidates, now)) {
-      candidates = candidates.filter((target) => target.isOpen(now));
+      candidates = candidates.filter((target) => target.acceptsCalls(now));
       if (candidates.length === 0) {
         return new ClusterError(
           'overloaded',
@@ -199,7 +199,7 @@ function knowsKeys({ instance, isLocal, link }: Target): boolean {
 }
 
 function hasClosed(targets: readonly Target[], now: MonotonicMs): boolean {
-  for (const target of targets) if (!target.isOpen(now)) return true;
+  for (const target of targets) if (!target.acceptsCalls(now)) return true;
   return false;
 }
 

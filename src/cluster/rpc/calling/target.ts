@@ -72,7 +72,7 @@ export class Target implements SelectCandidate {
   }
 
   /** Says whether the breaker and `inFlightMax` allow one more call. */
-  isOpen(now: MonotonicMs): boolean {
+  acceptsCalls(now: MonotonicMs): boolean {
     return this.pending < this.#limits.inFlightMax && (this.isLocal || this.#breaker.allows(now));
   }
 

@@ -168,7 +168,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   /** Receives the response of a local handler. */
   answer(value: unknown): void {
     if (this.queue === undefined) return;
-    this.#succeed(this.#method.local.passAnswer(value));
+    this.#succeed(this.#method.local.passResponse(value));
   }
 
   item(value: unknown): void {

@@ -61,7 +61,7 @@ export interface ServingContext {
   readonly active: LiveList<ServedCall>;
   readonly usage?: Pick<Usage, 'late' | 'holdItems'> | undefined;
   /** Store of the responses for idempotency keys. While it is undefined, calls with a key are rejected. */
-  answerStore?: AnswerStore;
+  responseStore?: AnswerStore;
   /** Number of items that the caller of a channel may send in advance. */
   readonly inputWindow: number;
   dropped(count: number): void;
@@ -70,7 +70,7 @@ export interface ServingContext {
   /** Called with 1 when a handler of the program outlives its call, and with -1 when that handler ends. */
   countLate(change: 1 | -1): void;
   /** Reports the failure of a one-way call, of which the caller will not learn. */
-  unheard(method: ServedMethod, error: unknown): void;
+  oneWayFailed(method: ServedMethod, error: unknown): void;
   /** Reports any other error that a handler threw, also after its call had ended. */
   threw(method: ServedMethod, error: unknown): void;
 }
@@ -217,9 +217,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     if (this.#method.state?.isStopped === true && !this.isLocal && this.#method.kind !== 'one-way') {
       return new ClusterError('not-executed', `${this.service} is not served here`);
     }
-    if (this.idempotencyKey !== undefined && this.#shared.answerStore === undefined) return refuseKey();
+    if (this.idempotencyKey !== undefined && this.#shared.responseStore === undefined) return refuseKey();
     const late = this.#shared.usage?.late;
-    if (late?.isShort !== true) return undefined;
+    if (late?.isNearLimit !== true) return undefined;
     // Exempt the one-way calls of programs, which would be lost without an error.
     const isSpared = this.#method.kind === 'one-way' && this.#findLogin() === undefined;
     return isSpared ? undefined : late.findRefusal(this.#toWork(input));
@@ -367,7 +367,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     if (this.#entered && (kind !== 'one-way' || this.#ended)) this.#shared.threw(this.#method, error);
     if (this.#ended) return;
     failed.add();
-    if (kind === 'one-way') this.#shared.unheard(this.#method, error);
+    if (kind === 'one-way') this.#shared.oneWayFailed(this.#method, error);
     const reason = ClusterError.from(error, this.#entered ? 'remote' : 'invalid-value');
     const hasRun = this.#method.isForwarder === true ? mayHaveRun(reason) : kind !== 'call' || !isNotExecuted(error);
     this.#port.fail(reason, this.#entered && hasRun);
@@ -592,7 +592,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    * check a repeated call too.
    */
   #keepAnswer(): ServedMethod['handler'] {
-    const [{ answerStore, scope }, method, sent] = [this.#shared, this.#method, this.#given];
+    const [{ responseStore, scope }, method, sent] = [this.#shared, this.#method, this.#given];
     // The handler starts asynchronously, and must still find its current call.
     scope.watch();
     return (input, context) => {
@@ -601,7 +601,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
         onAbort(limit.signal, (reason) => this.#abortHandler(reason));
         return method.handler(input, context);
       };
-      return answerStore?.({ context, method, input: sent, run });
+      return responseStore?.({ context, method, input: sent, run });
     };
   }
 

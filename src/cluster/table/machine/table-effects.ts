@@ -10,7 +10,7 @@ export interface TableEffects {
    * Sends an acknowledgement or a pull request on the channel that the peer opened. Uses one credit; may be lost with
    * the link.
    */
-  sendAnswer(link: number, message: Uint8Array): void;
+  sendResponse(link: number, message: Uint8Array): void;
   /** Another node's part changed. */
   changed(table: string, change: TableChange): void;
   /** A peer's acknowledged revision changed, or the peer is gone: check `isHeld` again. */

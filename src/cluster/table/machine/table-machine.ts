@@ -79,7 +79,7 @@ export class TableMachine {
   }
 
   /** True when every linked peer has acknowledged this node's part up to `revision`. */
-  isHeld(name: string, revision: number): boolean {
+  isAcknowledged(name: string, revision: number): boolean {
     for (const link of this.#links.values()) {
       const cursor = link.cursors.get(name);
       if (cursor === undefined || cursor.held < revision) return false;
@@ -142,7 +142,7 @@ export class TableMachine {
   }
 
   /** Handles a gossiped digest of another node's part, and requests rows if the local replica lags or differs. */
-  heard(from: DigestFrom, now: MonotonicMs, out: TableEffects): void {
+  receiveDigest(from: DigestFrom, now: MonotonicMs, out: TableEffects): void {
     const link = this.#findLinkOf(from.node);
     if (link?.readable !== true || this.#isStale(from.node)) return;
     const replica = this.findReplica(from.table, from.node);
@@ -212,7 +212,7 @@ export class TableMachine {
    * Handles a message on the channel that this node opened: an acknowledgement or a pull request of the peer. The bytes
    * are only valid during the call.
    */
-  receiveAnswer(id: number, reader: ByteReader, out: TableEffects): void {
+  receiveResponse(id: number, reader: ByteReader, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;
     const head = readHead(reader, link.node.wireVersion);
@@ -276,7 +276,7 @@ export class TableMachine {
       writeHead(this.#writer, link.node.wireVersion, answer === 'held' ? tableMessages.held : tableMessages.pull, name);
       this.#writer.varint(this.findReplica(name, link.node)?.revision ?? 0);
       if (answer !== 'held') this.#writer.u8(answer === 'full' ? 1 : 0);
-      out.sendAnswer(link.id, this.#writer.take());
+      out.sendResponse(link.id, this.#writer.take());
     }
   }
 

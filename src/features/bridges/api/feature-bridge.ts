@@ -27,7 +27,7 @@ export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
   /** The name of the bridge. It contains a dot, so it cannot collide with a user's bridge. */
   readonly name: string;
   /** The available connectors, by type. */
-  readonly ends: Readonly<Record<string, EndEntry>>;
+  readonly connectors: Readonly<Record<string, EndEntry>>;
   /** Computes the key of a message when it is sent. It replaces the field `key`. */
   readonly keyOf: (event: BusEvent) => string;
   readonly endState?: EndState;
@@ -44,7 +44,7 @@ export interface FeatureBridge {
   openServer(): Promise<BridgeServer>;
   /** Returns a short message for an error, with secrets redacted. */
   describe(error: unknown): string;
-  findTrouble(): string | undefined;
+  findWriteError(): string | undefined;
   /** True if any node runs bridges of a release that does not support `EndState`. */
   hasEarlierRelease(): boolean;
   /** Stops the bridge. Its queue is retained, and reports keep waiting for the bridge unless `isDeleted` is set. */
@@ -71,15 +71,18 @@ export async function runFeatureBridge(host: FeatureHost, plan: FeatureBridgePla
       return server.open(file.tlsSchemes.includes(server.scheme));
     },
     describe: (error) => file.secrets.describe(error),
-    findTrouble: () => bridges.findTrouble(name),
+    findWriteError: () => bridges.findWriteError(name),
     hasEarlierRelease: () => bridges.peers.hasEarlierRelease,
-    stop: (isDeleted) => (isDeleted ? bridges.end(name, 'deleted') : bridges.stop(name)),
+    stop: (isDeleted) => (isDeleted ? bridges.remove(name, 'deleted') : bridges.stop(name)),
   };
 }
 
-async function read({ name, ends, keyOf, endState, ...source }: FeatureBridgePlan, clock: Clock): Promise<BridgeFile> {
+async function read(
+  { name, connectors, keyOf, endState, ...source }: FeatureBridgePlan,
+  clock: Clock,
+): Promise<BridgeFile> {
   const tools = createFileTools(clock, {}, true);
-  const file = await readBridge({ ...source, name: 'feature' }, new Map(Object.entries(ends)), tools);
+  const file = await readBridge({ ...source, name: 'feature' }, new Map(Object.entries(connectors)), tools);
   const forwards = file.forwards.map((forward) => ({ ...forward, key: keyOf, isFixedByTopic: false }));
   // The feature knows why its connector puts a key on hold, and reports that itself.
   return {

@@ -82,13 +82,13 @@ export class Outcome {
    * True if an earlier message of the item's lane will be retried, so this one must not be sent now. `failures` reports
    * it as failed too.
    */
-  waits({ message }: Item<unknown>): boolean {
+  isBlocked({ message }: Item<unknown>): boolean {
     return this.#unclear.size > 0 && this.#unclear.has(laneOf(message));
   }
 
   /** Sends items. If the server rejects them together, sends the halves in order, until the bad ones are found. */
   async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>, isRepeated = false): Promise<void> {
-    const items = this.#unclear.size === 0 ? all : all.filter((item) => !this.waits(item));
+    const items = this.#unclear.size === 0 ? all : all.filter((item) => !this.isBlocked(item));
     if (items.length === 0) return;
     // A batch that needs many requests would miss its deadline on every retry.
     if ((this.#hasStored || this.#refusals.size > 0) && this.#clock.now() > this.#searchEnd) {

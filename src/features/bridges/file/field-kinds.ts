@@ -101,7 +101,7 @@ export const lateText = converted(lateSecret({ expected }), toReader);
 /** A secret that is read on every connect, and is then redacted from error messages. */
 export const bridgeSecret = converted(lateText, (read, reading): ReadText => {
   const { secrets } = toolsOf(reading);
-  return async () => secrets.keep(await read());
+  return async () => secrets.register(await read());
 });
 
 /** A signing key. A key from `!file` keeps its trailing line break, because receivers verify with the whole file. */

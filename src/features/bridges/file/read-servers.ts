@@ -64,9 +64,9 @@ function toServer(
     const text = address[name];
     return own[name] ?? (text === undefined ? common[name] : fill(text));
   });
-  secrets.keep(address.password ?? '');
+  secrets.register(address.password ?? '');
   for (const [, value = ''] of url.matchAll(/[?&](?:p|[\w-]*(?:key|password|secret|token))=([^&]*)/gi)) {
-    secrets.keep(value);
+    secrets.register(value);
   }
   const open: ServerEntry['open'] = async (isTlsScheme) => ({
     ...address,
@@ -79,7 +79,8 @@ function toServer(
   const path = address.path.replace(/\?.*/, '');
   // The path of a webhook is a secret, however short. A server's error may quote the whole path or only its token.
   const hidesPath = scheme.startsWith('http') && path.length > 1;
-  if (hidesPath) for (const part of [path, ...path.split('/').filter(({ length }) => length >= 20)]) secrets.keep(part);
+  if (hidesPath)
+    for (const part of [path, ...path.split('/').filter(({ length }) => length >= 20)]) secrets.register(part);
   const label = hidesPath ? url.replace(/^([^/]*\/\/[^/]*)\/.*$/s, '$1/***') : url.replace(/\?.*/, '');
   return { url, scheme, label, open, readTls: () => readTls(own.tls ?? common.tls) };
 }
@@ -91,7 +92,7 @@ function fillVariables(text: string, secrets: SecretRedactor): ReadText {
   const pieces = text.split(mark);
   const fill = async (piece: string, at: number): Promise<string> => {
     if (at % 2 === 0) return piece;
-    const value = secrets.keep(await secrets.readPlaceholder(piece));
+    const value = secrets.register(await secrets.readPlaceholder(piece));
     // Encode a value in the query, so that a password with `&` stays one parameter.
     return /\?.*=$/.test(pieces.slice(0, at).join('')) ? encodeURIComponent(value) : value;
   };

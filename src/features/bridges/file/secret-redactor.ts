@@ -31,7 +31,7 @@ export class SecretRedactor {
   }
 
   /** Registers a secret for redaction, and returns it. */
-  keep(secret: string): string {
+  register(secret: string): string {
     if (secret !== '') this.#known.set(secret, true);
     return secret;
   }

@@ -79,7 +79,7 @@ export class Blame {
   }
 
   /** Records a delivery. Returns true if the forward was failing until now, so that its suspects should be retried. */
-  passed(nowMs: number, item: Accused): boolean {
+  delivered(nowMs: number, item: Accused): boolean {
     const route = this.#routes.size === 0 ? undefined : this.#routes.get(item.route);
     if (route === undefined) return false;
     const wasFailing = route.trouble !== undefined;

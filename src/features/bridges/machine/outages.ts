@@ -69,7 +69,7 @@ export class Outages<Item> {
    * Records that a message is finished. If it was waiting, its outage may be over: the group is removed, and its
    * messages are returned.
    */
-  end(item: Item): ReadonlySet<Item> | undefined {
+  finish(item: Item): ReadonlySet<Item> | undefined {
     const outage = this.#byItem.size === 0 ? undefined : this.#byItem.get(item);
     if (outage === undefined) return undefined;
     this.#byName.delete(outage.name);

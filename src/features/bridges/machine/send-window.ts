@@ -86,7 +86,7 @@ export class SendWindow<Item extends WindowItem> {
   /** Contains the first message of each key that is held indefinitely after a `wait` failure. */
   readonly #outages = new Outages<Item>();
   readonly #blame = new Blame();
-  /** The error of the last `server` verdict, until `takeServerFault` takes it. */
+  /** The error of the last `server` verdict, until `takeFailoverError` takes it. */
   #serverFault: string | undefined;
   /** The message that has just failed alone. While it is set, the next batch is a witness. */
   #accused: Item | undefined;
@@ -217,7 +217,7 @@ export class SendWindow<Item extends WindowItem> {
       if (failure === undefined) {
         this.#finish(item);
         this.#counts.delivered += 1;
-        if (this.#blame.passed(nowMs, item)) this.#hurrySuspects(nowMs, item);
+        if (this.#blame.delivered(nowMs, item)) this.#hurrySuspects(nowMs, item);
       } else if (failure.kind === 'unclear') unclear.push([item, failure.reason]);
       else if (failure.kind === 'wait') this.#wait(nowMs, item, failure.reason);
       else if (!this.#hold(nowMs, item, failure)) {
@@ -233,14 +233,14 @@ export class SendWindow<Item extends WindowItem> {
   }
 
   /** Recounts messages as dropped that the connector had confirmed and has later discarded. */
-  countGivenUp(reason: BridgeDropReason, count: number): void {
+  countDropped(reason: BridgeDropReason, count: number): void {
     const moved = Math.min(count, this.#counts.delivered);
     this.#counts.delivered -= moved;
     this.#counts.dropped[reason] += moved;
   }
 
   /** Returns and clears the error that `settle` records when it blames the server. */
-  takeServerFault(): string | undefined {
+  takeFailoverError(): string | undefined {
     const fault = this.#serverFault;
     this.#serverFault = undefined;
     return fault;
@@ -477,7 +477,7 @@ export class SendWindow<Item extends WindowItem> {
 
   #finish(item: Item): void {
     item.stage = 'finished';
-    const waiting = this.#outages.end(item);
+    const waiting = this.#outages.finish(item);
     if (waiting !== undefined) this.#endWaiting(waiting);
     this.#size -= 1;
     this.#bytes -= item.bytes + (item.keptBytes ?? 0);

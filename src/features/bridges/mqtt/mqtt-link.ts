@@ -155,7 +155,7 @@ export class MqttLink implements BridgeLink {
         });
         this.#inbox.addSkipped(packet);
       },
-      published: (ticket, code) => this.#outbox.answer(ticket, code),
+      published: (ticket, code) => this.#outbox.onAcknowledgement(ticket, code),
       subscribed: (packetId, codes) => {
         const index = codes.findIndex((code) => code >= 0x80);
         const refused = this.#asked.get(packetId)?.[index];

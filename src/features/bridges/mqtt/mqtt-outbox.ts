@@ -17,9 +17,9 @@ import { isRetained, isTopic, type MqttSettings } from './mqtt-settings.js';
 export class LinkHistory {
   /** Acknowledged messages of batches that did not finish. They are not sent again. */
   readonly confirmed: WeakSet<BridgeMessage> = new WeakSet();
-  /** The oldest unacknowledged message at the last close. `ends` counts the consecutive closes at this message. */
+  /** The oldest unacknowledged message at the last close. `closeCount` counts the consecutive closes at this message. */
   suspect: BridgeMessage | undefined;
-  ends = 0;
+  closeCount = 0;
   /** Number of messages that must still be sent one at a time. */
   singles = 0;
   /** Number of messages that the server has accepted. */
@@ -106,7 +106,7 @@ export class MqttOutbox {
     }
   }
 
-  answer(ticket: Ticket, code: number): void {
+  onAcknowledgement(ticket: Ticket, code: number): void {
     if (code >= 0x80) this.#refuse(ticket, verdicts.get(code) ?? delayed, serverCodeToText(code));
     else {
       this.#history.passes += 1;
@@ -128,10 +128,10 @@ export class MqttOutbox {
     }
     this.#batches.clear();
     if (suspect === undefined) return;
-    history.ends = suspect === history.suspect ? history.ends + 1 : 1;
+    history.closeCount = suspect === history.suspect ? history.closeCount + 1 : 1;
     history.suspect = suspect;
-    if (history.ends >= endsMax || history.closers.has(suspect)) history.closers.set(suspect, history.passes);
-    else if (history.ends >= 2) history.singles = unconfirmed + 1;
+    if (history.closeCount >= endsMax || history.closers.has(suspect)) history.closers.set(suspect, history.passes);
+    else if (history.closeCount >= 2) history.singles = unconfirmed + 1;
   }
 
   /** Builds the PUBLISH, or returns the reason why the message cannot be sent. */

@@ -34,7 +34,7 @@ export interface Authorizer {
   readonly cacheMs: number;
   readonly cacheMax: number;
   /** Resolves with `undefined` if the service has failed. It MUST NOT reject, and MUST have a timeout. */
-  ask(client: ClientNames, question: Question): Promise<Ruling | undefined>;
+  authorize(client: ClientNames, question: Question): Promise<Ruling | undefined>;
 }
 
 export interface AskedRightsDeps {
@@ -80,7 +80,7 @@ export class AskedRights {
     this.#countedBytes = bytes;
   }
 
-  get rights(): Required<BrokerRights> {
+  get permissions(): Required<BrokerRights> {
     const { rest } = this.#deps;
     return {
       mayPublish: (topic) => {
@@ -107,7 +107,7 @@ export class AskedRights {
     const isKnown = known !== undefined && clock.now() < known.until;
     this.#prepared = isKnown ? { topic, ruling: known.ruling } : undefined;
     if (isKnown) return undefined;
-    return authorizer.ask(client, { action: 'publish', topic, qos, retain }).then((ruling) => {
+    return authorizer.authorize(client, { action: 'publish', topic, qos, retain }).then((ruling) => {
       if (ruling === undefined) return false;
       this.#prepared = { topic, ruling };
       cache.set(key, { ruling, until: after(clock.now(), authorizer.cacheMs) });
@@ -127,7 +127,13 @@ export class AskedRights {
     const filters = new Map([...this.#filters].filter(([key]) => keys.has(key)));
     for (let at = 0; at < wanted.length; at += questionsMax) {
       const asked = wanted.slice(at, at + questionsMax).map(async ({ filter, group, qos }) => {
-        const ruling = await authorizer.ask(client, { action: 'subscribe', topic: filter, group, qos, retain: false });
+        const ruling = await authorizer.authorize(client, {
+          action: 'subscribe',
+          topic: filter,
+          group,
+          qos,
+          retain: false,
+        });
         if (ruling !== undefined) filters.set(keyOf({ filter, group }), { filter, ruling });
         return ruling;
       });

@@ -105,7 +105,7 @@ export class AskingConnection implements PacketConnection {
   take(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
     if (this.#state === 'over') return 'stop';
     const { asked, throttle } = this.#deps;
-    const pong = isLarge ? undefined : throttle?.answerPing(bytes);
+    const pong = isLarge ? undefined : throttle?.findPingResponse(bytes);
     if (pong !== undefined) {
       this.send(pong);
       return 'more';

@@ -41,7 +41,7 @@ export class ChangedAccounts {
    * Returns the account's permissions, or `undefined` if this node has a different version. That version may be
    * outdated, and must not end a session.
    */
-  findRights([user, rightsHash]: ChangedAccount): SessionRights | undefined {
+  findPermissions([user, rightsHash]: ChangedAccount): SessionRights | undefined {
     const isKnown = this.#access.accounts.has(user) && this.#hashOf(user) === rightsHash;
     return isKnown ? this.#access.principalOf(user, 'translates-tenants') : undefined;
   }

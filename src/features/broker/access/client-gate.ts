@@ -43,8 +43,8 @@ export interface ClientGateDeps {
   readonly hooks?: ReadonlySet<unknown>;
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
   /** The permissions of a client whose login specifies none. */
-  readonly defaultRights?: ((names: ClientNames) => BrokerRights) | undefined;
-  /** Consulted before `defaultRights`. */
+  readonly defaultPermissions?: ((names: ClientNames) => BrokerRights) | undefined;
+  /** Consulted before `defaultPermissions`. */
   readonly authorizer?: Authorizer | undefined;
   /** If true, clients of this listener count as having no user, because other listeners verify user names. */
   readonly ignoresNames?: boolean;
@@ -69,7 +69,7 @@ type NamesByUser = Readonly<Record<string, readonly string[]>>;
  * the deny list is checked again afterwards, and a client whose user was revoked meanwhile must retry.
  *
  * Permissions come from the login if it specifies them, otherwise from the authorizer, and otherwise from the ACL file
- * (`defaultRights`).
+ * (`defaultPermissions`).
  */
 export class ClientGate {
   readonly denyList: DenyList;
@@ -78,7 +78,7 @@ export class ClientGate {
   /** False if a client can claim any user name. */
   readonly verifiesUsers: boolean;
   readonly ignoresNames: boolean;
-  readonly defaultRights: ClientGateDeps['defaultRights'];
+  readonly defaultPermissions: ClientGateDeps['defaultPermissions'];
   readonly clientIds: OwnedNames;
   readonly #groups: OwnedNames;
   readonly #deps: ClientGateDeps;
@@ -92,7 +92,7 @@ export class ClientGate {
     this.denyList = sibling?.denyList ?? new DenyList(clock);
     this.verifiesUsers = logins.length + Object.keys(authMethods).length > 0;
     this.ignoresNames = deps.ignoresNames ?? false;
-    this.defaultRights = deps.defaultRights;
+    this.defaultPermissions = deps.defaultPermissions;
     this.clientIds = new OwnedNames(deps.clientIds, deps.isTenant);
     this.#groups = new OwnedNames(deps.sharedGroups, deps.isTenant);
     this.#delays = sibling === undefined ? new ReconnectDelays(connectsPerMinuteMax) : sibling.#delays;
@@ -188,7 +188,7 @@ export class ClientGate {
     const principal =
       'principal' in admission
         ? admission.principal
-        : this.#toPrincipal({ ...asked?.rights, ...admission }, names, since);
+        : this.#toPrincipal({ ...asked?.permissions, ...admission }, names, since);
     // The login was changed during the check. The client's next attempt is checked against the new one.
     if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
     // Fast path: most logins add nothing, and the spread below is slow when thousands of clients connect together.
@@ -201,9 +201,9 @@ export class ClientGate {
    * permissions.
    */
   #findAsked({ mayPublish, maySubscribe }: BrokerGrant, client: ClientNames): AskedRights | undefined {
-    const { authorizer, clock, defaultRights } = this.#deps;
+    const { authorizer, clock, defaultPermissions } = this.#deps;
     if (authorizer === undefined || (mayPublish !== undefined && maySubscribe !== undefined)) return undefined;
-    return new AskedRights({ clock, authorizer, client, rest: defaultRights?.(client) });
+    return new AskedRights({ clock, authorizer, client, rest: defaultPermissions?.(client) });
   }
 
   #toPrincipal(grant: BrokerGrant, names: ClientNames, since: number): Principal {
@@ -211,7 +211,7 @@ export class ClientGate {
     const { user } = names;
     const principal = new Principal({
       name: user ?? '',
-      grants: admissionToGrants({ ...this.#deps.defaultRights?.(names), ...grant }),
+      grants: admissionToGrants({ ...this.#deps.defaultPermissions?.(names), ...grant }),
       ...((packetsPerSecondMax ?? bytesPerSecondMax) !== undefined && {
         quotas: { packetsPerSecondMax, bytesPerSecondMax },
       }),

@@ -32,8 +32,8 @@ function readTerm(tokens: Tokens, depth: number): Term {
   }
   if (next.startsWith('"')) return { kind: 'text', line, text: readText(tokens) };
   if (next.startsWith("'")) return { kind: 'atom', line, text: tokens.takeQuoted() };
-  if (next === '#') throw tokens.fault('% before a comment');
-  if (!/^[a-z\d]/.test(next)) throw tokens.fault('a word in lower case, a string in straight quotes, { or [');
+  if (next === '#') throw tokens.error('% before a comment');
+  if (!/^[a-z\d]/.test(next)) throw tokens.error('a word in lower case, a string in straight quotes, { or [');
   tokens.accept(next);
   return { kind: 'atom', line, text: next };
 }
@@ -74,7 +74,7 @@ class Tokens {
   }
 
   expect(token: string, expected: string): void {
-    if (!this.accept(token)) throw this.fault(expected, this.#lastLine);
+    if (!this.accept(token)) throw this.error(expected, this.#lastLine);
   }
 
   takeQuoted(): string {
@@ -84,7 +84,7 @@ class Tokens {
     return text;
   }
 
-  fault(expected: string, line = this.line): Error {
+  error(expected: string, line = this.line): Error {
     return lineError(line, `${expected}, not ${this.next === '' ? 'the end of the file' : this.next.slice(0, 100)}`);
   }
 

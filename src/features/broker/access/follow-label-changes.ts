@@ -32,7 +32,7 @@ export function followLabelChanges(
   const check = new GroupsCheck(clock, broker);
   const unlisten = access.labels.listen(() => {
     broker.forgetReaders();
-    check.plan();
+    check.schedule();
   });
   return () => {
     unlisten();
@@ -57,7 +57,7 @@ class GroupsCheck {
     this.#slices = new SliceQueue(clock);
   }
 
-  plan(): void {
+  schedule(): void {
     this.#changes += 1;
     this.#cancel ??= this.#clock.setTimer(after(this.#clock.now(), groupsCheckMs), () => void this.#pass());
   }
@@ -76,7 +76,7 @@ class GroupsCheck {
       if (member?.principal.scope.devices?.selectors.some(isLabelSelector) === true) await this.#check(client, member);
     }
     this.#cancel = undefined;
-    if (this.#changes > changes && !this.#isStopped) this.plan();
+    if (this.#changes > changes && !this.#isStopped) this.schedule();
   }
 
   async #check(client: CheckedClient, { principal, subscriptions, unsubscribe }: GroupMember): Promise<void> {

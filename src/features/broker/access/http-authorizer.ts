@@ -20,7 +20,7 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
   deps.onStop(() => http.close());
   const log = new LimitedLog(logger, clock);
   const count = (result: Ruling | 'failed'): void => brokerMetrics.authorizer.in(metrics, { result }).add();
-  const ask: Authorizer['ask'] = async ({ clientId, user = '', remote = '' }, question) => {
+  const ask: Authorizer['authorize'] = async ({ clientId, user = '', remote = '' }, question) => {
     const body = JSON.stringify({
       clientid: clientId,
       username: user,
@@ -40,7 +40,7 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
       return undefined;
     }
   };
-  return { cacheMs, cacheMax, ask };
+  return { cacheMs, cacheMax, authorize: ask };
 }
 
 /**

@@ -59,11 +59,11 @@ export class MessageThrottle {
   /** Whether the heap has capacity for more buffered packets. */
   get hasCapacity(): boolean {
     const { usage, payer } = this.#deps.holding;
-    return usage.hasCapacityToKeep(payer.owner);
+    return usage.hasCapacityToRetain(payer.owner);
   }
 
   /** Returns PINGRESP for a keep-alive ping. It must bypass the throttle, or the client would time out. */
-  answerPing(packet: Uint8Array): Uint8Array | undefined {
+  findPingResponse(packet: Uint8Array): Uint8Array | undefined {
     const { clock, traffic } = this.#deps.context;
     if (packet[0] !== 0xc0 || packet.length !== 2 || clock.now() - this.#pingAtMs < freePingMs) return undefined;
     this.#pingAtMs = clock.now();

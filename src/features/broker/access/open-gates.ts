@@ -78,7 +78,7 @@ export async function openGates(
       hooks: new Set(access.logins.filter((login) => isHook(node, login))),
       authMethods,
       ignoresNames,
-      defaultRights: aclFile === undefined ? undefined : await acls?.open(aclFile),
+      defaultPermissions: aclFile === undefined ? undefined : await acls?.open(aclFile),
       authorizer: authorizers.get(authorizer),
     });
     gates.set(gate, authorizer === undefined ? aclFile : undefined);

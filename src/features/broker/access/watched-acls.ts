@@ -42,7 +42,8 @@ export class WatchedAcls {
       file = readAclFile(text);
       findBroker()?.endStored('will', findLostWills(before, file));
       findBroker()?.revoke(
-        (client) => client.gate.defaultRights === rights && rulesToText(before, client) !== rulesToText(file, client),
+        (client) =>
+          client.gate.defaultPermissions === rights && rulesToText(before, client) !== rulesToText(file, client),
         { why: 'its rights have changed', keepsSessions: true },
       );
     };

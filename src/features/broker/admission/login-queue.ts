@@ -154,7 +154,7 @@ export class LoginQueue {
   }
 
   /** Returns the warning for `status` and the console while logins are queuing up. */
-  findConcerns(): readonly Concern[] {
+  findWarnings(): readonly Concern[] {
     if (this.waitMs <= standingMs) return [];
     const message = `${this.waitingCount} clients wait to log in, the oldest for ${Math.round(this.waitMs / 1000)} s.`;
     const remedy =

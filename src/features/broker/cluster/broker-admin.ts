@@ -26,7 +26,7 @@ export class BrokerAdmin {
   /** Yields the sessions after the id `after`, sorted by id. With `clientId`, yields only that one. */
   async *clients(clientId?: string, after = ''): AsyncGenerator<ClientSummary, void> {
     if (clientId !== undefined) {
-      const { items } = toClients(await this.#cluster.ask(clientId, { kind: 'list', clientId }));
+      const { items } = toClients(await this.#cluster.request(clientId, { kind: 'list', clientId }));
       if (clientId > after) yield* await this.#describe(items);
       return;
     }
@@ -43,7 +43,7 @@ export class BrokerAdmin {
   async reports(clientId: string): Promise<readonly (ClientReport & { readonly node: string })[]> {
     const { peers } = this.#cluster;
     const asked = [peers.self, ...peers.others.keys()].map(async (node) => {
-      const answer = (await peers.ask(node, { kind: 'reports', clientId }))?.answers[0];
+      const answer = (await peers.request(node, { kind: 'reports', clientId }))?.answers[0];
       return answer?.kind === 'reports' ? answer.reports.map((report) => Object.assign({ node }, report)) : [];
     });
     return (await Promise.all(asked)).flat().toSorted((one, other) => one.lastAt - other.lastAt);
@@ -54,7 +54,7 @@ export class BrokerAdmin {
     const clean = all.filter(({ isStored }) => !isStored);
     const asked = Array.from(new Set(clean.map(({ connection }) => connection.node)), async (node) => {
       const clients = clean.filter(({ connection }) => connection.node === node);
-      const answer = (await this.#cluster.peers.ask(node, { kind: 'describe', clients }))?.answers[0];
+      const answer = (await this.#cluster.peers.request(node, { kind: 'describe', clients }))?.answers[0];
       return answer?.kind === 'clients' ? answer.clients : [];
     });
     const described = new Map((await Promise.all(asked)).flat().map((client) => [client.clientId, client]));
@@ -63,7 +63,7 @@ export class BrokerAdmin {
 
   /** Disconnects a client. Returns false if it has no session. */
   async kick(clientId: string, endsSession: boolean): Promise<boolean> {
-    const code = answerToCode(await this.#cluster.ask(clientId, { kind: 'kick', clientId, endsSession }));
+    const code = answerToCode(await this.#cluster.request(clientId, { kind: 'kick', clientId, endsSession }));
     if (code >= 0x80) throw unansweredError();
     return code === codes.success;
   }
@@ -86,7 +86,7 @@ export class BrokerAdmin {
       const answers = await Promise.all(
         Array.from(page, ({ topic }) => {
           const message = cluster.toBytes({ topic, payload: emptyBytes, qos: 0, retain: true });
-          return cluster.ask(topic, { kind: 'retain', message, job: undefined });
+          return cluster.request(topic, { kind: 'retain', message, job: undefined });
         }),
       );
       if (answers.some((answer) => answerToCode(answer) >= 0x80)) throw unansweredError();

@@ -213,8 +213,8 @@ export class BrokerCluster {
   }
 
   /** Sends a command to the slot of a client id or a topic. */
-  ask(key: string, command: SlotCommand): Promise<Answer> {
-    return this.outbox.ask([this.slotOf(key)], command);
+  request(key: string, command: SlotCommand): Promise<Answer> {
+    return this.outbox.request([this.slotOf(key)], command);
   }
 
   /** Returns an id that is unique in the cluster. */
@@ -290,7 +290,7 @@ export class BrokerCluster {
       isBroker: (node) => this.peers.isBroker(node),
       findPresentMs: (node) => this.missing.findPresentMs(node),
       isLost: (node) => this.missing.isLost(node),
-      mayLackReplicas: (awayCount) => this.missing.mayLackReplicas(awayCount),
+      mayMissAllReplicas: (awayCount) => this.missing.mayMissReplicas(awayCount),
       findGroups: (topic) => this.routes.findGroups(topic).map(({ text }) => text),
       hasMember: (shared, except) => this.routes.findGroup(shared)?.hasOtherThan(except) === true,
       hasConnectedMember: (shared, except) =>
@@ -382,7 +382,7 @@ export class BrokerCluster {
 
   /** Fetches the route of a slot, and lets the slot compare its records with this node's connections. */
   #check(slot: number): void {
-    this.routes.doubt(slot);
+    this.routes.markUncertain(slot);
     this.outbox.onMoved(slot);
     const isRunning = this.#checks.has(slot);
     this.#checks.set(slot, isRunning);
@@ -394,7 +394,7 @@ export class BrokerCluster {
       this.routes.set(answer.route);
       for (const connection of answer.unknown) this.#handlers.onUnknown(connection);
       if (isOutdated) this.#check(slot);
-      else if (answer.isInformed) this.routes.trust(slot);
+      else if (answer.isInformed) this.routes.markCertain(slot);
       if (this.isReady) this.#ready.resolve();
     });
   }

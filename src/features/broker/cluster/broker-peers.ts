@@ -68,7 +68,7 @@ export class BrokerPeers {
    * Sends a request. Resolves with `undefined` if no reply came, in which case the request may still have run. An older
    * broker that does not know the kind of query gives an empty reply.
    */
-  ask(node: string, request: PeerRequest): Promise<PeerReply | undefined> {
+  request(node: string, request: PeerRequest): Promise<PeerReply | undefined> {
     if (node === this.self) return this.#serve(request, node);
     this.#onAsk();
     return new Promise((resolve) => {

@@ -69,7 +69,7 @@ export class EffectWaits {
   }
 
   async #ask(owner: string, waits: readonly Wait[]): Promise<void> {
-    const reply = await this.#deps.peers.ask(owner, {
+    const reply = await this.#deps.peers.request(owner, {
       kind: this.#deps.effect,
       clientIds: waits.map(({ clientId }) => clientId),
     });

@@ -115,7 +115,7 @@ export class HeldTopics {
     const hold = found.isCrowded || found.filters.length > 0 ? found : noHold;
     if (hold === this.#own) return;
     this.#own = hold;
-    for (const node of [peers.self, ...peers.others.keys()]) void peers.ask(node, { kind: 'held', ...hold });
+    for (const node of [peers.self, ...peers.others.keys()]) void peers.request(node, { kind: 'held', ...hold });
   }
 
   #findHeavyQueues(): Omit<Hold, 'isCrowded'> {

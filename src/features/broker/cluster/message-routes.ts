@@ -153,10 +153,10 @@ export class MessageRoutes {
     const queued =
       slots.length === 0
         ? codes.noSubscribers
-        : cluster.outbox.ask(slots, { kind: 'publish', message: bytes, job }).then(answerToCode);
+        : cluster.outbox.request(slots, { kind: 'publish', message: bytes, job }).then(answerToCode);
     if (!message.retain) return queued;
     const own = job && { source: `${job.source} retain`, number: job.number };
-    const retained = cluster.ask(message.topic, { kind: 'retain', message: bytes, job: own });
+    const retained = cluster.request(message.topic, { kind: 'retain', message: bytes, job: own });
     cluster.retainedWrites.add(cluster.slotOf(message.topic), retained);
     // Retaining a message does not mean that it has a subscriber.
     return joinOutcomes(
@@ -170,7 +170,7 @@ export class MessageRoutes {
     if (job === undefined && cluster.outbox.isFull) return codes.busy;
     const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared: undefined };
     const bytes = cluster.toBytes(withUserProperty(message, 'sender', message.publisher));
-    return cluster.ask(clientId, { kind: 'give', clientId, terms, message: bytes, job }).then((answer) => {
+    return cluster.request(clientId, { kind: 'give', clientId, terms, message: bytes, job }).then((answer) => {
       const code = answerToCode(answer);
       if (code === codes.noSubscribers) this.#deps.reports.drop('not-connected', clientId, message.topic);
       return code;

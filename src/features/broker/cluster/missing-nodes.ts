@@ -64,7 +64,7 @@ export class MissingNodes {
    * Whether `awayCount` absent nodes could hold all replicas of a slot. For a broker that is alone, one is enough: it
    * cannot know what that node has accepted without it.
    */
-  mayLackReplicas(awayCount: number): boolean {
+  mayMissReplicas(awayCount: number): boolean {
     const { keeping, peers } = this.#deps;
     // A third replica may lag behind.
     return awayCount >= Math.min(keeping.copies, 2, peers.others.size + 1);
@@ -105,7 +105,7 @@ export class MissingNodes {
     const recent = role.isPartial(slot) ? [...this.#wentAt.keys(), ...this.#cameAt.keys()] : [];
     const nodes = [...new Set([...notBack, ...recent])];
     this.#beganEmpty ??= nodes.length === 0 && this.#cameAt.size === 0 && isEmpty(role);
-    if (this.#beganEmpty && runMs < takeoverMs && this.#deps.otherNodes.lacksSeeds()) nodes.push(unmet);
+    if (this.#beganEmpty && runMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unmet);
     if (nodes.length === 0) return undefined;
     const waitMs = notBack.length === 0 && !nodes.includes(unmet) ? 0 : limits.restoreWaitMs - runMs;
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
@@ -119,7 +119,7 @@ export class MissingNodes {
     this.#reportGivenUp(away, slots);
     const nodes = away.filter((node) => !this.isLost(node));
     const cause = `sessions may be on ${nodes.join(', ')} only`;
-    const lacksReplicas = this.mayLackReplicas(nodes.length);
+    const lacksReplicas = this.mayMissReplicas(nodes.length);
     const concern = nodes.length === 0 ? undefined : this.#findConcern(slots, cause, lacksReplicas);
     if (concern?.message !== this.#raised?.message) {
       this.#raised?.clear();
@@ -138,7 +138,7 @@ export class MissingNodes {
     const lost = away.filter((node) => this.isLost(node));
     if (lost.every((node) => this.#givenUp.has(node))) return;
     for (const node of lost) this.#givenUp.add(node);
-    const keptCount = Math.max(...slots.map((slot) => slot.keptCount));
+    const keptCount = Math.max(...slots.map((slot) => slot.bufferedCount));
     this.#raise({
       subject: `${subject} of lost nodes`,
       kind: 'lost',
@@ -149,7 +149,7 @@ export class MissingNodes {
 
   /** Returns the time since the last broker joined, or 0 while seeds are missing. */
   #findMetMs(now: number): number {
-    return this.#deps.otherNodes.lacksSeeds() ? 0 : now - Math.max(this.#startedAt, ...this.#cameAt.values());
+    return this.#deps.otherNodes.hasMissingSeeds() ? 0 : now - Math.max(this.#startedAt, ...this.#cameAt.values());
   }
 
   #raise(concern: Concern): () => void {
@@ -173,7 +173,7 @@ export class MissingNodes {
       return { subject, kind: 'stopped', message, remedy };
     }
     // If all replicas may be absent, a full gap is reported as a loss instead.
-    if (lacksReplicas && !slots.some(({ isKeeping }) => isKeeping)) return undefined;
+    if (lacksReplicas && !slots.some(({ isBuffering }) => isBuffering)) return undefined;
     const message = `${cause}; messages are kept for them up to missingQueueMax, and their clients get new sessions`;
     return { subject, kind: 'at-risk', message, remedy: 'bring these nodes back' };
   }

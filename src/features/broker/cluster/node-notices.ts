@@ -91,7 +91,7 @@ export class NodeNotices {
 
   async #flush(node: string, queue: NodeQueue): Promise<void> {
     const request = (queue.request ??= this.#createRequest(queue));
-    const reply = await this.#deps.peers.ask(node, request);
+    const reply = await this.#deps.peers.request(node, request);
     queue.isSending = false;
     if (reply === undefined) return;
     queue.request = undefined;

@@ -46,7 +46,7 @@ export class OfflineEvents {
 
   #ask(node: string): Promise<unknown> {
     this.#next.delete(node);
-    return this.#peers.ask(node, { kind: 'offline' });
+    return this.#peers.request(node, { kind: 'offline' });
   }
 }
 

@@ -8,7 +8,7 @@ import { registry } from '../../../state/registry/feature.js';
 /** What a broker's node knows about absent nodes. */
 export interface OtherNodes {
   /** True if this node has a data directory, and sees fewer members than its options name. */
-  lacksSeeds(): boolean;
+  hasMissingSeeds(): boolean;
   /** Calls `changed` on each change with all nodes that an operator has declared lost. */
   watchLost(changed: (lost: ReadonlySet<string>) => void): Unlisten;
 }
@@ -17,7 +17,7 @@ export interface OtherNodes {
 export function otherNodesOf(node: HostNode): OtherNodes {
   const expected = node.parts.storage === undefined ? 1 : countNamedNodes(hostOf(node).options, node.address);
   return {
-    lacksSeeds: () => node.members().length < expected,
+    hasMissingSeeds: () => node.members().length < expected,
     watchLost: (changed) => {
       const keys = hostOf(node).api(registry);
       const onFailed = (error: unknown): void => {

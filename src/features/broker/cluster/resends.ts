@@ -29,7 +29,7 @@ export class Resends {
   }
 
   /** Turns a failure into `codes.busy`, which causes a resend, until the message has been failing for `resendMaxMs`. */
-  judge(message: Message, outcome: Outcome): Outcome {
+  mapOutcome(message: Message, outcome: Outcome): Outcome {
     if (this.#limits.confirm !== 'handled' || message.qos === 0 || typeof outcome === 'number') return outcome;
     return this.#judgeLater(message, outcome);
   }
@@ -38,7 +38,7 @@ export class Resends {
    * Publishes a message that its client will not resend, and retries until the outcome is final or the broker stops.
    */
   repeat(message: Message, publish: () => Outcome): Outcome {
-    const outcome = this.judge(message, publish());
+    const outcome = this.mapOutcome(message, publish());
     return typeof outcome === 'number' && outcome !== codes.busy ? outcome : this.#repeat(message, publish, outcome);
   }
 
@@ -51,7 +51,7 @@ export class Resends {
     for (let attempt = 1; code === codes.busy; attempt += 1) {
       await sleep(this.#clock, retryPauseMs(this.#clock, { budget: 'resends', pause: delays }, busy, attempt));
       if (this.#isStopped) break;
-      code = await this.judge(message, publish());
+      code = await this.mapOutcome(message, publish());
     }
     return code;
   }

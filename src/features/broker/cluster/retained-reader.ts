@@ -62,7 +62,7 @@ export class RetainedReader {
       while (rests.length > 0) {
         const pages = rests.splice(0, pagesMax).map(({ slot, after }) => ({
           slot,
-          asked: this.#cluster.outbox.ask([slot], { kind: 'read', filter, after }),
+          asked: this.#cluster.outbox.request([slot], { kind: 'read', filter, after }),
         }));
         for (const { slot, asked } of pages) {
           const page: Answer = await asked;
@@ -105,7 +105,7 @@ export class RetainedReader {
   async #findSlots(filter: string): Promise<readonly number[]> {
     const slots = this.#possibleSlots(filter);
     if (slots.length === 1) return slots;
-    const answer = await this.#cluster.outbox.ask(slots, { kind: 'probe', filter });
+    const answer = await this.#cluster.outbox.request(slots, { kind: 'probe', filter });
     if (answer.kind !== 'slots') throw unansweredError();
     return answer.slots;
   }

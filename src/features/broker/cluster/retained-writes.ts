@@ -65,7 +65,7 @@ export class RetainedWrites {
   async #ask(node: string, slots: readonly number[]): Promise<void> {
     const deadlineAt = this.#clock.now() + storedMsMax;
     while (this.#clock.now() < deadlineAt) {
-      const answer = (await this.#peers.ask(node, { kind: 'retained', slots }))?.answers[0];
+      const answer = (await this.#peers.request(node, { kind: 'retained', slots }))?.answers[0];
       if (answer === undefined || answerToCode(answer) !== codes.busy) return;
     }
   }

@@ -71,11 +71,11 @@ export class RevokedSessions {
   onRevoked(user: string, { keepsSessions, endsWills, findRights, late }: Revocation): void {
     if (!keepsSessions) this.add('session', user, late);
     else if (endsWills === true) this.add('will', user, late);
-    if (findRights !== undefined) this.doubt(user, findRights);
+    if (findRights !== undefined) this.scheduleCheck(user, findRights);
   }
 
   /** Schedules a check after `settleMs`, which ends the sessions that the user's permissions then still deny. */
-  doubt(user: string, findRights: FindRights): void {
+  scheduleCheck(user: string, findRights: FindRights): void {
     this.#doubted.delete(user);
     this.#doubted.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
     this.#onChange();

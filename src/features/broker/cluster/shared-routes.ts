@@ -53,7 +53,7 @@ export class SharedRoutes {
    */
   routeJob(group: SharedGroup, message: Message, job: Serial): Outcome {
     if (message.qos === 0) return this.route(group.text, message, []);
-    const member = group.chooseAlike(message.topic, serialToText(job), this.#view);
+    const member = group.chooseDeterministic(message.topic, serialToText(job), this.#view);
     return member === undefined ? codes.noSubscribers : this.give(member.clientId, group.text, message, job);
   }
 
@@ -98,7 +98,7 @@ export class SharedRoutes {
     // One job may send several commands to a slot, so each shared subscription gets its own source for deduplication.
     const job = serial && { source: `${serial.source} ${shared}`, number: serial.number };
     return answerToCode(
-      await cluster.ask(clientId, { kind: 'give', clientId, terms, message: cluster.toBytes(message), job }),
+      await cluster.request(clientId, { kind: 'give', clientId, terms, message: cluster.toBytes(message), job }),
     );
   }
 

@@ -143,7 +143,7 @@ export class SlotOutbox {
   }
 
   /** Like `post`, but returns the response as a promise. */
-  ask(slots: readonly number[], command: Command): Promise<Answer> {
+  request(slots: readonly number[], command: Command): Promise<Answer> {
     return new Promise((resolve) => this.post(slots, command, resolve));
   }
 
@@ -229,7 +229,12 @@ export class SlotOutbox {
   async #send(owner: string, queues: readonly SlotQueue[]): Promise<void> {
     const { peers, source, counters, clock } = this.#deps;
     const commands = firstCommands(queues);
-    const reply = await peers.ask(owner, { kind: 'commands', source, slots: queues.map(({ slot }) => slot), commands });
+    const reply = await peers.request(owner, {
+      kind: 'commands',
+      source,
+      slots: queues.map(({ slot }) => slot),
+      commands,
+    });
     const last = commands[(reply?.answers.length ?? 0) - 1]?.number ?? 0;
     const confirmed = new Set(reply?.confirmed);
     if (confirmed.size < queues.length) counters.slotRetries += 1;

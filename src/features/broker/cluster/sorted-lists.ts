@@ -22,13 +22,13 @@ export async function* readSorted<T>(
   for (let next: string | undefined = request.after; next !== undefined;) {
     const after: string = next;
     const nodes = [peers.self, ...peers.others.keys()];
-    const replies = await Promise.all(nodes.map((node) => peers.ask(node, { ...request, after })));
+    const replies = await Promise.all(nodes.map((node) => peers.request(node, { ...request, after })));
     const covered = new Set(replies.flatMap((reply) => reply?.confirmed ?? []));
     const command =
       request.kind === 'sessions'
         ? ({ kind: 'list', clientId: undefined } as const)
         : ({ kind: 'read', filter: request.filter, after } as const);
-    const rest = allSlots.filter((slot) => !covered.has(slot)).map((slot) => outbox.ask([slot], command));
+    const rest = allSlots.filter((slot) => !covered.has(slot)).map((slot) => outbox.request([slot], command));
     const pages = [...replies.flatMap((reply) => reply?.answers ?? []), ...(await Promise.all(rest))].map(toPage);
     const page: SortedPage<T> = mergePages(pages, keyOf);
     yield page.items.filter((item) => keyOf(item) > after);

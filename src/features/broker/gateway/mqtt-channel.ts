@@ -132,7 +132,7 @@ export class MqttChannel implements ConnectionHandlers {
 
   /** True if received bytes wait for the owner, or for the writes to other clients. */
   get hasBacklog(): boolean {
-    return !this.closed && (this.#isResting || (this.#isOwnerWaiting && this.#framer.heldBytes > 0));
+    return !this.closed && (this.#isResting || (this.#isOwnerWaiting && this.#framer.bufferedBytes > 0));
   }
 
   get wasClosedByPeer(): boolean {
@@ -264,7 +264,7 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   onBytes(bytes: Uint8Array): void {
-    this.#stranger?.hear(bytes.length);
+    this.#stranger?.addReceivedBytes(bytes.length);
     if (this.closed) return;
     this.#heardAt = this.#deps.clock.now();
     if (!this.#hasFirstByte && bytes.length > 0) {

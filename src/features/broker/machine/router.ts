@@ -69,7 +69,7 @@ export class Router {
     client.subscribers.set(subscription.filter, subscriber);
     this.#clients.set(session, client);
     this.#tree.add(subscription.filter, subscriber);
-    this.forget();
+    this.invalidateCache();
   }
 
   delete(session: ClientSession, filter: string): void {
@@ -79,7 +79,7 @@ export class Router {
     own.delete(filter);
     if (own.size === 0) this.#clients.delete(session);
     this.#tree.delete(filter, subscriber);
-    this.forget();
+    this.invalidateCache();
   }
 
   /**
@@ -90,7 +90,7 @@ export class Router {
     const client = this.#clients.get(session);
     if (client !== undefined) client.isRetired = true;
     this.#clients.delete(session);
-    this.forget();
+    this.invalidateCache();
     return this.#remove(client?.subscribers.values() ?? []);
   }
 
@@ -154,7 +154,7 @@ export class Router {
   }
 
   /** Clears the cache. MUST be called when the `mayRead` of a subscription may return other results. */
-  forget(): void {
+  invalidateCache(): void {
     this.#onChange?.();
     if (this.#known.size > 0) this.#known = new Map();
   }

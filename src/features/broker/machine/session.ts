@@ -48,7 +48,7 @@ export interface SessionObserver {
   /** True if replication is on. Publishers then wait for heap capacity without a time limit. */
   readonly isStrict?: boolean;
   /** True if the message may only appear expired, because the clock is uncertain. */
-  doubtsExpiry?(delivery: Delivery): boolean;
+  isExpiryUncertain?(delivery: Delivery): boolean;
   /** Called when a delivery is added, sent or released. */
   onDelivery(session: Session, delivery: Delivery): void;
   /** Called when a delivery has ended: the client has the message, or it was dropped. */
@@ -131,7 +131,7 @@ export class Session {
   /** Total payload size of the deliveries in `#queue` and `#doubted`. */
   #queueBytes = 0;
   /**
-   * Deliveries that appear expired by an uncertain clock (`doubtsExpiry`), and so are neither sent nor dropped.
+   * Deliveries that appear expired by an uncertain clock (`isExpiryUncertain`), and so are neither sent nor dropped.
    * `#takeWaiting` puts them back into the queue.
    */
   #doubted: Delivery[] | undefined;
@@ -366,7 +366,7 @@ export class Session {
     const { queueMax, queueBytesMax } = this.#limits;
     const { payload } = delivery.message;
     const fits = (this.#doubted?.length ?? 0) < queueMax && this.#queueBytes + payload.length <= queueBytesMax;
-    if (!fits || this.#observer.doubtsExpiry?.(delivery) !== true) return false;
+    if (!fits || this.#observer.isExpiryUncertain?.(delivery) !== true) return false;
     if (this.#findRefusal(delivery) !== undefined) return false;
     (this.#doubted ??= []).push(delivery);
     this.#countQueued(delivery, 1);

@@ -76,7 +76,7 @@ export class SharedGroup {
    * Chooses deterministically, for a message that another node may resend. Every node picks the same member, regardless
    * of which members are connected.
    */
-  chooseAlike(topic: string, messageId: string, { strategy }: MemberView): SharedMember | undefined {
+  chooseDeterministic(topic: string, messageId: string, { strategy }: MemberView): SharedMember | undefined {
     return byKey([...this.#members], strategy === 'by-key' ? topic : messageId);
   }
 

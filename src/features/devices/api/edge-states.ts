@@ -70,7 +70,7 @@ export function takeEdgeStates(
         devices ??= (await loadDevices(node)).openEdge({
           name,
           prefix: edge.scope.prefix ?? '',
-          mayTell: (device) => mayTell(edge, device) && admits(device),
+          mayReportState: (device) => mayTell(edge, device) && admits(device),
           quota: edge.quotas.devicesMax === undefined ? undefined : holding,
           mayReport: (device) => edge.allows('edge-publish', reportTopic(device)),
           mayCommand: (topic) => edge.allows('answer', topic),
@@ -125,7 +125,7 @@ function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
     }
     known.add(name);
     holding.add('devices', 0, toldDeviceBytes);
-    holding.leave(name, heapCosts.record);
+    holding.chargeLeftover(name, heapCosts.record);
     return true;
   };
 }

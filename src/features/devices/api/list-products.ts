@@ -13,9 +13,9 @@ import type { ProductModel } from './product.js';
  * resources and have only `properties`.
  */
 export async function listProducts(work: GuestWork): Promise<readonly ProductModel[]> {
-  if ((await work.nodesOf(productsWire.service)).length > 0) return work.ask(productsWire, undefined);
+  if ((await work.nodesOf(productsWire.service)).length > 0) return work.call(productsWire, undefined);
   if ((await work.nodesOf(get.service)).length === 0) return [];
-  return (await work.ask(get, { filter: 'product' })).map(resourceToProduct);
+  return (await work.call(get, { filter: 'product' })).map(resourceToProduct);
 }
 
 /**

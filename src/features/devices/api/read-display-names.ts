@@ -15,7 +15,7 @@ export async function readDisplayNames(
   const devices = [...new Set(names.flatMap((name) => findName(name) ?? []))];
   try {
     if (devices.length === 0 || (await work.nodesOf(listWire.service)).length === 0) return new Map();
-    const page = await work.ask(listWire, { devices, limit: devices.length }, { timeoutMs: 3000 });
+    const page = await work.call(listWire, { devices, limit: devices.length }, { timeoutMs: 3000 });
     return new Map(page.devices.map(({ device, labels }) => [device, findDisplayName(labels)]));
   } catch (error) {
     // An account may have permission for alarms but not for devices.

@@ -67,8 +67,8 @@ async function findProduct(work: NodeWork, given: string): Promise<ProductModel>
     return readOneProduct(given);
   }
   const models = new Map<string, ProductModel>();
-  await work.connect(async ({ ask }) => {
-    for (const model of await ask(productsWire, undefined)) models.set(model.name, model);
+  await work.connect(async ({ call }) => {
+    for (const model of await call(productsWire, undefined)) models.set(model.name, model);
   });
   const model = models.get(given);
   if (model !== undefined) return model;

@@ -31,12 +31,12 @@ export interface TransferWires {
 export function createTransferOperations(service: BuiltInService<'scalebus.devices'>, wires: TransferWires) {
   // The dry run is a separate method, because a node that ignored an unknown flag of `put` would apply the change.
   const tryPut = defineWire(service, 'tryPut', call<Put, DevicePutTrial>(idempotent));
-  const tryInScope = async (input: Put, { ask, caller }: OperationRequest): Promise<DevicePutTrial> => {
+  const tryInScope = async (input: Put, { invoke, caller }: OperationRequest): Promise<DevicePutTrial> => {
     const parent = readField(input.entry, 'parent');
     if (caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
-      await ask(wires.get, inScope({ device: parent }, caller));
+      await invoke(wires.get, inScope({ device: parent }, caller));
     }
-    return ask(tryPut, inScope(input, caller));
+    return invoke(tryPut, inScope(input, caller));
   };
   return [
     defineOperation({
@@ -60,15 +60,15 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
       flags: importFlags,
       run: async (work, { file, dryRun, ...flags }) => {
         await work.require(service);
-        const products = await work.ask(wires.products, undefined).catch((error: unknown) => {
+        const products = await work.call(wires.products, undefined).catch((error: unknown) => {
           // A release without this method has no typed settings.
           if (readField(error, 'code') === 'not-found') return [];
           throw error;
         });
         const format = { ...flags, products };
         const { importDevices, tryImport } = await import('./import-devices.js');
-        if (dryRun) await tryImport(work, file, format, (row) => work.ask(tryPut, row));
-        else await importDevices(work, file, format, (row) => work.ask(wires.put, row));
+        if (dryRun) await tryImport(work, file, format, (row) => work.call(tryPut, row));
+        else await importDevices(work, file, format, (row) => work.call(wires.put, row));
       },
     }),
     ...createExport(wires),
@@ -96,8 +96,8 @@ function createExport({ list }: TransferWires) {
       tenants: 'by-view',
       http: 'GET /api/devices/export',
       hasStrictQuery: true,
-      answer: async (input, { ask, caller }): Promise<ExportedDevices> =>
-        pageToExport(await ask(list, toFilter(input, caller))),
+      answer: async (input, { invoke, caller }): Promise<ExportedDevices> =>
+        pageToExport(await invoke(list, toFilter(input, caller))),
       commands: ['device export'],
       differs: 'JSON in pages',
     }),
@@ -119,7 +119,7 @@ function createExport({ list }: TransferWires) {
       }),
       run: async (work, { format, out, ...chosen }) => {
         const { exportDevices } = await import('./export-devices.js');
-        await exportDevices(work, { format, out }, () => exportEntries((query) => work.ask(list, query), chosen));
+        await exportDevices(work, { format, out }, () => exportEntries((query) => work.call(list, query), chosen));
       },
     }),
   ];

@@ -18,7 +18,7 @@ export interface Applicant {
   readonly device: DeviceRef;
   readonly via?: DeviceRef | undefined;
   readonly needsParent?: boolean;
-  readonly lacksProof?: boolean;
+  readonly isProofMissing?: boolean;
   readonly verify?: (secrets: Readonly<Record<string, string>>) => boolean;
   /** Name of the only secret that `verify` reads. */
   readonly secretName?: string;
@@ -138,7 +138,7 @@ export class DeviceLogins {
 
   #checkEntry(
     { disabled, parent, secrets }: DeviceEntry,
-    { via, verify, lacksProof, secretName }: Applicant,
+    { via, verify, isProofMissing, secretName }: Applicant,
     isOpen: boolean,
   ): Refusal | Proof | undefined {
     if (disabled === true) return ['not-authorized', 'it is disabled'];
@@ -146,7 +146,7 @@ export class DeviceLogins {
     if (!isFree && via !== undefined && parent !== refToName(via)) {
       return ['not-authorized', `${refToName(via)} is not its parent; change that with device put --parent`];
     }
-    if (lacksProof === true && secrets !== undefined) return ['bad-credentials', 'it sent no secret'];
+    if (isProofMissing === true && secrets !== undefined) return ['bad-credentials', 'it sent no secret'];
     if (verify === undefined) return undefined;
     if (secrets === undefined) return isOpen ? undefined : ['not-authorized', noSecretText];
     try {

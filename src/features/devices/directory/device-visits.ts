@@ -82,7 +82,7 @@ export class DeviceVisits {
     if (held?.isConnected !== true || held.edge !== undefined) return false;
     // Give the device up if the same client has reconnected, or if a connectionless device has a new address.
     if (hasConnection ? held.port.clientId === clientId : held.port.onlineForMs !== undefined) return false;
-    if (isMessage) this.#held.onHeard(held);
+    if (isMessage) this.#held.onMessage(held);
     if (reply !== undefined) held.port.answer?.(reply);
     return true;
   }

@@ -67,7 +67,7 @@ export class DirectoryOwner implements Owners {
   /** See `SweepHandlers.onOrphan`. */
   onOrphan: (name: string, claim: Claim) => void = () => undefined;
   /** Changes the desired values of a device. The desired state module sets this when it is loaded. */
-  changeWish: (name: string, change: OwnerCalls['want'][0]) => Promise<OwnerCalls['want'][1]> = () =>
+  changeDesiredValues: (name: string, change: OwnerCalls['want'][0]) => Promise<OwnerCalls['want'][1]> = () =>
     Promise.reject(wishesOutOfReach());
   readonly #wanted: WantedGate;
   readonly #context: DirectoryContext;
@@ -86,7 +86,7 @@ export class DirectoryOwner implements Owners {
       record: toAnswer(this.#records.read(key), wish, this.#deps.wire),
       isPartial: this.#records.role.isPartial(slot),
     }),
-    want: async ({ key }, change) => this.#wanted.open().then(() => this.changeWish(key, change)),
+    want: async ({ key }, change) => this.#wanted.open().then(() => this.changeDesiredValues(key, change)),
     put: ({ key }, input) => this.#put(key, input),
     secret: ({ key }, change) => this.#secrets.change(key, change),
     tryPut: async ({ key }, change) => this.#tryPut(key, change),
@@ -98,7 +98,7 @@ export class DirectoryOwner implements Owners {
       return this.#kept.keep(key, command);
     },
     cancel: ({ key }, id) => this.#kept.cancel(key, id),
-    tell: (_call, updates) => this.tell(updates),
+    tell: (_call, updates) => this.applyUpdates(updates),
     compare: ({ slot }, input) => this.queries.compare(slot, input),
     list: ({ slot }, input) => this.queries.list(slot, input),
     count: ({ slot }, input) => this.queries.count(slot, input),
@@ -137,7 +137,7 @@ export class DirectoryOwner implements Owners {
     this.queries = new SlotQueries(this.#records, context.throttle, wanted, this.#refusals);
     this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
     this.#sweeper = new RecordSweeper(context, this.#records, {
-      onKept: (name) => this.#kept.wake(name),
+      onQueuedCommands: (name) => this.#kept.wake(name),
       onOrphan: (name, claim) => this.onOrphan(name, claim),
     });
     this.#sweeper.restart();
@@ -276,7 +276,7 @@ export class DirectoryOwner implements Owners {
    * Applies updates to the devices of one slot that this node owns. Large records are split across several writes. If
    * one fails, the caller repeats all updates, which is idempotent.
    */
-  async tell(updates: readonly DirectoryUpdate[]): Promise<readonly Eviction[]> {
+  async applyUpdates(updates: readonly DirectoryUpdate[]): Promise<readonly Eviction[]> {
     const evictions: Eviction[] = [];
     const parts = splitUpdates(updates, (name) => this.#records.weigh(name));
     await forEachAtOnce(parts, parts.length, async (part) => {

@@ -19,7 +19,7 @@ export interface DeviceEdge {
   readonly name: string;
   /** Prefix of the edge's topics, such as `/hall1`, or empty. */
   readonly prefix: string;
-  readonly mayTell: (device: DeviceRef) => boolean;
+  readonly mayReportState: (device: DeviceRef) => boolean;
   readonly mayReport: (device: DeviceRef) => boolean;
   readonly mayCommand: (topic: string) => boolean;
   /** Counts the edge's online devices, if it has a `devicesMax`. */
@@ -91,7 +91,7 @@ export class EdgeDevices {
   }
 
   #takeState(name: string, own: string, status: unknown): void {
-    if (this.#isEnded || !this.#edge.mayTell(nameToRef(own))) return;
+    if (this.#isEnded || !this.#edge.mayReportState(nameToRef(own))) return;
     if (this.#devices.size + this.#waiting.size >= devicesMax && !this.#devices.has(name) && !this.#waiting.has(name)) {
       return this.#held.reportDrop(name, `an edge has at most ${devicesMax} devices`);
     }
@@ -206,7 +206,7 @@ export class EdgeDevices {
     // An edge of an earlier release does not say whether the timestamp is the device's own.
     const ownMs = event.headers[orderHeader] === undefined ? undefined : findOrder(event, nowMs)?.[3];
     const order = this.#held.nextOrder(this.#held.find(name), ownMs);
-    this.#held.outbox.keep(name, { properties: good, timeMs: Math.min(ownMs ?? nowMs, nowMs), isPartial, order });
+    this.#held.outbox.addReport(name, { properties: good, timeMs: Math.min(ownMs ?? nowMs, nowMs), isPartial, order });
   }
 
   #atHub(name: string): DeviceRef {

@@ -146,7 +146,7 @@ export class GatewayHost {
 
   /** Checks a login that names the device, but presents no secret. */
   identify(device: DeviceRef): Promise<DeviceVerdict> {
-    return this.#logins.decide({ device, lacksProof: true });
+    return this.#logins.decide({ device, isProofMissing: true });
   }
 
   /**

@@ -145,7 +145,7 @@ export class HeldDevices {
       // An adopted device starts a new session, because its first message here is newer than anything at its previous
       // node.
       if (earlier.isAdopted === true) held.session = held.connection = held.renewAt = 0;
-      this.onHeard(held);
+      this.onMessage(held);
     } else {
       this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
       this.#assert(held);
@@ -251,7 +251,7 @@ export class HeldDevices {
   }
 
   /** Stores latest values of a device that need not be online. */
-  keepValues(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial: boolean): void {
+  storeValues(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial: boolean): void {
     // Values need a record. This claim creates one, and loses against every other claim.
     const needsClaim = this.find(name) === undefined && !this.outbox.hasClaim(name);
     if (needsClaim) this.release(name, { state: 'unknown', epoch: 0, version: 0 });
@@ -367,7 +367,7 @@ export class HeldDevices {
   }
 
   /** Called for each message of the device. Resets its silence timeout, and renews its claim if necessary. */
-  onHeard(held: HeldDevice): void {
+  onMessage(held: HeldDevice): void {
     if (held.quietMs === undefined || held.state === 'ended') return;
     held.heardAt = this.#context.clock.now();
     if (held.heardAt >= held.renewAt) this.#claim(held);
@@ -511,8 +511,8 @@ class DeviceHandle implements AttachedDevice {
     this.#slot = slot;
   }
 
-  heard(): void {
-    this.#devices.onHeard(this.#held);
+  markSeen(): void {
+    this.#devices.onMessage(this.#held);
   }
 
   nextOrder(ownMs: number | undefined): ReportOrder {
@@ -520,7 +520,7 @@ class DeviceHandle implements AttachedDevice {
   }
 
   keep(report: KeptReport): void {
-    this.#devices.outbox.keep(this.#held.name, report);
+    this.#devices.outbox.addReport(this.#held.name, report);
   }
 
   offer(report: KeptReport): (isAccepted: boolean) => void {

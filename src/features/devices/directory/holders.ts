@@ -124,7 +124,7 @@ export class Holders {
    * Notifies all nodes of when an old secret expires. An unreachable node catches up as with a revocation. Never
    * rejects.
    */
-  async tellOverlap(overlap: DeviceOverlap): Promise<void> {
+  async broadcastOverlap(overlap: DeviceOverlap): Promise<void> {
     await this.revoke(overlapToKey(overlap), 'has a new secret', overlap);
   }
 
@@ -132,7 +132,7 @@ export class Holders {
    * Makes all nodes reload the desired values for products and labels. Resolves with false if any node fails. Never
    * rejects.
    */
-  async refreshWishes(): Promise<boolean> {
+  async refreshDesiredValues(): Promise<boolean> {
     const asked = this.#nodesWith('refreshWishes').map((node) =>
       this.#client.refreshWishes(undefined, { node, timeoutMs: 3 * answerMs }),
     );
@@ -140,7 +140,7 @@ export class Holders {
   }
 
   /** Lists the nodes that store device records, but do not support desired state. */
-  listWithoutWishes(): readonly string[] {
+  listWithoutDesiredState(): readonly string[] {
     return findLacking(this.#node.rpc.instances(holderContract.name), byMethod('refreshWishes'));
   }
 

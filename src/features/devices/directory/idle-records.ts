@@ -15,7 +15,7 @@ export const roleName = 'devices';
 export function serveIsolatedRecords(host: FeatureHost, start: () => Promise<unknown>): void {
   if (!isIsolated(host) || host.storage === undefined || !hasStoredRole(host.storage.state, roleName)) return;
   start().catch((error: unknown) => {
-    const level = host.stopAsked.cancelled ? 'debug' : 'error';
+    const level = host.stopRequested.cancelled ? 'debug' : 'error';
     host.environment.logger[level]('this node cannot serve its records of devices', { error });
   });
 }

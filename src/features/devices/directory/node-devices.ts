@@ -79,7 +79,7 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly durable: { readonly publisher: Sinks; readonly store: StateStore; readonly log: ValueLog } | undefined;
   /** Returns the `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
-  readonly loadWanted: () => Promise<(parts: WantedParts) => RunningWanted>;
+  readonly loadDesiredState: () => Promise<(parts: WantedParts) => RunningWanted>;
 }
 
 /** The parts of the directory that the desired state module uses. */
@@ -104,13 +104,13 @@ const recentMs = 60_000;
  * the holder, and then call that node.
  *
  * Latest values reach the record with a delay, so reads merge the record with the values that are still pending at the
- * holder or in a backup. The desired state module is loaded lazily, through `wantedGate`.
+ * holder or in a backup. The desired state module is loaded lazily, through `desiredGate`.
  */
 export class NodeDevices implements Devices {
   readonly host: GatewayHost;
   /** Serves the queries of other nodes about this node's records. */
   readonly queries: SlotQueries;
-  readonly wantedGate: WantedGate;
+  readonly desiredGate: WantedGate;
   readonly #sources: ListSources;
   readonly index: RecordIndex;
   readonly secrets: SecretChanges;
@@ -126,11 +126,11 @@ export class NodeDevices implements Devices {
   constructor(context: DirectoryContext, deps: NodeDevicesDeps) {
     this.#context = context;
     this.#deps = deps;
-    this.wantedGate = new WantedGate(context, async () => {
-      const start = await deps.loadWanted();
+    this.desiredGate = new WantedGate(context, async () => {
+      const start = await deps.loadDesiredState();
       return () => start({ context, deps, owner: this.#owner, put: (name) => this.put(name) });
     });
-    this.#owner = new DirectoryOwner(context, deps, this.wantedGate);
+    this.#owner = new DirectoryOwner(context, deps, this.desiredGate);
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
     this.#registrations = new Registrations({ ...this.#sources, owners: this.#owner }, deps.findRegisteredMax);
@@ -175,25 +175,25 @@ export class NodeDevices implements Devices {
   }
 
   async want(target: string, values: WantedValues['values'], options: WantOptions = {}): Promise<WantedValues> {
-    return (await this.wantedGate.open()).want(target, values, options);
+    return (await this.desiredGate.open()).setDesired(target, values, options);
   }
 
   async unwant(target: string): Promise<boolean> {
-    return this.wantedGate.isOpen && (await this.wantedGate.open()).unwant(target);
+    return this.desiredGate.isOpen && (await this.desiredGate.open()).removeDesired(target);
   }
 
   /** Lists desired values. Without a target, it lists those for the products and labels of `tenant`. */
   async wanted(target?: string, tenant?: string): Promise<readonly WantedValues[]> {
-    return this.wantedGate.isOpen ? (await this.wantedGate.open()).list(target, tenant) : [];
+    return this.desiredGate.isOpen ? (await this.desiredGate.open()).list(target, tenant) : [];
   }
 
   /**
    * Reads the desired state on behalf of a device. Rejects if the record's owner cannot determine it, because the
    * device must not be told that there is none.
    */
-  async askWanted(device: DeviceName): Promise<Pick<DeviceWanted, 'version' | 'values'>> {
+  async readDesiredForDevice(device: DeviceName): Promise<Pick<DeviceWanted, 'version' | 'values'>> {
     const { wanted } = await this.#owner.call(toName(device), 'get', { withWanted: true });
-    if (wanted === undefined && this.wantedGate.isOpen) throw wishesOutOfReach();
+    if (wanted === undefined && this.desiredGate.isOpen) throw wishesOutOfReach();
     return { version: wanted?.version ?? 0, values: wanted?.values ?? {} };
   }
 
@@ -205,7 +205,7 @@ export class NodeDevices implements Devices {
     const { record, wanted, isPartial } = await this.#owner.call(name, 'get', { withWanted: true });
     const mayLackEntry = isPartial && record.entry === undefined && record.entryRevision === undefined;
     // An owner of an earlier release will never report desired state, so it does not count as unknown.
-    const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutWishes().length === 0;
+    const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutDesiredState().length === 0;
     return {
       ...toInfo(name, record, wanted ?? undefined),
       mayLackEntry,
@@ -365,7 +365,7 @@ export class NodeDevices implements Devices {
   }
 
   /** Handles a protocol's directory lookup. Rejects if records are unreachable. */
-  async answer({ device, children, via }: DirectoryQuestion): Promise<DirectoryAnswer> {
+  async handleLookup({ device, children, via }: DirectoryQuestion): Promise<DirectoryAnswer> {
     if (children !== undefined) return { products: await this.#search.findProducts(device, children) };
     const [{ settings = {}, parent, registered }, { properties }] = await Promise.all([
       this.get(device),
@@ -399,7 +399,7 @@ export class NodeDevices implements Devices {
   /** Triggers reconciliation, because records and events may have been lost, or a partition may have healed. */
   onMembersChanged(): void {
     this.#owner.onMembersChanged();
-    this.wantedGate.onMembersChanged();
+    this.desiredGate.onMembersChanged();
     this.host.held.onMembersChanged();
     this.host.held.outbox.backups?.onMembersChanged();
     for (const watch of this.#watches) watch.compareSoon();
@@ -408,7 +408,7 @@ export class NodeDevices implements Devices {
   async stop(): Promise<void> {
     this.#oldNodes.stop();
     this.host.overlaps.stop();
-    this.wantedGate.stop();
+    this.desiredGate.stop();
     const { held } = this.host;
     const { backups } = held.outbox;
     await Promise.all([held.stop(), backups?.held.storeAll()]);

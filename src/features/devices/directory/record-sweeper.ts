@@ -35,7 +35,7 @@ const lostPerWrite = devicesPerTurn / 4;
 
 /** Callbacks for records that the sweeper finds. */
 export interface SweepHandlers {
-  readonly onKept: (name: string) => void;
+  readonly onQueuedCommands: (name: string) => void;
   /** Called for a device whose node is gone, but which stays online for a time after each message. */
   readonly onOrphan: (name: string, claim: Claim) => void;
 }
@@ -101,7 +101,7 @@ export class RecordSweeper {
     const old: string[] = [];
     const oldS = cautiousMs(clock) / 1000 - forgetS;
     await this.#records.walk(slot, (name, head) => {
-      if (head.hasKept) this.#handlers.onKept(name);
+      if (head.hasKept) this.#handlers.onQueuedCommands(name);
       if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);
       else if (isUnused(head, oldS)) old.push(name);
     });

@@ -39,7 +39,7 @@ export class SlotQueries {
    * True if every owned record has its current desired state. Until then, filtering by that state must decode the
    * records.
    */
-  get hasWantedStates(): boolean {
+  get hasCurrentDesiredStates(): boolean {
     const { role, reviewer } = this.#records;
     return [...role.owned()].every((slot) => reviewer?.isCurrent(slot) === true);
   }
@@ -101,7 +101,7 @@ export class SlotQueries {
       const found = await search.findFirst(start, count);
       for (const name of found.items) {
         await this.#throttle.awaitTurn(this.#records.weigh(name) + (reviewer === undefined ? 1 / 16 : 0.5));
-        const info = role.owns(name) ? this.#findInfo(query, name) : search.leaveOut(role.slotOf(name));
+        const info = role.owns(name) ? this.#findInfo(query, name) : search.excludeSlot(role.slotOf(name));
         if (info !== undefined && items.push(info) === limit) return { slots: search.slots, items, next: name };
       }
       if (found.next === undefined) return { slots: search.slots, items };
@@ -223,7 +223,7 @@ export class SlotQueries {
     const visit = (name: string, value: ValuePlace): boolean => {
       this.#scanned += 1;
       if (sieve.passesName(name) && name > after && sieve.passesRecord(name, value, isCurrent)) names.push(name);
-      return sieve.isTired;
+      return sieve.shouldYield;
     };
     // Wait for the CPU budget first, because the queries for many small slots arrive together.
     await this.#throttle.awaitTurn(0.25 + sieve.takeWork());

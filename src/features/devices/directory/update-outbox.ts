@@ -152,11 +152,11 @@ export class UpdateOutbox {
 
   /** Queues values that are ordered only by their timestamp. */
   report(name: string, timeMs: number, properties: KeptReport['properties'], isPartial = false): void {
-    this.keep(name, { timeMs, properties, isPartial, order: undefined });
+    this.addReport(name, { timeMs, properties, isPartial, order: undefined });
   }
 
   /** Queues the values of a report. This is a hot path, which runs for every report. */
-  keep(name: string, report: KeptReport): void {
+  addReport(name: string, report: KeptReport): void {
     const unsent = this.#open(name, unsentMax);
     if (unsent === undefined) return;
     const { properties, isPartial } = report;
@@ -182,7 +182,7 @@ export class UpdateOutbox {
       // The device may have been removed in the meantime.
       if (unsent?.pending?.delete(report) !== true || this.#unsent.get(name) !== unsent) return;
       if (isAccepted) {
-        this.keep(name, report);
+        this.addReport(name, report);
         if (!unsent.hasNewLines && this.#deferred.has(this.#owners.slotOf(name), name)) this.#active.delete(name);
       } else {
         this.#markChanged(name, unsent);

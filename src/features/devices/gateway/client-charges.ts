@@ -62,6 +62,6 @@ export class ClientCharges {
   countDevice({ client, device }: DeviceSession, sign: 1 | -1): void {
     const holding = this.#holdings.get(client);
     holding?.add('devices', sign, sign * heapCosts.device);
-    if (sign === -1) holding?.leave(`${device.product}/${device.id}`, heapCosts.record);
+    if (sign === -1) holding?.chargeLeftover(`${device.product}/${device.id}`, heapCosts.record);
   }
 }

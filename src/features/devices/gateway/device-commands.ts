@@ -146,7 +146,7 @@ export class DeviceCommands {
    * Matches a reply to its command. Returns `late` if nobody waits for it any more, `unknown` if this session received
    * no such command, and `unasked` if it has no id and no command is waiting.
    */
-  answer(session: DeviceSession, reply: PortReply): 'matched' | 'late' | 'unknown' | 'unasked' {
+  handleReply(session: DeviceSession, reply: PortReply): 'matched' | 'late' | 'unknown' | 'unasked' {
     const { commandId } = reply;
     const pending = this.#find(session, commandId);
     if (pending === undefined) {

@@ -167,7 +167,7 @@ export class DeviceGateway implements Startable {
       needsLogin: deps.protocol.needsLogin === true,
       isShared,
       hasPlainTopics: isShared && protocol.name.split('+').includes('json'),
-      onAnswerFailed: (client, error) => this.#onAnswerFailed(client, error),
+      onResponseFailed: (client, error) => this.#onAnswerFailed(client, error),
       sessions,
       devices: this.#devices,
       commands: this.#commands,
@@ -311,8 +311,8 @@ export class DeviceGateway implements Startable {
 
   #onReply(session: DeviceSession, reply: PortReply): void {
     const borrowed = this.#servers.findBorrowed(session.device);
-    if (borrowed !== undefined && this.#commands.answer(borrowed, reply) === 'matched') return;
-    const match = this.#commands.answer(session, reply);
+    if (borrowed !== undefined && this.#commands.handleReply(borrowed, reply) === 'matched') return;
+    const match = this.#commands.handleReply(session, reply);
     if (match !== 'late' && match !== 'unknown') return;
     this.#counters[match === 'late' ? 'repliesLate' : 'repliesUnknown'] += 1;
     const why = match === 'late' ? 'a reply came after the end of its command' : 'a reply has the id of no command';

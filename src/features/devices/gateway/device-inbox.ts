@@ -120,7 +120,7 @@ export class DeviceInbox {
     const session = sessions.find(device);
     if (session?.client === this.#client) {
       // Polling for commands also counts as activity of the device.
-      devices.heard(session, { device });
+      devices.onMessage(session, { device });
       return 'granted';
     }
     const charges = mayOnlyWatch && !this.claims.hasSpokenFor(device);
@@ -396,7 +396,7 @@ export class DeviceInbox {
       return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
     }
     if (session !== undefined) return publisher.publish(session, devices.find(session), checked, message);
-    const known = where === 'elsewhere' ? devices.describeGuest(item.device) : undefined;
+    const known = where === 'elsewhere' ? devices.describeRemoteDevice(item.device) : undefined;
     return publisher.publish({ device: item.device, client: this.#client }, known, checked, message);
   }
 
@@ -412,8 +412,8 @@ export class DeviceInbox {
 
   #onHeard(session: DeviceSession, origin: DeviceOrigin | DeviceItem): void {
     const { devices } = this.#deps;
-    devices.heard(session, origin);
-    this.#retained?.onHeard(origin);
+    devices.onMessage(session, origin);
+    this.#retained?.onLiveMessage(origin);
     if ('kind' in origin && origin.kind === 'reply') devices.find(session)?.answer(origin);
   }
 
@@ -485,7 +485,7 @@ export class DeviceInbox {
       const own = { device: origin.via };
       const parent = this.#sessionFor(own, claim, where);
       if (typeof parent === 'string') return parent;
-      devices.heard(parent, own);
+      devices.onMessage(parent, own);
     }
     const session = sessions.find(origin.device);
     const isOwn = session?.client === this.#client;
@@ -544,7 +544,7 @@ export class DeviceInbox {
 
   #send(message: TransportMessage, { response }: TransportMessage): MessageOutcome {
     if (response !== undefined) addToResponse(response, message);
-    else this.#client.send(message).catch((error: unknown) => this.#deps.onAnswerFailed(this.#client, error));
+    else this.#client.send(message).catch((error: unknown) => this.#deps.onResponseFailed(this.#client, error));
     return 'taken';
   }
 

@@ -146,7 +146,7 @@ export class DevicePublisher {
 
   #fromLocal({ device }: PublishedMessage): (clockMs: number, offsetAt: Offsets) => number {
     return (clockMs, offsetAt) =>
-      this.#localTimes.take(orderKeyOf(device), clockMs, offsetAt, this.#deps.clock.wallMs());
+      this.#localTimes.toUtc(orderKeyOf(device), clockMs, offsetAt, this.#deps.clock.wallMs());
   }
 
   /**

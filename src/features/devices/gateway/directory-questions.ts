@@ -66,7 +66,7 @@ export async function askFor(
     const facts = (await deps.ask?.(question)) ?? {};
     // The directory returns no settings to a gateway that is not the parent of the device.
     if (asks === undefined || facts.settings === undefined) return facts;
-    return { ...facts, ...(await deps.services?.answer(device, asks, asker.client, 0)) };
+    return { ...facts, ...(await deps.services?.handle(device, asks, asker.client, 0)) };
   } catch (error) {
     return { outcome: 'retry', why: `the directory cannot answer for ${name}: ${errorText(error)}` };
   }
@@ -118,7 +118,7 @@ async function askService(
   const isDatagram = client.onlineForMs !== undefined && message.response === undefined;
   const bytesMax = isDatagram ? datagramBytesMax : (message.response?.bytesMax ?? Infinity);
   try {
-    const answer = (await deps.services?.answer(device, question, client, bytesMax)) ?? {};
+    const answer = (await deps.services?.handle(device, question, client, bytesMax)) ?? {};
     deps.counters.questionsAnswered += 1;
     return answer;
   } catch (error) {

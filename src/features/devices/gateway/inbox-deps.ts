@@ -26,7 +26,7 @@ export interface InboxDeps extends QuestionDeps {
   readonly charges: ClientCharges;
   readonly login: CheckLogin | undefined;
   readonly revocations: Revocations;
-  readonly onAnswerFailed: (client: DeviceClient, error: unknown) => void;
+  readonly onResponseFailed: (client: DeviceClient, error: unknown) => void;
   /** Counts and reports a message that was not accepted. Returns `outcome`. */
   readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }

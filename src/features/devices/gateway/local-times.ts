@@ -28,7 +28,7 @@ export class LocalTimes {
   readonly #hours = new WeakMap<Offsets, { readonly hour: number; readonly isNear: boolean }>();
 
   /** Returns the UTC time of a reading. `clockMs` is the time on the device's local clock, parsed as if it were UTC. */
-  take(device: string, clockMs: number, offsetAt: Offsets, nowMs: number): number {
+  toUtc(device: string, clockMs: number, offsetAt: Offsets, nowMs: number): number {
     const firstMs = toTimeInZone(clockMs, offsetAt);
     if (!this.#isNearChange(firstMs, offsetAt)) return firstMs;
     const known = this.#last.get(device);

@@ -25,7 +25,7 @@ export function answersOf(
       reportDrop: (device, why) => devices.host.reportDrop(device, why),
     });
   return {
-    ask: (question) => devices.answer(question),
+    ask: (question) => devices.handleLookup(question),
     services: host.keep('answers for devices', create),
     hold: messageHoldOf(node),
   };

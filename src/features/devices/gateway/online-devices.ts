@@ -150,7 +150,7 @@ export class OnlineDevices {
   }
 
   /** Records that a message of the device has arrived. Attaches the device again if its parent has changed. */
-  heard(session: DeviceSession, origin: DeviceOrigin | DeviceMessage): void {
+  onMessage(session: DeviceSession, origin: DeviceOrigin | DeviceMessage): void {
     const state = this.find(session);
     const { via } = origin;
     if (state === undefined) return;
@@ -158,7 +158,7 @@ export class OnlineDevices {
       state.hasReported = true;
       this.#deps.onFirstReport(origin);
     }
-    if (via === undefined || (via.id === state.via?.id && via.product === state.via.product)) state.attached.heard();
+    if (via === undefined || (via.id === state.via?.id && via.product === state.via.product)) state.attached.markSeen();
     else this.#attach(session, origin);
   }
 
@@ -176,14 +176,14 @@ export class OnlineDevices {
    * Returns the state needed to publish for a device whose session is at another node. Values reported here also go to
    * the device's record.
    */
-  describeGuest(device: DeviceRef): ReportingDevice {
+  describeRemoteDevice(device: DeviceRef): ReportingDevice {
     const name = refToName(device);
     const { held } = this.#deps.host;
     const { outbox } = held;
     const attached: ReportingDevice['attached'] = {
       // Both clients report concurrently, so neither connection counts as the newer one.
       nextOrder: (ownMs) => held.nextOrder(undefined, ownMs),
-      keep: (report) => outbox.keep(name, report),
+      keep: (report) => outbox.addReport(name, report),
       offer: (report) => outbox.offer(name, report),
       backUp: (lingers) => outbox.backups?.cover(name, lingers),
     };

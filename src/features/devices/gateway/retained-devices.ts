@@ -40,7 +40,7 @@ export class RetainedDevices {
         close: (device, reason) => this.#close(device, reason),
         keep: ({ device, properties, quality, timeMs, partial }) => {
           const keptMs = Math.min(sinceMs - 1, findReportTimeMs(timeMs, sinceMs) ?? Infinity);
-          deps.host.held.keepValues(refToName(device), keptMs, goodValues(properties, quality), partial === true);
+          deps.host.held.storeValues(refToName(device), keptMs, goodValues(properties, quality), partial === true);
         },
       },
       client.devicesMax ?? 10_000,
@@ -60,7 +60,7 @@ export class RetainedDevices {
   }
 
   /** Records that a live message has arrived for a device, which also counts for its parent. */
-  onHeard({ device, via }: DeviceOrigin): void {
+  onLiveMessage({ device, via }: DeviceOrigin): void {
     this.#markHeard(device);
     if (via !== undefined) this.#markHeard(via);
   }

@@ -44,7 +44,7 @@ export class ServiceAnswers {
    * `bytesMax` is the largest chunk that the transport can carry. Rejects with a `ClusterError`, or with whatever a
    * service throws.
    */
-  async answer(
+  async handle(
     device: DeviceRef,
     question: ServiceQuestion,
     client: DeviceClient,

@@ -50,7 +50,7 @@ export function runListener(
   const folder = isSupervised() ? process.env['SCALEBUS_PROCESS_SOCKETS'] : undefined;
   return folder === undefined
     ? start(first)
-    : runInOneProcess(node.parts, first, { folder, needsOne: lacksConnections, start });
+    : runInOneProcess(node.parts, first, { folder, needsLock: lacksConnections, start });
 }
 
 /**

@@ -35,7 +35,7 @@ export function* readDocumentsInSlices<T>(
   };
   const results: T[] = [];
   for (const document of Array.from(parseYaml(text, { merge: true }))) {
-    const fault = document.findFault();
+    const fault = document.findError();
     const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
     if (fault !== undefined) {
       const isExplained = findYamlHabit(document.text) !== undefined;

@@ -64,13 +64,13 @@ export class Provisioner {
       const admission = await this.#admit(claim);
       // Check the limit again, because concurrent guesses have all passed the first check.
       if (admission !== undefined && guesses.allows(guess)) {
-        if (admission.kind === 'admitted') guesses.note(guess, true);
+        if (admission.kind === 'admitted') guesses.recordResult(guess, true);
         return admission;
       }
     }
     const own = await authenticate(attempt);
     const isWrong = own.kind === 'refused' && own.reason !== 'unavailable';
-    if (isWrong && guesses.allows(guess)) guesses.note(guess, false);
+    if (isWrong && guesses.allows(guess)) guesses.recordResult(guess, false);
     return own;
   }
 
@@ -92,9 +92,9 @@ export class Provisioner {
     const guess = toGuess(products[0] ?? '', { secret, remote });
     if (!guesses.allows(guess)) throw new ClusterError('overloaded', 'too many wrong secrets: try again in a minute');
     const product = products.find((one) => this.#findSecretEndMs(one, secret) !== undefined);
-    guesses.note(guess, product !== undefined);
+    guesses.recordResult(guess, product !== undefined);
     if (product === undefined) throw new ClusterError('not-found', 'no product has this key and secret');
-    const device = { product, id: id ?? this.#devices.secrets.draw() };
+    const device = { product, id: id ?? this.#devices.secrets.generateSecret() };
     const claim = { name: toName(device), secret, remote };
     return { device, enrol: () => this.#enrol(claim, tokenSecret) };
   }

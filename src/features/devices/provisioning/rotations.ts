@@ -22,7 +22,7 @@ export async function rotateDevice(
   options: DeviceRotationOptions = {},
 ): Promise<RotatedSecret> {
   const given = read(fields({ name: secretName, ...rotationInputs }), options, { of: 'rotate' });
-  const { name = 'password', secret = changes.draw(), overlapMs = usualOverlapMs } = given;
+  const { name = 'password', secret = changes.generateSecret(), overlapMs = usualOverlapMs } = given;
   if (name.includes('\0')) {
     throw new ClusterError('invalid-options', 'option name: give it without the character U+0000');
   }
@@ -38,7 +38,7 @@ export async function rotateProduct(
   options: RotationOptions = {},
 ): Promise<RotatedSecret> {
   const given = read(fields(rotationInputs), options, { of: 'rotateProduct' });
-  const { secret = changes.draw(), overlapMs = usualOverlapMs } = given;
+  const { secret = changes.generateSecret(), overlapMs = usualOverlapMs } = given;
   check(node, secret);
   const oldUntilMs = Math.floor(node.parts.clock.wallMs()) + overlapMs;
   await (await import('./product-rotation.js')).writeProductSecret(node, product, { secret, oldUntilMs });

@@ -26,7 +26,7 @@ export interface DriverContext extends SimulationDeps {
   /** A dial or a download has failed. The cause may lie in this process. */
   onNetworkError(error: unknown): void;
   /** Reports an unexpected error, which stops the simulation. */
-  onFault(error: unknown): void;
+  onFatalError(error: unknown): void;
   /** Counts connections that are open or being opened. */
   onConnections(change: 1 | -1): void;
 }
@@ -99,7 +99,7 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
     this.#link?.publish(topic, json, qos, mark);
   }
 
-  tell(event: SimulatedEvent): void {
+  emit(event: SimulatedEvent): void {
     this.#context.onEvent(this.traits.id, event);
   }
 
@@ -168,7 +168,7 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
       this.#link?.proceed();
       this.#alarm.set(this.machine.nextMs);
     } catch (error) {
-      this.#context.onFault(error);
+      this.#context.onFatalError(error);
     }
   }
 }

@@ -75,7 +75,7 @@ export class RunningSimulation implements DeviceSimulation {
       },
       onDownloaded: (bytes) => void (this.#counts.downloadedBytes += bytes),
       onNetworkError: (error) => this.#checkExhausted(error),
-      onFault: (error) => this.#fail(ClusterError.from(error, 'handler-failed')),
+      onFatalError: (error) => this.#fail(ClusterError.from(error, 'handler-failed')),
       onConnections: (change) => {
         this.#connections += change;
         if (this.#connections === 0) this.#changes.tell();

@@ -63,16 +63,16 @@ class NodeWanted implements RunningWanted {
     });
     this.#rounds = new Rounds(context, 500, () => this.#check());
     this.#rounds.restart(0);
-    owner.changeWish = (name, change) => this.#changeOwned(name, change);
+    owner.changeDesiredValues = (name, change) => this.#changeOwned(name, change);
     this.#metrics = new CounterMetrics(host.parts, () => [deviceMetrics.wantedWaiting.reading(this.#records.size)]);
   }
 
-  async want(given: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {
+  async setDesired(given: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {
     const target = toTarget(given);
     checkOwnName(target);
     const change = toChange(values, options);
     checkByModels(target, change.values, this.#products);
-    const older = this.#parts.deps.holders.listWithoutWishes();
+    const older = this.#parts.deps.holders.listWithoutDesiredState();
     if (older.length > 0) {
       const text = `the devices of ${older.join(', ')} would not get desired values: upgrade these nodes first`;
       throw new ClusterError('incompatible', text);
@@ -83,7 +83,7 @@ class NodeWanted implements RunningWanted {
     return { target: target.name, ...wish, ...(unlisted.length > 0 && { unlisted }) };
   }
 
-  async unwant(given: unknown): Promise<boolean> {
+  async removeDesired(given: unknown): Promise<boolean> {
     return (await this.#change(toTarget(given), {})).isChanged;
   }
 
@@ -125,7 +125,7 @@ class NodeWanted implements RunningWanted {
     const result = await this.#table.call(name, 'change', { ...change, known: this.#wishes.find(name) });
     // Refresh all nodes now, because the caller may count the pending devices next. The owner of the table later
     // notifies any node that does not respond.
-    await deps.holders.refreshWishes();
+    await deps.holders.refreshDesiredValues();
     return result;
   }
 

@@ -4,5 +4,5 @@ import { loadDevices } from '../api/directory.js';
 
 /** Serves the requests of devices for their desired values. */
 export function extend(host: FeatureHost): Pick<DeviceServices, 'wanted'> {
-  return { wanted: async (device) => (await loadDevices(host)).askWanted(device) };
+  return { wanted: async (device) => (await loadDevices(host)).readDesiredForDevice(device) };
 }

@@ -13,8 +13,8 @@ export const wishRole = 'wanted-state';
 export interface RunningWanted {
   /** Resolves when the desired values have been read for the first time. Never rejects. */
   readonly known: Promise<void>;
-  want(target: unknown, values: unknown, options: WantOptions): Promise<WantedValues>;
-  unwant(target: unknown): Promise<boolean>;
+  setDesired(target: unknown, values: unknown, options: WantOptions): Promise<WantedValues>;
+  removeDesired(target: unknown): Promise<boolean>;
   /** Lists the desired values of a target or, without a target, of all products and labels of the tenant. */
   list(target: unknown, tenant: string | undefined): Promise<readonly WantedValues[]>;
   /** Reads the desired values of products and labels again. */

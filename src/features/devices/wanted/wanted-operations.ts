@@ -64,10 +64,14 @@ export const wantedOperations = [
     }),
     run: async (work, { target, values, waitMs, ...given }) => {
       const { toValues, awaitSync, unlistedToLine } = await import('./await-sync.js');
-      const wish = await work.ask(want, { target, values: toValues(work.toValue(values)), ...withoutUndefined(given) });
+      const wish = await work.call(want, {
+        target,
+        values: toValues(work.toValue(values)),
+        ...withoutUndefined(given),
+      });
       work.print(wish, wishToLine(wish));
       for (const property of wish.unlisted ?? []) work.terminal.note(unlistedToLine(property));
-      if (waitMs !== undefined) await awaitSync(work, wish.target, waitMs, (filter) => work.ask(count, filter));
+      if (waitMs !== undefined) await awaitSync(work, wish.target, waitMs, (filter) => work.call(count, filter));
     },
   }),
   defineOperation({

@@ -85,7 +85,7 @@ export class WantedWriter {
     await this.#context.throttle.awaitTurn(recordCost + records.weigh(name));
     // Apply the values only if the connection is unchanged. Otherwise the name may belong to another device by now.
     const update = { name, claim: undefined, activity: { values: unsent.values, log: [] } };
-    if (records.read(name).claim?.session === claim.session) await this.#owner.tell([update]);
+    if (records.read(name).claim?.session === claim.session) await this.#owner.applyUpdates([update]);
   }
 
   /**

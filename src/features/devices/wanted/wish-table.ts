@@ -159,7 +159,7 @@ export class WishTable {
 
   async #tell(): Promise<void> {
     this.#isTold = true;
-    if (await this.#deps.holders.refreshWishes()) return;
+    if (await this.#deps.holders.refreshDesiredValues()) return;
     this.#context.count('retried');
     this.#isTold = false;
   }

@@ -30,7 +30,7 @@ export const filesForEdges: ExtensionPoint<FilesForEdges> = { name: 'files for e
 export interface AdaptedRequest {
   readonly value: unknown;
   /** Converts the response before it is returned to the hub. */
-  readonly adaptAnswer: (answer: unknown) => unknown;
+  readonly adaptResponse: (answer: unknown) => unknown;
 }
 
 /** Adapts a request from the hub. Returns `undefined` if it needs no change. */

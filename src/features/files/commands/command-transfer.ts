@@ -16,7 +16,7 @@ export async function createCaller(work: GuestWork): Promise<FilesCaller & { rea
   const progress = createProgress(work.terminal);
   return {
     call: (wire, input, { timeoutMs, signal: ending }) => {
-      const answer = work.ask(wire, input, { timeoutMs: Math.max(timeoutMs, work.timeoutMs) });
+      const answer = work.call(wire, input, { timeoutMs: Math.max(timeoutMs, work.timeoutMs) });
       return ending === undefined ? answer : unlessAborted(answer, ending);
     },
     clock,

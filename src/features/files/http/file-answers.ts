@@ -50,7 +50,7 @@ export class FileAnswers {
    * Serves one request. Calls `onAdmitted` once the token is verified and the download is within the limits. Never
    * rejects.
    */
-  async answer(
+  async handle(
     request: IncomingMessage,
     response: ServerResponse,
     source: string,

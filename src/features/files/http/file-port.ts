@@ -110,7 +110,7 @@ class FileFront {
       client.stranger?.leave();
     });
     this.#server.emit('connection', stream);
-    stream.on('data', (bytes: Uint8Array) => client.stranger?.hear(bytes.length));
+    stream.on('data', (bytes: Uint8Array) => client.stranger?.addReceivedBytes(bytes.length));
     this.#distrust(client, stream);
   }
 
@@ -126,7 +126,7 @@ class FileFront {
 
   async #answer(client: Client, request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!request.socket.writable) return;
-    await this.#answers.answer(request, response, remoteToSource(client.remote), () => {
+    await this.#answers.handle(request, response, remoteToSource(client.remote), () => {
       client.stranger?.leave();
       client.stranger = undefined;
     });

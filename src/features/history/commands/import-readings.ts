@@ -110,7 +110,7 @@ class Import {
         else this.#add(row.line, row.point);
         if (this.#weight >= batchWeightMax || this.#faults.length >= shownFaultsMax) await this.#send();
       }
-      const share = file.shareAt(rows.at(-1)?.line ?? 0);
+      const share = file.progressAt(rows.at(-1)?.line ?? 0);
       progress(
         () => `${this.counts.readings} readings${share <= 1 ? `, ${Math.floor(share * 100)}% of the file` : ''}`,
       );

@@ -16,7 +16,7 @@ import type { ReadingsFile } from '../files/row-reader.js';
 /** A `ReadingsFile` that can report its progress. */
 export interface OpenedFile extends ReadingsFile {
   /** Fraction of the file, from 0 to 1, that has been read when this line is reached. */
-  shareAt(line: number): number;
+  progressAt(line: number): number;
 }
 
 const chunkBytes = 65_536;
@@ -45,7 +45,7 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
     const slice = async (start: number, end = size): Promise<ArrayBuffer> =>
       (await readAt(start, Math.min(end, size) - start)).buffer;
     const file = await readParquet({ file: { byteLength: size, slice }, compressors: findCompressors() }, options);
-    return { ...file, shareAt: (line) => line / file.rowCount };
+    return { ...file, progressAt: (line) => line / file.rowCount };
   }
   let readBytes = 0;
   const kept = new Map([[0, Promise.resolve(first)]]);
@@ -67,7 +67,7 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
   if (isWorkbook(first)) return openWorkbook(await buffer(readChunks('last')), { ...options, delimiter: ',' });
   const read = first[0] === 0x1f && first[1] === 0x8b ? (pass: Pass) => gunzip(readChunks(pass)) : readChunks;
   const surveyLength = stats.isFile() ? Infinity : pipeSurveyLength;
-  return { ...(await readCsv({ read, surveyLength }, options)), shareAt: () => readBytes / size };
+  return { ...(await readCsv({ read, surveyLength }, options)), progressAt: () => readBytes / size };
 }
 
 async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<OpenedFile> {
@@ -82,7 +82,7 @@ async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<Op
     for (let at = 0; at < csv.length; at += chunkBytes) yield csv.subarray(at, at + chunkBytes);
   }
   const file = await readCsv({ read, exact }, options);
-  return { ...file, notes: [...notes, ...file.notes], shareAt: (line) => line / rows.length };
+  return { ...file, notes: [...notes, ...file.notes], progressAt: (line) => line / rows.length };
 }
 
 async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

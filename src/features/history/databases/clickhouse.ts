@@ -33,7 +33,7 @@ const pollMs = 200;
 export class ClickHouse implements HistoryDatabase {
   readonly countsMeters = true;
   /** Large, because a mutation rewrites whole parts, and so costs the same for one device as for many. */
-  readonly removedAtOnce = 1000;
+  readonly devicesPerRemovalMax = 1000;
   readonly #place: DatabasePlace;
   readonly #http: HttpDatabase;
   readonly #readings: string;
@@ -202,7 +202,7 @@ export class ClickHouse implements HistoryDatabase {
       max_execution_time: String(Math.ceil(this.#place.timeoutMs / 1000)),
       max_query_size: String(Math.max(262_144, 4 * sql.length)),
     };
-    return this.#http.ask({ path: '/', parameters, body: sql });
+    return this.#http.request({ path: '/', parameters, body: sql });
   }
 }
 

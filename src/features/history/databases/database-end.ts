@@ -109,10 +109,10 @@ async function beginRemovals(
     if (!held.has(device)) begun.push(device);
     else if (!held.renew(device)) waiting.add(device);
   }
-  if (begun.length > 0) await removals.ask(begun, waitMs);
+  if (begun.length > 0) await removals.request(begun, waitMs);
   for (const device of begun) {
     removals.finish(device);
-    if (removals.findHindrance(device) === undefined) continue;
+    if (removals.findBlockReason(device) === undefined) continue;
     held.add(device);
     if (!held.has(device)) waiting.add(device);
   }
@@ -138,8 +138,8 @@ function sortChanges(
     const devices = devicesOf(data);
     let reason = waiting.get(key);
     for (const device of devices) {
-      const passes = 'removed' in data ? !waitingRemovals.has(device) : device === key && held.takes(device);
-      if (!passes) reason ??= held.has(device) ? heldText : removals.findHindrance(device);
+      const passes = 'removed' in data ? !waitingRemovals.has(device) : device === key && held.canHold(device);
+      if (!passes) reason ??= held.has(device) ? heldText : removals.findBlockReason(device);
     }
     if (reason !== undefined) {
       waiting.set(key, reason);

@@ -98,7 +98,7 @@ export class HeldDevices {
   }
 
   /** Whether `hold` currently accepts a change of this device. */
-  takes(device: string): boolean {
+  canHold(device: string): boolean {
     return this.has(device) && !(this.#isCatchingUp && this.#writing.has(device)) && this.#parts.mayHold();
   }
 
@@ -212,11 +212,11 @@ export class HeldDevices {
     for (const [device, { isSkipped }] of this.#parts.pending.all) {
       if (this.#writing.has(device)) continue;
       if (isSkipped) removals.abandon(device);
-      const hasEnded = isSkipped ? removals.findHindrance(device) === undefined : removals.isDone(device);
+      const hasEnded = isSkipped ? removals.findBlockReason(device) === undefined : removals.isDone(device);
       if (hasEnded) ended.push(device);
       else if (!isSkipped) asked.push(device);
     }
-    if (asked.length > 0) void removals.ask(asked, 0);
+    if (asked.length > 0) void removals.request(asked, 0);
     return ended;
   }
 
@@ -258,7 +258,7 @@ export class HeldDevices {
     const { kind, reason } = refusal;
     if (kind !== 'refused' && kind !== 'too-large') throw new ClusterError('unavailable', reason);
     const half = changes.length >> 1;
-    if (half === 0) return this.#parts.pending.owner.giveUp({ topic: heldTopic, value: changes[0] }, kind, reason);
+    if (half === 0) return this.#parts.pending.owner.deadLetter({ topic: heldTopic, value: changes[0] }, kind, reason);
     await this.#write(changes.slice(0, half));
     await this.#write(changes.slice(half));
   }

@@ -63,7 +63,7 @@ export interface HistoryDatabase {
   /** Whether `summarize` can compute the column `increase`. */
   readonly countsMeters: boolean;
   /** Maximum number of devices in one call of `remove`. */
-  readonly removedAtOnce: number;
+  readonly devicesPerRemovalMax: number;
   /** Creates any missing tables. Several nodes may call this concurrently. */
   prepare(): Promise<void>;
   /**

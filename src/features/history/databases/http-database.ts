@@ -37,7 +37,7 @@ export class HttpDatabase {
   }
 
   /** Resolves with the response body. Rejects for a status of 300 or above. */
-  async ask(request: DatabaseRequest): Promise<string> {
+  async request(request: DatabaseRequest): Promise<string> {
     const answer = await this.#post(request);
     if (answer.status >= 300) throw toError(answer, this.#place.clock.wallMs());
     return answer.text;

@@ -33,7 +33,7 @@ export class InfluxDb implements HistoryDatabase {
   /** InfluxQL cannot express `increase`, which counts the new value instead of the difference after a meter resets. */
   readonly countsMeters = false;
   /** Each device adds a condition to the statement, and the server parses conditions recursively. */
-  readonly removedAtOnce = 100;
+  readonly devicesPerRemovalMax = 100;
   readonly #http: HttpDatabase;
   readonly #tables: Tables;
   readonly #place: DatabasePlace;
@@ -164,7 +164,7 @@ export class InfluxDb implements HistoryDatabase {
     const body = new URLSearchParams({ q }).toString();
     const contentType = 'application/x-www-form-urlencoded';
     const answer: unknown = JSON.parse(
-      await this.#http.ask({ path: '/query', parameters: { epoch: 'ms' }, body, contentType, timeoutMs }),
+      await this.#http.request({ path: '/query', parameters: { epoch: 'ms' }, body, contentType, timeoutMs }),
     );
     const [result] = listOf(answer, 'results');
     const error = readField(answer, 'error') ?? readField(result, 'error');

@@ -74,7 +74,7 @@ export class PendingRemovals implements EndState {
     const [device, removal] =
       [...this.all].find(([key, { isSkipped }]) => !isSkipped && !this.#parts.isDeleted(key)) ?? [];
     if (removal === undefined) return false;
-    await this.owner.giveUp({ topic: removeTopic, value: device }, 'attempts', 'skipped on request');
+    await this.owner.deadLetter({ topic: removeTopic, value: device }, 'attempts', 'skipped on request');
     removal.isSkipped = true;
     return true;
   }

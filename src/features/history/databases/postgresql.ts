@@ -77,7 +77,7 @@ const rowStates = /^(?:2[23]...|54000)$/;
 class Postgresql implements HistoryDatabase {
   readonly countsMeters = true;
   /** One device per call, so that a device whose rows are locked or protected does not block others. */
-  readonly removedAtOnce = 1;
+  readonly devicesPerRemovalMax = 1;
   readonly #pool: DatabasePool;
   readonly #tables: Tables;
   readonly #readings: string;

@@ -39,7 +39,7 @@ const slowMs = 10_000;
  * next link starts it again.
  */
 export class Removals {
-  readonly #database: Pick<HistoryDatabase, 'remove' | 'removedAtOnce'>;
+  readonly #database: Pick<HistoryDatabase, 'remove' | 'devicesPerRemovalMax'>;
   readonly #context: Pick<BridgeContext, 'clock' | 'cancel'>;
   readonly #describe: (error: unknown) => string;
   readonly #log: LimitedLog;
@@ -50,7 +50,7 @@ export class Removals {
   #steps = 0;
 
   constructor(
-    database: Pick<HistoryDatabase, 'remove' | 'removedAtOnce'>,
+    database: Pick<HistoryDatabase, 'remove' | 'devicesPerRemovalMax'>,
     context: Pick<BridgeContext, 'clock' | 'cancel' | 'logger'>,
     describe: (error: unknown) => string,
   ) {
@@ -61,7 +61,7 @@ export class Removals {
   }
 
   /** Describes a removal whose last step failed. One that is merely slow is not an error. */
-  findFault(): string | undefined {
+  findError(): string | undefined {
     for (const device of this.#all.keys()) {
       const fault = this.#find(device)?.fault;
       if (fault !== undefined) return `it cannot remove ${device}: ${fault}`;
@@ -70,7 +70,7 @@ export class Removals {
   }
 
   /** Starts these removals, or keeps them going. Waits up to `waitMs` for the new ones, because most finish quickly. */
-  async ask(devices: readonly string[], waitMs: number): Promise<void> {
+  async request(devices: readonly string[], waitMs: number): Promise<void> {
     const { clock } = this.#context;
     const nowMs = clock.now();
     const begun: Removal[] = [];
@@ -94,7 +94,7 @@ export class Removals {
    * Returns why no row of this device may be written now, if its removal is unfinished. Operators see this message when
    * waiting messages block all devices.
    */
-  findHindrance(device: string): string | undefined {
+  findBlockReason(device: string): string | undefined {
     const removal = this.#find(device);
     if (removal === undefined) return undefined;
     return `the removal of ${device} is not finished, and skipping it would leave its rows in the database: ${removal.fault ?? 'its rows are being deleted'}`;
@@ -142,7 +142,7 @@ export class Removals {
     for (const device of this.#all.keys()) {
       const removal = this.#find(device);
       if (removal?.stage === 'waiting' && removal.dueMs <= nowMs) group.set(device, removal);
-      if (group.size >= this.#database.removedAtOnce) break;
+      if (group.size >= this.#database.devicesPerRemovalMax) break;
     }
     return group;
   }

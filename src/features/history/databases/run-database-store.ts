@@ -108,11 +108,11 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   return {
     store: new DatabaseStore({ clock, bridge, database, keepMs: settings.keepMs }),
     trouble: () => {
-      const words = bridge.findTrouble();
+      const words = bridge.findWriteError();
       if (words !== undefined) return `it cannot write, so its messages wait in its queue: ${words}`;
       const skip = `scalebus bridge skip ${name}.history discards the oldest removal, and leaves its rows in the database`;
       for (const link of links) {
-        const fault = link.removals.findFault();
+        const fault = link.removals.findError();
         if (fault !== undefined) return `${fault}. It retries, and records the other devices. ${skip}`;
         if (link.held.fault !== undefined) return `${link.held.fault}. It retries, and records the other devices`;
       }
@@ -203,6 +203,6 @@ function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan
     keepsPlaceholders,
     warn,
     keyOf: createKeyReader(),
-    ends: { [type]: { ...system, load: async () => createDatabaseEnd(await system.load(), options) } },
+    connectors: { [type]: { ...system, load: async () => createDatabaseEnd(await system.load(), options) } },
   };
 }

@@ -102,7 +102,7 @@ export class Compactor {
   /** Number of callers that wait for a full compaction. While there are any, jobs run without their normal delays. */
   urgency = 0;
   /** Inbox sequence up to which a full compaction is still due, after its caller was refused for lack of space. */
-  owedUntil: number | undefined;
+  deferredUntil: number | undefined;
   /** True once the records that were in the inbox when this leader started have been read. */
   hasReadInbox = false;
   /** Number of erasures that this leader has completed. */
@@ -144,7 +144,7 @@ export class Compactor {
   }
 
   /** The last error of a flush or a job, until that kind of work succeeds again. */
-  get trouble(): unknown {
+  get lastError(): unknown {
     return this.#flushFailures.last ?? this.#jobFailures.last;
   }
 
@@ -153,19 +153,19 @@ export class Compactor {
     return this.#flushFailures.last !== undefined;
   }
 
-  /** True while records before `owedUntil` are not yet in a table. */
-  get owesFlush(): boolean {
-    return this.#ledger.manifest.inboxNext < (this.owedUntil ?? 0);
+  /** True while records before `deferredUntil` are not yet in a table. */
+  get hasDeferredFlush(): boolean {
+    return this.#ledger.manifest.inboxNext < (this.deferredUntil ?? 0);
   }
 
   /** True while the rebuilt device list is not yet in a table. */
-  get owesNames(): boolean {
+  get hasUnstoredNames(): boolean {
     return this.#search?.isDone === true;
   }
 
   /** True while a flush or a job waits for disk space. */
-  get lacksHeadroom(): boolean {
-    return this.#flushFailures.lacksHeadroom || this.#jobFailures.lacksHeadroom;
+  get isOutOfSpace(): boolean {
+    return this.#flushFailures.isOutOfSpace || this.#jobFailures.isOutOfSpace;
   }
 
   /** Number of flushes and jobs that have failed for lack of space. */
@@ -190,7 +190,7 @@ export class Compactor {
    * of any replica is short.
    */
   get #keeping(): Keeping {
-    const isShort = this.lacksHeadroom && this.#headroom.spareBytes <= 0;
+    const isShort = this.isOutOfSpace && this.#headroom.spareBytes <= 0;
     return (isShort ? undefined : this.#parts.findStoredKeeping?.()) ?? this.#parts;
   }
 
@@ -204,18 +204,18 @@ export class Compactor {
    */
   get #keepMs(): number {
     const mustWait = !this.hasReadInbox || this.holdsExpiry;
-    return mustWait && !this.lacksHeadroom ? Infinity : this.#keeping.keepMs;
+    return mustWait && !this.isOutOfSpace ? Infinity : this.#keeping.keepMs;
   }
 
   get isIdle(): boolean {
     const isAtWork = this.#jobs.size > 0 || this.#isTrimming || this.#isRewriting;
-    return this.#frozen === undefined && !isAtWork && this.trouble === undefined;
+    return this.#frozen === undefined && !isAtWork && this.lastError === undefined;
   }
 
   get gaps(): readonly HistoryGap[] {
     const { manifest, fresh } = this.view();
     const all = [manifest, ...fresh].flatMap(({ gaps }) => gaps);
-    return joinGaps(this.owesNames ? all.filter((gap) => !isGapOfNames(gap)) : all);
+    return joinGaps(this.hasUnstoredNames ? all.filter((gap) => !isGapOfNames(gap)) : all);
   }
 
   view(): StoreView {
@@ -230,7 +230,7 @@ export class Compactor {
     try {
       for (let block = await cursor.peek(key); block !== undefined; block = await cursor.peek(key)) {
         this.devices.load(block.bytes);
-        cursor.pass();
+        cursor.advance();
         await this.#pause();
       }
     } catch (error) {
@@ -301,9 +301,9 @@ export class Compactor {
       slackBytes: sizes.slackBytes,
       nowMs: cautiousMs(clock),
       presentMs: dueNowMs(clock),
-      isUrgent: this.urgency > 0 || this.owedUntil !== undefined,
+      isUrgent: this.urgency > 0 || this.deferredUntil !== undefined,
       isFlushing: this.#isFlushing,
-      spareBytes: this.lacksHeadroom ? this.#headroom.spareBytes : undefined,
+      spareBytes: this.isOutOfSpace ? this.#headroom.spareBytes : undefined,
     };
     for (;;) {
       const job = planJob({ ...state, manifest: this.#ledger.manifest, running: [...this.#jobs] });
@@ -317,7 +317,7 @@ export class Compactor {
     }
     // With no job left, a failed one is no longer due, so clear its error.
     if (this.#jobs.size === 0) this.#jobFailures.clear();
-    if (this.#jobs.size === 0 && this.#frozen === undefined && !this.owesFlush) this.owedUntil = undefined;
+    if (this.#jobs.size === 0 && this.#frozen === undefined && !this.hasDeferredFlush) this.deferredUntil = undefined;
   }
 
   /**
@@ -466,7 +466,7 @@ export class Compactor {
     await this.#checkHeadroom(data, parts);
     const tables = await flushData(data, parts);
     const { revision } = this.devices;
-    const restoresNames = this.owesNames;
+    const restoresNames = this.hasUnstoredNames;
     const hasNames = restoresNames || revision !== this.#storedDevices;
     const firstDay = firstKeptDay(parts.nowMs, this.#keeping.keepSummariesMs);
     const names = hasNames ? await flushNames(this.devices, firstDay, parts) : [];

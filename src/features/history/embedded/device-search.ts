@@ -79,7 +79,7 @@ export class DeviceSearch {
         let block = await cursor.peek(key);
         for (; block?.day === day; block = await cursor.peek(key)) {
           if (view.removalOf(block.device) <= (cursor.table?.purged ?? 0)) note(block.device, day);
-          cursor.pass();
+          cursor.advance();
           await pause();
         }
         nextDay = Math.min(nextDay, block?.day ?? Infinity);

@@ -107,7 +107,7 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly DeviceSummaries[]> {
     return this.#ask(cancel, {
-      here: (leader) => leader.ask(cancel, promised, (reader) => reader.summarize(query)),
+      here: (leader) => leader.query(cancel, promised, (reader) => reader.summarize(query)),
       there: (options) => this.#parts.client.summarize({ ...query, promised }, { ...options, credit }),
     });
   }
@@ -118,7 +118,7 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryPoint[]> {
     return this.#ask(cancel, {
-      here: (leader) => leader.ask(cancel, promised, (reader) => reader.readPoints(selection)),
+      here: (leader) => leader.query(cancel, promised, (reader) => reader.readPoints(selection)),
       there: (options) => this.#parts.client.readPoints({ ...selection, promised }, { ...options, credit }),
     });
   }
@@ -129,7 +129,7 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryEntry[]> {
     return this.#ask(cancel, {
-      here: (leader) => leader.ask(cancel, promised, (reader) => reader.readEntries(query)),
+      here: (leader) => leader.query(cancel, promised, (reader) => reader.readEntries(query)),
       there: (options) => this.#parts.client.readEntries({ ...query, promised }, { ...options, credit }),
     });
   }

@@ -40,13 +40,13 @@ export class Failures {
     return this.#last;
   }
 
-  get lacksHeadroom(): boolean {
+  get isOutOfSpace(): boolean {
     return readField(this.#last, 'code') === 'disk-full';
   }
 
   /** Ends the retry delay if the work failed for lack of space, and shortens it otherwise. */
   hurry(): void {
-    this.#retryAtMs = this.lacksHeadroom ? -Infinity : Math.min(this.#retryAtMs, this.#failedAtMs + hurriedPauseMs);
+    this.#retryAtMs = this.isOutOfSpace ? -Infinity : Math.min(this.#retryAtMs, this.#failedAtMs + hurriedPauseMs);
   }
 
   /**
@@ -63,8 +63,8 @@ export class Failures {
     this.#last = error;
     this.#places = this.#findPlaces();
     this.#failedAtMs = clock.now();
-    this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.lacksHeadroom ? headroomBackoff : backoff, this.#count);
-    if (this.lacksHeadroom) this.shortages += 1;
+    this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.isOutOfSpace ? headroomBackoff : backoff, this.#count);
+    if (this.isOutOfSpace) this.shortages += 1;
     this.#count += 1;
     if (this.#count < quietFailures) return;
     if (this.#count === quietFailures) logger.warn('a history cannot compact', { history: streams.history, error });
@@ -72,7 +72,7 @@ export class Failures {
       kind: 'stopped',
       subject: `the ${this.#work} of history ${streams.history}`,
       message: errorText(error),
-      remedy: `${this.lacksHeadroom ? 'Free up space on the disk' : 'Start the missing nodes, or see the log'}. Nothing is lost, and the work continues automatically.`,
+      remedy: `${this.isOutOfSpace ? 'Free up space on the disk' : 'Start the missing nodes, or see the log'}. Nothing is lost, and the work continues automatically.`,
     });
   }
 

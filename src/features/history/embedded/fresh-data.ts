@@ -122,7 +122,7 @@ export class FreshData {
   }
 
   /** Whether the buffer should be flushed even though it is not full. */
-  isRipe(nowMs: number): boolean {
+  isFlushDue(nowMs: number): boolean {
     if (this.#firstAtMs === undefined) return false;
     if (nowMs - this.#firstAtMs >= ageMaxMs) return true;
     return this.#readings >= worthReadings && nowMs - this.#lastAtMs >= quietMs;

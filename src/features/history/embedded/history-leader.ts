@@ -54,7 +54,7 @@ export function isLessComplete(error: unknown): boolean {
  * reused. Meanwhile `InboxFollower` feeds the `Compactor`, and a periodic tick starts the flushes, jobs and trims that
  * are due.
  *
- * A query has two phases. `catchUp` waits for the inbox, and promises how complete the result will be. `ask` then reads
+ * A query has two phases. `catchUp` waits for the inbox, and promises how complete the result will be. `query` then reads
  * the data, and checks before each batch and at the end that the promise still holds, since the leader may have changed
  * or a loss may have been found in between.
  *
@@ -126,7 +126,12 @@ export class HistoryLeader {
     const { next, failingSinceMs } = await this.#parts.streams.checkedEnds('inbox');
     // The end of the inbox can move back, because a log discards records that it could not write.
     this.#firstEnd = Math.min(this.#firstEnd, next);
-    const isComplete = await this.#wait(catchUpMs, () => this.#follower.position >= next, this.#follower.moves, cancel);
+    const isComplete = await this.#wait(
+      catchUpMs,
+      () => this.#follower.position >= next,
+      this.#follower.advances,
+      cancel,
+    );
     const behind = `the history has not read the last ${next - this.#follower.position} records of its inbox yet`;
     const recordedUntilMs = failingSinceMs === undefined ? nowMs : this.#follower.findGapStart(failingSinceMs);
     const open = { fromMs: recordedUntilMs, toMs: this.#parts.clock.wallMs() + 1, reason: 'not-recorded' } as const;
@@ -151,7 +156,7 @@ export class HistoryLeader {
     const { devices } = this.#compactor;
     const firstDay = firstKeptDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
     const pause = (): Promise<void> => this.#pause(cancel);
-    return this.ask(cancel, promised, async function* () {
+    return this.query(cancel, promised, async function* () {
       const all = await finishWithPauses(devices.list(firstDay), pause);
       // `0` is the character after `/`, so these bounds enclose the names of the product.
       const start = product === undefined ? 0 : findFirst(all, (name) => name >= `${product}/`);
@@ -169,7 +174,7 @@ export class HistoryLeader {
   }
 
   /** Runs a query. Throws `overloaded` if too many are running. */
-  async *ask<Item>(
+  async *query<Item>(
     cancel: CancelToken,
     promised: StoreCompleteness | undefined,
     read: (reader: StoreReader) => AsyncIterable<Item>,
@@ -181,7 +186,7 @@ export class HistoryLeader {
     this.#questions += 1;
     try {
       const isReady = (): boolean => this.#follower.position >= this.#firstEnd || this.#compactor.cannotFlush;
-      if (!(await this.#wait(catchUpMs, isReady, this.#follower.moves, cancel))) {
+      if (!(await this.#wait(catchUpMs, isReady, this.#follower.advances, cancel))) {
         throw new ClusterError('unavailable', `history ${streams.history} still reads its inbox after a start`);
       }
       let confirmed = await this.#confirm(promised, cancel);
@@ -221,7 +226,7 @@ export class HistoryLeader {
     const untilMs = clock.now() + compactMs;
     const wait = async (isDone: () => boolean, changes = compactor.changes): Promise<void> => {
       while (!(await this.#wait(headroomPauseMs, isDone, changes, cancel))) {
-        if (compactor.cannotFlush && compactor.lacksHeadroom) throw compactor.trouble;
+        if (compactor.cannotFlush && compactor.isOutOfSpace) throw compactor.lastError;
         if (clock.now() < untilMs) continue;
         throw new ClusterError('deadline-exceeded', `history ${streams.history} is too busy, and has changed nothing`);
       }
@@ -237,7 +242,7 @@ export class HistoryLeader {
     const movesOut = rewrite.to === undefined ? 0 : 1;
     this.#movesOut += movesOut;
     await this.#inTurn(async () => {
-      await wait(() => follower.position >= next, follower.moves);
+      await wait(() => follower.position >= next, follower.advances);
       // Another flush may start between the wait and `freeze`. It then includes these records too.
       await wait(() => compactor.canFreeze);
       follower.freeze();
@@ -254,9 +259,10 @@ export class HistoryLeader {
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
       const [untilMs, shortagesMax] = [clock.now() + compactMs, compactor.shortages + tries];
       while (!(await this.#wait(headroomPauseMs, isDone, changes, cancel))) {
-        const why = compactor.trouble === undefined ? 'it is still at work' : withoutCode(errorText(compactor.trouble));
-        if (compactor.lacksHeadroom && compactor.shortages >= shortagesMax) {
-          compactor.owedUntil = next;
+        const why =
+          compactor.lastError === undefined ? 'it is still at work' : withoutCode(errorText(compactor.lastError));
+        if (compactor.isOutOfSpace && compactor.shortages >= shortagesMax) {
+          compactor.deferredUntil = next;
           const text = `history ${streams.history} is not compacted: ${why}. It resumes automatically when there is free space`;
           throw new ClusterError('disk-full', text);
         }
@@ -266,7 +272,7 @@ export class HistoryLeader {
         compactor.hurry();
       }
     };
-    await wait(() => follower.position >= next, follower.moves);
+    await wait(() => follower.position >= next, follower.advances);
     compactor.hasReadInbox = true;
     await wait(() => compactor.canFreeze, compactor.changes);
     compactor.urgency += 1;
@@ -312,9 +318,9 @@ export class HistoryLeader {
       return this.#end.cancel(new ClusterError('not-found', `stream ${streams.nameOf(missing)} was removed`));
     }
     compactor.hasReadInbox ||= this.#follower.position >= this.#firstEnd;
-    const isOwed = compactor.owesFlush && this.#follower.position >= (compactor.owedUntil ?? 0);
-    const isDue = isOwed || compactor.owesNames || compactor.holdsExpiry;
-    if (isDue || compactor.active.isRipe(clock.now())) this.#follower.freeze();
+    const isOwed = compactor.hasDeferredFlush && this.#follower.position >= (compactor.deferredUntil ?? 0);
+    const isDue = isOwed || compactor.hasUnstoredNames || compactor.holdsExpiry;
+    if (isDue || compactor.active.isFlushDue(clock.now())) this.#follower.freeze();
     compactor.proceed();
     compactor.searchDevices();
     void compactor.trim(false);

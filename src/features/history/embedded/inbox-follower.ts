@@ -28,7 +28,7 @@ const fullWaitMs = 10_000;
  */
 export class InboxFollower {
   /** Notified when `position` advances. */
-  readonly moves: Listeners<void> = new Listeners();
+  readonly advances: Listeners<void> = new Listeners();
   readonly #parts: LeaderParts;
   readonly #ledger: Ledger;
   readonly #compactor: Compactor;
@@ -114,7 +114,7 @@ export class InboxFollower {
           await this.#pause();
         }
         this.#position = Math.max(this.#position, chunk.next);
-        this.moves.tell();
+        this.advances.tell();
       }
     } finally {
       unlisten();
@@ -125,7 +125,7 @@ export class InboxFollower {
   async #makeSpace(): Promise<void> {
     const compactor = this.#compactor;
     const canGoOn = (): boolean => compactor.canFreeze || this.#end.cancelled;
-    this.moves.tell();
+    this.advances.tell();
     while (!canGoOn()) {
       await waitUntil(
         this.#parts.clock,

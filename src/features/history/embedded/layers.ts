@@ -25,7 +25,7 @@ export async function findBlock(cursor: RunCursor, key: BlockKey, removalOf: Rem
   const rank = removalOf(key.device);
   for (let block = await cursor.find(key); block !== undefined; block = await cursor.find(key)) {
     if (rank <= (cursor.table?.purged ?? 0)) return block;
-    cursor.pass();
+    cursor.advance();
   }
   return undefined;
 }
@@ -46,7 +46,7 @@ export async function findLayers<Row>(
     layers.push(async () => {
       if (block === undefined || cursor.table === undefined) return undefined;
       const [rows, untilMs] = [await reading.decode(block.bytes, cursor.table), block.lastMs];
-      cursor.pass();
+      cursor.advance();
       block = await findBlock(cursor, key, reading.removalOf);
       return { rows, untilMs: block === undefined ? Infinity : untilMs };
     });

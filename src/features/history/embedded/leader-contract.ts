@@ -55,11 +55,11 @@ export function leaderHandlers(
     listDevices: async ({ product, promised }, context) =>
       (await seat.find()).listDevices(product, cancelOf(context), promised),
     summarize: async (query, context) =>
-      (await seat.find()).ask(cancelOf(context), query.promised, (reader) => reader.summarize(query)),
+      (await seat.find()).query(cancelOf(context), query.promised, (reader) => reader.summarize(query)),
     readPoints: async (query, context) =>
-      (await seat.find()).ask(cancelOf(context), query.promised, (reader) => reader.readPoints(query)),
+      (await seat.find()).query(cancelOf(context), query.promised, (reader) => reader.readPoints(query)),
     readEntries: async (query, context) =>
-      (await seat.find()).ask(cancelOf(context), query.promised, (reader) => reader.readEntries(query)),
+      (await seat.find()).query(cancelOf(context), query.promised, (reader) => reader.readEntries(query)),
   };
 }
 

@@ -68,13 +68,13 @@ export class PageStore {
   /** Reads the index of a table. See `#read` for corrupt records. */
   async index(table: Table): Promise<readonly PageRef[]> {
     const key = `${table.shelf} ${table.index}`;
-    const known = this.#indexes.use(key);
+    const known = this.#indexes.get(key);
     if (known !== undefined) return known;
     const gap = gapOfDays(table.first.day, table.last.day, 'lost');
     const record = await this.#read(table, table.index, { last: table.index, needed: [] }, gap);
     if (record === undefined) return [];
     record.refs ??= this.#weigh(table.shelf, table.index, indexToRefs(record.bytes));
-    this.#indexes.keep(key, record.refs, (1 + record.refs.length) * itemBytes);
+    this.#indexes.set(key, record.refs, (1 + record.refs.length) * itemBytes);
     return record.refs;
   }
 
@@ -93,7 +93,7 @@ export class PageStore {
   async #read(table: Table, sequence: number, ahead: Ahead, gap: HistoryGap): Promise<Cached | undefined> {
     const { shelf } = table;
     const key = `${shelf} ${sequence}`;
-    const record = this.#cache.use(key) ?? (await this.#fetch(shelf, sequence, ahead));
+    const record = this.#cache.get(key) ?? (await this.#fetch(shelf, sequence, ahead));
     if (record !== undefined || this.#damaged.has(key)) return record;
     if (this.#damaged.size >= damagedMax) this.#damaged.clear();
     this.#damaged.add(key);
@@ -160,7 +160,7 @@ export class PageStore {
         // alive.
         const record = { bytes: value.length < value.buffer.byteLength ? new Uint8Array(value) : value };
         this.#parts.onRead(value.length);
-        this.#cache.keep(`${shelf} ${cursor.sequence}`, record, value.length + itemBytes);
+        this.#cache.set(`${shelf} ${cursor.sequence}`, record, value.length + itemBytes);
         if (cursor.sequence === sequence) wanted = record;
       }
     }

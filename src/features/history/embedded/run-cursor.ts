@@ -54,7 +54,7 @@ export class RunCursor {
   }
 
   /** Steps past the current block. */
-  pass(): void {
+  advance(): void {
     this.#blockAt += 1;
   }
 

@@ -103,7 +103,7 @@ async function mergeTables(
         block = await findBlock(only, key, removalOf)
       ) {
         await writer.add(block);
-        only.pass();
+        only.advance();
       }
     } else if (space === 'readings') await write(key, readingsShape, await view.readingLayers(holders, key));
     else await write(key, entriesShape, await view.entryLayers(holders, key, space));

@@ -36,7 +36,7 @@ const groupDevicesMax = 1024;
 const mergedDevicesMax = 16;
 
 /**
- * Runs one query on the leader of an embedded history. `HistoryLeader.ask` creates a reader per query.
+ * Runs one query on the leader of an embedded history. `HistoryLeader.query` creates a reader per query.
  *
  * The reader works day by day. For each device it merges the settled tables, the young tables and the in-memory
  * buffers, where newer data wins. It yields results in batches, and pauses often so that it does not block the node.

@@ -112,7 +112,7 @@ class RowOrder {
 
   *describe(): Generator<string> {
     if (this.#first !== undefined) yield `times: ${this.#reader.times.describe(this.#first.cells)}`;
-    if (this.#reader.times.lacksHourZero) {
+    if (this.#reader.times.isHourZeroMissing) {
       yield 'warning: hour 1 is read as 01:00; if it means 00:00 to 01:00, subtract 1 from the hours in the file';
     }
     if (this.#repeats === 0) return;

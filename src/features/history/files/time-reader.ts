@@ -77,7 +77,7 @@ export class TimeReader {
   }
 
   /** True if the bare hours never include 0, so that hour 1 could also mean the first hour of the day. */
-  get lacksHourZero(): boolean {
+  get isHourZeroMissing(): boolean {
     return this.#hasHours && !this.#hours.has(0);
   }
 

@@ -149,7 +149,7 @@ export class JournaledQueue {
   }
 
   /** Appends again the bodies of an old entry that are still in use, so that the entry can be deleted. */
-  rescue(sequence: number, bodies: ReadonlyMap<string, string>): void {
+  rewriteBodies(sequence: number, bodies: ReadonlyMap<string, string>): void {
     for (const [key, body] of bodies) {
       const head = this.queue.get(key);
       if (head?.body === sequence) this.#set({ ...head, body });

@@ -30,7 +30,7 @@ export class EndedCleaner {
   readonly #deps: JobsDeps;
   readonly #warnEarly: () => void;
   readonly #inTurn = createSerializer();
-  /** Characters of ended runs that this node has stored since `count` last started a cleaning. */
+  /** Characters of ended runs that this node has stored since `noteEnded` last started a cleaning. */
   #written = 0;
   #round: number;
 
@@ -43,7 +43,7 @@ export class EndedCleaner {
   }
 
   /** Records that this node has stored an ended run of this size, and cleans a shard when enough have accumulated. */
-  count(size: number): void {
+  noteEnded(size: number): void {
     this.#written += size;
     if (this.#written < sizePerCleaning) return;
     this.#written = 0;

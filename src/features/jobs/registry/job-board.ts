@@ -42,7 +42,7 @@ export class JobBoard {
     this.#onUnreadable = onUnreadable;
   }
 
-  get hasEarlierWorker(): boolean {
+  get hasLegacyWorker(): boolean {
     return [...this.nodes.values()].some(({ value }) => !value.startsWith(currentMark));
   }
 

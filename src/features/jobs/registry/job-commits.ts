@@ -46,7 +46,7 @@ export function findCommit(job: JobContext, board: JobBoard, session: string, is
     return { conditions: [unchanged(path, own)], writes: [{ type: 'put', path, value, session }] };
   }
   if (board.moved !== undefined) return undefined;
-  const sizeMax = board.hasEarlierWorker ? earlierSizeMax : boardSizeMax;
+  const sizeMax = board.hasLegacyWorker ? earlierSizeMax : boardSizeMax;
   const commit =
     findScheduled(job, board) ??
     findFullMark(paths.full, board.full, (board.queue.open.size - board.delayedSize) / sizeMax) ??
@@ -105,16 +105,16 @@ function findClaims(
 ): JobCommit | undefined {
   const { paths, nodeName: node, workerName: worker, probation, settings, clock } = job;
   const { takeoversMax } = settings;
-  const trying = board.hasEarlierWorker
+  const trying = board.hasLegacyWorker
     ? undefined
-    : job.store.trials.findWorkers(board.queue, takeoversMax, clock.now());
+    : job.store.isolations.findWorkers(board.queue, takeoversMax, clock.now());
   // Claim nothing while a run of any job is in isolation, because the new runs would die with it.
   if (probation.job !== undefined) return undefined;
   const recent = readRecentClaims(board.rate?.value);
   const { count } = findAllowance(recent, settings, clock.wallMs());
   // Earlier releases ignore priorities, so each side may assign a run to the other. If the board has stalled, this
   // worker ignores the others.
-  const workers = isQuiet && board.hasEarlierWorker ? new Map([[worker, own]]) : board.nodes;
+  const workers = isQuiet && board.hasLegacyWorker ? new Map([[worker, own]]) : board.nodes;
   const concurrencies = Array.from(workers, ([name, { value }]) => [name, Number(value) || 0] as const).filter(
     ([name]) => name === worker || trying?.has(name) !== true,
   );

@@ -84,7 +84,7 @@ export class QueueJournal {
 
   /** Like `stored`, but also rejects if another leader may have newer changes. */
   async confirmed(): Promise<void> {
-    await Promise.all([this.stored(), this.#hosted.leader.copied?.checkLeader()]);
+    await Promise.all([this.stored(), this.#hosted.leader.replicated?.checkLeader()]);
   }
 
   /** Returns copies of the heads with their bodies loaded. */
@@ -114,7 +114,7 @@ export class QueueJournal {
       log.bytesFrom(this.#first) > 2 * (machine.queue.open.size + machine.queue.ended.size) + slackBytes
     ) {
       const next = await this.#read(this.#first, scanBytes, (sequence, text) =>
-        machine.rescue(sequence, readBodies(text)),
+        machine.rewriteBodies(sequence, readBodies(text)),
       );
       // Force a new entry, so that the current state outlives the deleted ones.
       machine.update({});

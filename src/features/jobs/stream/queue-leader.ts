@@ -48,7 +48,7 @@ export interface LeaderHost {
   /** How many more runs fit into this node's heap: `open` if ended runs make room, and `all` if they do not. */
   readonly measureRoom: () => { readonly open: number; readonly all: number };
   /** Adds replicas to the stream if the cluster now has room for more. */
-  readonly reviewCopies: () => Promise<void>;
+  readonly reviewReplicas: () => Promise<void>;
 }
 
 /**
@@ -278,7 +278,7 @@ export class QueueLeader {
     if (clock.now() < this.#reviewAtMs) return;
     this.#reviewAtMs = clock.now() + reviewMs;
     if (schedule !== undefined) checkSchedule(schedule, keys.paths.schedule, this.#deps);
-    await this.#host.reviewCopies();
+    await this.#host.reviewReplicas();
   }
 
   #fail(error: unknown): void {

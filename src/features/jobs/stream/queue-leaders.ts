@@ -106,7 +106,7 @@ export class QueueLeaders {
       if (copies !== undefined && copies > present) await streams.update(stream, toSettings(copies));
     };
     return new QueueLeader(job, new QueueJournal(hosted, streams), this.#deps, {
-      reviewCopies,
+      reviewReplicas: reviewCopies,
       measureRoom: () => this.#measureRoom(),
     });
   }

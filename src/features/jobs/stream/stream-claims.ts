@@ -13,7 +13,7 @@ import type { RunChange } from '../machine/run-records.js';
 export interface ClaimTaker {
   readonly begin: (grant: Grant, isWanted: boolean) => JobAttempt;
   /** The number of runs that the worker may hold from the stream, including those that it has already. */
-  readonly countPlaces: () => number;
+  readonly getCapacity: () => number;
 }
 
 /** Maximum keys in one commit, to stay within etcd's limit. */
@@ -76,7 +76,7 @@ export class StreamClaims {
   }
 
   get #places(): number {
-    return this.#isLeaving ? 0 : this.#taker.countPlaces();
+    return this.#isLeaving ? 0 : this.#taker.getCapacity();
   }
 
   get #isDone(): boolean {

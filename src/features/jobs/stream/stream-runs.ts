@@ -50,7 +50,7 @@ export class StreamRuns {
   }
 
   /** Requests a stream for the job in the background. The request has no effect if the cluster cannot host one. */
-  askToMove(): void {
+  requestMove(): void {
     const { clock, calls, logger } = this.#deps;
     if (clock.now() < this.#moveAtMs || !calls.isRunning) return;
     this.#moveAtMs = clock.now() + moveAgainMs;
@@ -110,7 +110,7 @@ export class StreamRuns {
       return await this.#deps.calls.call(this.#stream, call);
     } catch (error) {
       // An operator may have removed the stream or its other nodes, which a move repairs.
-      if (isTransient(error)) this.askToMove();
+      if (isTransient(error)) this.requestMove();
       throw error;
     }
   }

@@ -23,7 +23,7 @@ interface Worker {
   /** When the poll arrived or, once it has a response, when that was sent. */
   atMs: number;
   /** Resolves the open poll. Undefined between two polls. */
-  answer: ((answer: PollAnswer) => void) | undefined;
+  respond: ((answer: PollAnswer) => void) | undefined;
 }
 
 /** The workers that poll a leader for runs, each with its latest poll. */
@@ -49,15 +49,15 @@ export class WorkerPolls {
   /** Registers a poll, and ends the worker's previous one. The response may contain changes that are not stored yet. */
   add(poll: Poll): Promise<PollAnswer> {
     const known = this.#workers.get(poll.worker);
-    known?.answer?.(nothing);
+    known?.respond?.(nothing);
     const schedule = poll.schedule && (known?.schedule ?? new JobSchedule(...poll.schedule));
     return new Promise((answer) => {
-      this.#workers.set(poll.worker, { poll, schedule, atMs: this.#clock.now(), answer });
+      this.#workers.set(poll.worker, { poll, schedule, atMs: this.#clock.now(), respond: answer });
     });
   }
 
   remove(worker: string): void {
-    this.#workers.get(worker)?.answer?.(nothing);
+    this.#workers.get(worker)?.respond?.(nothing);
     this.#workers.delete(worker);
   }
 
@@ -89,7 +89,7 @@ export class WorkerPolls {
       if (claims.get(run.claim?.worker)?.push(run) === undefined) claims.set(run.claim?.worker, [run]);
     }
     for (const [name, worker] of this.#workers) {
-      if (worker.answer !== undefined) this.#serve(worker, claims.get(name) ?? [], assigned.get(name) ?? []);
+      if (worker.respond !== undefined) this.#serve(worker, claims.get(name) ?? [], assigned.get(name) ?? []);
       else if (this.#clock.now() - worker.atMs >= pollMs) {
         this.#workers.delete(name);
         times.push(nowMs);
@@ -117,8 +117,8 @@ export class WorkerPolls {
     const fitting = assigned.filter((run) => (size += run.size) <= answerSizeMax);
     const mayClaim = unheard.length === 0 && ageMs <= freshMs;
     const claimed = mayClaim ? this.#machine.claim(fitting, worker.poll, this.#clock.wallMs()) : unheard;
-    worker.answer?.({ claimed, ended: [...ended] });
-    worker.answer = undefined;
+    worker.respond?.({ claimed, ended: [...ended] });
+    worker.respond = undefined;
     worker.atMs = this.#clock.now();
   }
 }

@@ -116,11 +116,11 @@ export class DeviceRows {
    */
   readonly ready = new Set<DeviceRow>();
   /** Rows without an open order for which a check is scheduled. */
-  readonly resting = new Set<DeviceRow>();
+  readonly scheduled = new Set<DeviceRow>();
   /** Number of devices that have been given an order. */
   ordered = 0;
   /** Number of checks in flight. */
-  looks = 0;
+  checksInFlight = 0;
   /** Number of checks in flight that may lead to an order. */
   candidates = 0;
   readonly #byName = new Map<string, DeviceRow>();
@@ -186,7 +186,7 @@ export class DeviceRows {
     this.#count(row, 1);
     if (row.state !== state || (row.has === 'yes' && has !== 'yes')) this.#markChanged(row);
     keepIn(this.open, row, isOpen(row));
-    keepIn(this.resting, row, !isOpen(row) && row.dueMs > 0);
+    keepIn(this.scheduled, row, !isOpen(row) && row.dueMs > 0);
     keepIn(this.ready, row, row.state === 'waiting' && row.isOnline && row.dueMs === 0 && row.work === undefined);
   }
 
@@ -210,7 +210,7 @@ export class DeviceRows {
 
   #count(row: DeviceRow, by: 1 | -1): void {
     this.counts[shownStateOf(row)] += by;
-    if (row.work === 'look') this.looks += by;
+    if (row.work === 'look') this.checksInFlight += by;
     if (row.work === 'look' && row.state === 'waiting' && row.isOnline) this.candidates += by;
     if (row.round === 0) return;
     const round = this.#rounds.get(row.round) ?? { ordered: 0, failed: 0 };

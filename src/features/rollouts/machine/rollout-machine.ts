@@ -62,19 +62,19 @@ const unledMaxMs = 600_000;
  * `atOnce`, and only if no other rollout has an open order for the device.
  *
  * The driver MUST store the head and the changed pages before it sends the orders from `takeOrders`. It MUST complete
- * each check with `onLook`, and each order with `onSent`.
+ * each check with `onChecked`, and each order with `onSent`.
  */
 export class RolloutMachine {
   readonly rows = new DeviceRows();
   /** The reason why the firmware file cannot be used, or `undefined` if it can. The driver sets it. */
-  fileFault: string | undefined = uncheckedFile;
+  fileError: string | undefined = uncheckedFile;
   readonly #world: RolloutWorld;
   /** New orders that `takeOrders` has not returned yet. */
   readonly #orders: DeviceRow[] = [];
   #head: RolloutHead;
   /** True once this leader has listed the devices with the current filter. Until then, no order is issued. */
   #isListed = false;
-  /** Time of the last scan of `rows.resting`. */
+  /** Time of the last scan of `rows.scheduled`. */
   #restingSeenMs = 0;
 
   constructor(head: RolloutHead, world: RolloutWorld) {
@@ -88,17 +88,17 @@ export class RolloutMachine {
   }
 
   /** True if no device is waiting or updating, so that the next complete listing can finish the rollout. */
-  get isThrough(): boolean {
+  get hasNoWorkLeft(): boolean {
     const { rows } = this;
     return this.#head.state === 'running' && rows.all.length > 0 && rows.waiting + rows.open.size === 0;
   }
 
   /** The reason why no order can be sent now, if any. The limits of the wave and of `atOnce` are checked separately. */
-  get obstacle(): string | undefined {
+  get blockedReason(): string | undefined {
     const { state, haltReason, settings, waveStartMs } = this.#head;
     const nowMs = this.#world.nowMs();
     if (state !== 'running') return haltReason ?? state;
-    if (this.fileFault !== undefined) return this.fileFault;
+    if (this.fileError !== undefined) return this.fileError;
     if (!this.#isListed) return 'it lists the devices';
     if (nowMs < waveStartMs) return 'it waits between two waves';
     const isTime = settings.hours === undefined || isInHours(settings, nowMs + this.#world.offsetMs(nowMs));
@@ -124,7 +124,7 @@ export class RolloutMachine {
    * Halts a running rollout that has had no leader for too long. It may come from a backup, and users may since have
    * cancelled it or installed a later version.
    */
-  onUnled(durationMs: number): void {
+  onLeaderless(durationMs: number): void {
     if (this.#head.state !== 'running' || Math.abs(durationMs) < unledMaxMs) return;
     const minutes = Math.floor(Math.abs(durationMs) / 60_000);
     const haltReason = `no node has led it for ${minutes} minutes, so it may come from a backup: check that it is still wanted`;
@@ -148,18 +148,18 @@ export class RolloutMachine {
     const lookAt = (row: DeviceRow): void => void looks.push(this.#beginLook(row));
     this.#judge();
     for (const row of rows.open) if (this.#isDue(row, nowMs)) lookAt(row);
-    if (this.obstacle === undefined) {
+    if (this.blockedReason === undefined) {
       let capacity = this.#countCapacity() - rows.candidates;
       for (const row of rows.ready) {
-        if ((capacity -= 1) < 0 || rows.looks >= looksAtOnce) break;
+        if ((capacity -= 1) < 0 || rows.checksInFlight >= looksAtOnce) break;
         lookAt(row);
       }
     }
-    // There can be very many rows in `resting`, so scan them only once per second.
+    // There can be very many rows in `scheduled`, so scan them only once per second.
     if (Math.abs(nowMs - this.#restingSeenMs) < 1000) return looks;
     this.#restingSeenMs = nowMs;
     let left = wokenMax;
-    for (const row of rows.resting) {
+    for (const row of rows.scheduled) {
       if (row.state === 'waiting' && row.isOnline && row.dueMs <= nowMs) {
         rows.change(row, { dueMs: 0 });
         if ((left -= 1) === 0) break;
@@ -174,7 +174,7 @@ export class RolloutMachine {
 
   /** The last check before a stored order is sent. */
   maySend(row: DeviceRow): boolean {
-    return row.state === 'ordered' && row.has !== 'yes' && !row.isAsking && this.obstacle === undefined;
+    return row.state === 'ordered' && row.has !== 'yes' && !row.isAsking && this.blockedReason === undefined;
   }
 
   /**
@@ -193,7 +193,7 @@ export class RolloutMachine {
   onListEnd(isWhole: boolean): void {
     this.#isListed = true;
     this.#judge();
-    if (isWhole && this.isThrough) this.#set({ state: 'done' });
+    if (isWhole && this.hasNoWorkLeft) this.#set({ state: 'done' });
   }
 
   onPresence(row: DeviceRow, isOnline: boolean): void {
@@ -221,7 +221,7 @@ export class RolloutMachine {
   }
 
   /** Completes a check. `facts` is undefined if the check failed. */
-  onLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
+  onChecked(row: DeviceRow, facts: DeviceFacts | undefined): void {
     this.rows.change(row, { work: undefined });
     if (facts?.hasVersion === true) this.onVersion(row);
     if (isOpen(row)) this.#onOpenLook(row, facts);
@@ -251,18 +251,18 @@ export class RolloutMachine {
    * Called when the device requests its order. Returns true if it can be updated now, in which case the driver must
    * check it.
    */
-  onAsk(row: DeviceRow): boolean {
+  onPull(row: DeviceRow): boolean {
     row.isInterrupted = false;
     if (row.state === 'ordered' && row.has !== 'yes') {
       const nowMs = this.#world.nowMs();
       this.rows.change(row, { has: 'maybe', quietSinceMs: nowMs });
-      if (row.sends < sendsMax && this.obstacle === undefined) {
+      if (row.sends < sendsMax && this.blockedReason === undefined) {
         row.sends += 1;
         this.#startTime(row, nowMs);
       }
     }
     row.isAsking = row.work !== undefined;
-    if (row.state !== 'waiting' || row.work !== undefined || this.obstacle !== undefined) return false;
+    if (row.state !== 'waiting' || row.work !== undefined || this.blockedReason !== undefined) return false;
     if (this.#countCapacity() <= this.rows.candidates) return false;
     this.rows.change(row, { isOnline: true, isAsking: true });
     this.#beginLook(row);
@@ -273,23 +273,23 @@ export class RolloutMachine {
    * Returns true if a device that requests its order may be given it. While orders are blocked, only a device that is
    * already working on its order gets it again.
    */
-  mayAnswer(row: DeviceRow): boolean {
+  mayReplyToPull(row: DeviceRow): boolean {
     const isWorking =
       row.has === 'yes' && this.#world.nowMs() < row.orderedMs + row.delayMs + this.#head.settings.timeoutMs;
-    return isOpen(row) && (isWorking || this.obstacle === undefined);
+    return isOpen(row) && (isWorking || this.blockedReason === undefined);
   }
 
   /** The problem that blocks the rollout until a user intervenes. */
   get trouble(): string | undefined {
     const { state, haltReason } = this.#head;
     if (state !== 'running') return haltReason;
-    return this.fileFault === uncheckedFile ? undefined : this.fileFault;
+    return this.fileError === uncheckedFile ? undefined : this.fileError;
   }
 
   /** Checks the hash of the firmware file. The first hash is pinned, and a different one blocks the rollout. */
   onFile(sha256: string): void {
     if (this.#head.sha256 === undefined) this.#set({ sha256 });
-    this.fileFault =
+    this.fileError =
       sha256 === this.#head.sha256
         ? undefined
         : `the file has other content: put the earlier one back, or give sha256: ${sha256}`;
@@ -344,7 +344,7 @@ export class RolloutMachine {
   }
 
   #isDue(row: DeviceRow, nowMs: number): boolean {
-    return row.work === undefined && row.dueMs <= nowMs && this.rows.looks < looksAtOnce;
+    return row.work === undefined && row.dueMs <= nowMs && this.rows.checksInFlight < looksAtOnce;
   }
 
   #beginLook(row: DeviceRow): DeviceRow {
@@ -393,7 +393,7 @@ export class RolloutMachine {
     this.rows.change(row, { isOnline: true });
     if (this.#world.isBusy(row.device)) return this.#rest(row);
     this.#judge();
-    if (this.obstacle !== undefined || this.#countCapacity() <= 0) return;
+    if (this.blockedReason !== undefined || this.#countCapacity() <= 0) return;
     const nowMs = this.#world.nowMs();
     // Progress of an earlier update must not count, even if the clock of the node that recorded it is ahead.
     const orderedMs = Math.floor(Math.max(nowMs, ...facts.progress.map(({ atMs }) => atMs + 1)));
@@ -437,7 +437,9 @@ export class RolloutMachine {
    * evidence, because one chunk can be the whole file.
    */
   #mayHaveDropped({ isInterrupted, state }: DeviceRow): boolean {
-    return this.#world.dropsDownload === true && isInterrupted && state !== 'installing' && this.obstacle === undefined;
+    return (
+      this.#world.dropsDownload === true && isInterrupted && state !== 'installing' && this.blockedReason === undefined
+    );
   }
 
   #planLook(row: DeviceRow, nowMs: number): void {

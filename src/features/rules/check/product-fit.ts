@@ -78,7 +78,7 @@ export async function watchFit(
     trouble: () => {
       // A product may have been deleted, which causes no notification.
       void fit.refresh();
-      return fit.misfit;
+      return fit.mismatch;
     },
     update: (next) => (fit = new ProductFit(node, next)).refresh(),
     stop,
@@ -88,7 +88,7 @@ export async function watchFit(
 /** Tracks whether one version of a stored rule matches the current product models of the node. */
 class ProductFit {
   /** Describes the mismatch, or is `undefined` if there is none. */
-  misfit: string | undefined = undefined;
+  mismatch: string | undefined = undefined;
   readonly #node: HostNode;
   readonly #document: { readonly name: string; readonly tenant: string | undefined; readonly source: string };
   /** The models of the products that the rule names, as of the last check. */
@@ -133,7 +133,7 @@ class ProductFit {
       finishWithPauses(findMisfit(source, findModel), createYield(clock)),
     );
     const misfit = why && `it does not fit its product: ${why}`;
-    if (misfit !== undefined && misfit !== this.misfit) logger.warn('a rule does not fit its product', { rule, why });
-    [this.#models, this.misfit] = [models, misfit];
+    if (misfit !== undefined && misfit !== this.mismatch) logger.warn('a rule does not fit its product', { rule, why });
+    [this.#models, this.mismatch] = [models, misfit];
   }
 }

@@ -69,7 +69,7 @@ function findEndlessAlarm(rule: ReadRule): string[] {
  * equals no string, unless its product declares it as text.
  */
 function findQuotedSettings({ node, expressions, patterns, findModel }: ReadRule): string[] {
-  if (node === undefined || !expressions.usedFacts.includes('settings')) return [];
+  if (node === undefined || !expressions.usedAttributes.includes('settings')) return [];
   const comparisons = scalarsOf(node).flatMap((one) =>
     Array.from(textOf(one).matchAll(/(?<![\w.])settings\.(\w+) *[=!]= *["']([^"']{1,40})["']/g)),
   );

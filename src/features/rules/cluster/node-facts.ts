@@ -82,7 +82,7 @@ class NodeFacts {
   #follow(): { readonly states: BusSubscription; stop(): void } {
     const { bus, members$ } = this.#node;
     const doubt = (): void => {
-      for (const { cache } of this.#caches.values()) cache.doubt();
+      for (const { cache } of this.#caches.values()) cache.markStale();
     };
     const options = { id: 'devices of rules', onGap: doubt, onDropped: doubt };
     const states = bus.subscribe('/device-state/*/*', (event) => this.#onState(event), options);

@@ -62,13 +62,13 @@ export class PeerQuestions implements RuleQuestions {
     return owner !== undefined && this.#answering.has(owner) ? owner : undefined;
   }
 
-  async ask(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer> {
+  async query(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer> {
     try {
       if (owner === this.#node.name) return this.#answer(role, events);
       const sentMs = this.#node.parts.clock.now();
       const options = { node: owner, timeoutMs: this.#timeout.at(sentMs) };
       const answer = await outsideCalls(() => this.#client.judge({ role, events }, options));
-      this.#timeout.answered(sentMs);
+      this.#timeout.recordResponse(sentMs);
       return answer;
     } catch (error) {
       this.#node.parts.logger.debug('the owner of a key did not answer, so its events are forwarded', { owner, error });

@@ -36,7 +36,7 @@ interface Served {
 export class ServedRules {
   language: RuleLanguage;
   /** For the runner of a resource, a function that returns why its rule cannot work. */
-  readonly troubles: WeakMap<RuleRunner, () => string | undefined> = new WeakMap();
+  readonly errorSources: WeakMap<RuleRunner, () => string | undefined> = new WeakMap();
   readonly #node: HostNode;
   /** The runners by rule name, newest first. A file and a resource may have a rule of the same name. */
   readonly #rules = new Map<string, readonly Served[]>();
@@ -168,7 +168,7 @@ export class ServedRules {
       'a served rule',
     );
     const node = this.#node.name;
-    const hint = this.troubles.get(this.#find(name).runner)?.();
+    const hint = this.errorSources.get(this.#find(name).runner)?.();
     const row = {
       name,
       file,

@@ -61,7 +61,7 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   const metrics = new CounterMetrics(parts, () => toReadings(quota, tenant));
   const removeCheck = concernsOf({ parts }).addCheck(() => [
     ...findStuckTargets(parts.clock, tenant),
-    ...tenantRequestsOf(parts.clock).findConcerns(tenant),
+    ...tenantRequestsOf(parts.clock).findWarnings(tenant),
   ]);
   return () => {
     removeCheck();

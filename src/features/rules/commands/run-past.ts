@@ -42,7 +42,7 @@ export async function runPast(
   const deadlineMs = isTyped ? work.timeoutMs : work.usesLogin() ? undefined : commandDeadlineMs;
   const more = withoutUndefined({ to, zone, rule, deadlineMs, devices: only.length === 0 ? undefined : only });
   const request = { text: await readText(file), from, ...more };
-  const { faults, run } = await work.ask(wire, request, toTimeout(request));
+  const { faults, run } = await work.call(wire, request, toTimeout(request));
   if (run === undefined) throw faultsToError(Array.from(faults, (fault) => ({ ...fault, file })));
   work.print(run, runToLines(run, wire.name === 'fill'));
   if (run.reachedMs < run.toMs) {

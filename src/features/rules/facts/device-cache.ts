@@ -92,7 +92,7 @@ const takenMax = 2048;
  *
  * An entry is in one of these states:
  * - Fresh: `find` returns it.
- * - Stale: a change may have been missed, because `doubt` was called or the entry is older than `trustMs`. `find`
+ * - Stale: a change may have been missed, because `markStale` was called or the entry is older than `trustMs`. `find`
  *   returns it and refreshes it in the background.
  * - Overdue: stale for longer than `graceMs`. It must be read again first, unless the directory is failing.
  * - Outdated: known to have changed. It is never served from the cache.
@@ -124,7 +124,7 @@ export class DeviceCache {
   /** Number of reads that hold a concurrency slot. */
   #runningCount = 0;
   #bytes = 0;
-  /** Number of calls of `doubt`. An entry that was read at a lower count is stale. */
+  /** Number of calls of `markStale`. An entry that was read at a lower count is stale. */
   #doubtCount = 0;
   /** The value of `#doubtCount` when the last grace period ended. Entries with a lower count are overdue. */
   #overdueCount = 0;
@@ -170,7 +170,7 @@ export class DeviceCache {
   }
 
   /** Starts a background read, unless one is in flight or many others are queued. */
-  prepare(name: string, needsValues: boolean): void {
+  prefetch(name: string, needsValues: boolean): void {
     if (this.#readings.has(name) || this.#turns.size > 4 * readingsMax) return;
     this.#begin(name, (own, reading) => this.#read(own, reading, needsValues)).catch((error: unknown) => {
       this.#deps.logger.debug('a device was not read for the rules; its next event retries', { error });
@@ -217,7 +217,7 @@ export class DeviceCache {
   }
 
   /** Marks all entries as stale, because changes may have been missed. */
-  doubt(): void {
+  markStale(): void {
     this.#endGrace();
     this.#doubtCount += 1;
     this.#doubtAt = Math.min(this.#doubtAt, this.#deps.clock.now());
@@ -268,7 +268,7 @@ export class DeviceCache {
       const entry = this.#entries.get(name);
       if (entry?.awaitsRepair !== true) continue;
       entry.awaitsRepair = false;
-      this.prepare(name, false);
+      this.prefetch(name, false);
     }
   }
 

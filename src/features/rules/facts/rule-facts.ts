@@ -92,7 +92,7 @@ export class RuleFacts {
    * receive them.
    */
   use(rule: CompiledRule, hasSameTopics: boolean): void {
-    const { names, reports } = rule.facts;
+    const { names, reports } = rule.attributes;
     [this.#name, this.#names] = [rule.name, names];
     this.#needsValues = names.includes('latest');
     if (!hasSameTopics) this.#dropEvents();
@@ -134,7 +134,7 @@ export class RuleFacts {
     if (!queue.has(device) && hasFacts(event, this.#names)) return event;
     if (!queue.has(device) && known !== undefined) return this.#attach(event, known);
     if (id === undefined) void this.#pass(queue, event, false, (one) => keyed.take(taken.key, one));
-    else void this.#ready.then(() => this.#deps.lease.cache.prepare(device, this.#needsValues));
+    else void this.#ready.then(() => this.#deps.lease.cache.prefetch(device, this.#needsValues));
     return undefined;
   }
 
@@ -264,7 +264,7 @@ export class RuleFacts {
       this.#followed = patterns.join('\n');
       this.#reports?.stop();
       if (this.#reports !== undefined) lease.cache.forgetValues();
-      const doubt = (): void => lease.cache.doubt();
+      const doubt = (): void => lease.cache.markStale();
       const options = { id: `rule ${this.#name} reports`, onGap: doubt, onDropped: doubt };
       const take = (event: BusEvent): void => this.#onReport(this.#findDevice(event), event);
       this.#reports = patterns.length === 0 ? undefined : bus.subscribe(patterns, take, options);

@@ -125,7 +125,7 @@ export class PlanReader {
       lateMs: time === undefined ? 0 : fields.get('late'),
       nextAt,
       ...this.#planWhere(where, alarm),
-      lacksProperty: toLacksProperty(
+      isMissingProperty: toLacksProperty(
         this.eventExpressions,
         ifGiven(where, () => this.#whereText),
       ),
@@ -205,7 +205,7 @@ export class PlanReader {
     const expressions = this.eventExpressions;
     const passes = where && expressions.toPartial(this.#whereText, where, this.#findReadings(), unknownIf);
     const lacks = this.#aggregates.flatMap(({ text }) =>
-      text === '' ? [] : expressions.toLack(text, false, unknownIf),
+      text === '' ? [] : expressions.toMissingFieldFinder(text, false, unknownIf),
     );
     if (lacks.length === 0) return passes;
     return (message) => {
@@ -232,7 +232,7 @@ export class PlanReader {
     const isUsed = (name: string): boolean => this.#hasNames && (used.has(name) || this.#usedEarly.includes(name));
     const { keyCapture, window } = this.#plan;
     const known = new Set(['key', 'nowMs', 'published', keyCapture]);
-    const ofEvent = [...this.eventExpressions.names, ...this.#expressions.usedFacts];
+    const ofEvent = [...this.eventExpressions.names, ...this.#expressions.usedAttributes];
     const event = window !== undefined && ofEvent.some((name) => used.has(name) && !known.has(name));
     return { previous: isUsed('previous'), elapsed: isUsed('elapsedMs'), published: isUsed('published'), event };
   }
@@ -326,8 +326,8 @@ function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
   return order === undefined && alarm?.raise !== undefined && (alarm.times === undefined || alarm.clear !== undefined);
 }
 
-function toLacksProperty(expressions: ExpressionCompiler, where: string | undefined): RulePlan['lacksProperty'] {
-  const findInWhere = where === undefined ? undefined : expressions.toLack(where, true, 'failing');
+function toLacksProperty(expressions: ExpressionCompiler, where: string | undefined): RulePlan['isMissingProperty'] {
+  const findInWhere = where === undefined ? undefined : expressions.toMissingFieldFinder(where, true, 'failing');
   const servesAsPrevious = expressions.toServesAsPrevious(where === undefined ? [] : [where]);
   return (report, error) =>
     (findMissingField(error) ?? findInWhere?.(report))?.startsWith('value.properties.') === true &&

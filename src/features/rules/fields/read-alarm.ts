@@ -49,7 +49,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     return condition && ((message) => findResult(condition, message));
   };
   const texts = [raiseText, clearText, where].filter((text) => text !== '');
-  const lacks = texts.map((one) => expressions.toLack(one, true, unknownIf));
+  const lacks = texts.map((one) => expressions.toMissingFieldFinder(one, true, unknownIf));
   const levels = alarmSeverities.flatMap((name) => {
     if (typeof severity === 'string') return [];
     const holds = toPartial(textOf(findChild(fields.optional('severity')?.node, name)), severity[name]);
@@ -63,7 +63,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     ifMissing,
     evaluated: { raise: toEvaluated(raiseText, raise), clear: toEvaluated(clearText, clear) },
     findMissing: (message) => lacks.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
-    findMissingForClear: clear && expressions.toLack(clearText, false, 'failing'),
+    findMissingForClear: clear && expressions.toMissingFieldFinder(clearText, false, 'failing'),
     servesAsPrevious: expressions.toServesAsPrevious(texts),
     readsAbsence: () =>
       [raiseText, clearText].some((text) => text !== '' && usesAbsence(expressions.parse(text))) ||

@@ -11,7 +11,7 @@ export type NamedSecret = Exclude<SecretPart, string> & { readonly text?: string
 export interface SecretText {
   /** The string as it is written, with `secretMark` in place of each secret. */
   readonly outline: string;
-  piecesOf(message: RuleMessage): readonly (string | NamedSecret)[];
+  partsOf(message: RuleMessage): readonly (string | NamedSecret)[];
 }
 
 /** Stands for a secret in a string that is validated. */
@@ -67,7 +67,7 @@ export function toOutline(pieces: readonly (string | NamedSecret)[]): string {
 const standIn: NamedSecret = { source: 'file', name: '' };
 
 function toSecret(pieces: readonly (string | NamedSecret)[]): SecretText {
-  return { outline: toOutline(pieces), piecesOf: () => pieces };
+  return { outline: toOutline(pieces), partsOf: () => pieces };
 }
 
 function readNamed(field: FileField): NamedSecret {
@@ -124,6 +124,6 @@ function readTemplate(field: FileField, placed: PlacedText, escape: (text: strin
   addText(placed.text.length);
   return {
     outline: toOutline(written),
-    piecesOf: (message) => parts.map((part) => (typeof part === 'function' ? part(message) : part)),
+    partsOf: (message) => parts.map((part) => (typeof part === 'function' ? part(message) : part)),
   };
 }

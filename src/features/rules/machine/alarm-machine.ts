@@ -48,7 +48,7 @@ export class AlarmMachine {
    * Evaluates an event or the result of a window, whose key time is `timeMs`. Returns `unknown` if the conditions have
    * no result for it.
    */
-  judge(state: KeyState, message: RuleMessage, timeMs: number, nowMs: number): KeyOutput | 'unknown' | undefined {
+  evaluate(state: KeyState, message: RuleMessage, timeMs: number, nowMs: number): KeyOutput | 'unknown' | undefined {
     const { raise, times, silentMs } = this.#plan;
     const { alarm } = state;
     state.isQuiet = false;
@@ -122,7 +122,12 @@ export class AlarmMachine {
    * Evaluates the results of the first empty window. An active alarm clears unless the conditions say that it stays. An
    * empty window never raises an alarm.
    */
-  judgeEmpty(state: KeyState, results: Record<string, unknown>, bounds: object, nowMs: number): KeyOutput | undefined {
+  evaluateEmpty(
+    state: KeyState,
+    results: Record<string, unknown>,
+    bounds: object,
+    nowMs: number,
+  ): KeyOutput | undefined {
     const { alarm } = state;
     const { raise, clear } = this.#plan;
     const cause = this.#causeOf(state);

@@ -24,7 +24,7 @@ export class FailingTopics {
     this.#runs.set(topic, { count: (this.#runs.get(topic)?.count ?? 0) + 1, lastMs: nowMs });
   }
 
-  worked(topic: string): void {
+  succeeded(topic: string): void {
     if (this.#runs.size > 0) this.#runs.delete(topic);
   }
 

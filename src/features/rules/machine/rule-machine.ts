@@ -138,10 +138,10 @@ export class RuleMachine {
     let lacks = false;
     try {
       if (this.#passes(state, event, timeMs)) return this.#emit(state, this.#select(state, event, nowMs), 'throttled');
-      lacks = this.#needsOrder && this.plan.lacksProperty(event, undefined);
+      lacks = this.#needsOrder && this.plan.isMissingProperty(event, undefined);
       return 'filtered';
     } catch (error) {
-      lacks = this.plan.lacksProperty(event, error);
+      lacks = this.plan.isMissingProperty(event, error);
       throw error;
     } finally {
       if (lacks) [state.previous, state.eventMs] = [previous, eventMs];
@@ -152,7 +152,7 @@ export class RuleMachine {
     const { previous, eventMs, usedMs: nowMs } = state;
     const reading = this.plan.ordersReadings ? findReading(event, nowMs) : undefined;
     if (reading !== undefined && this.#isOlder(state, reading)) return 'late';
-    const result = this.#passes(state, event, timeMs) ? alarm.judge(state, event, timeMs, nowMs) : 'filtered';
+    const result = this.#passes(state, event, timeMs) ? alarm.evaluate(state, event, timeMs, nowMs) : 'filtered';
     if (typeof result !== 'string') {
       if (reading !== undefined) {
         state.reading = reading;
@@ -344,7 +344,7 @@ export class RuleMachine {
       const empty = createWindow(plan, state.closedMs ?? stepMs, stepMs);
       this.#fire(
         state,
-        this.#alarm?.judgeEmpty(state, windowToResults(plan.aggregates, empty), withBounds({}, empty), nowMs),
+        this.#alarm?.evaluateEmpty(state, windowToResults(plan.aggregates, empty), withBounds({}, empty), nowMs),
       );
     }
   }
@@ -369,7 +369,7 @@ export class RuleMachine {
     const message = { ...last, variables, output };
     if (plan.having?.(message) === false) return undefined;
     if (this.#alarm !== undefined) {
-      const result = this.#alarm.judge(state, message, window.endMs, nowMs);
+      const result = this.#alarm.evaluate(state, message, window.endMs, nowMs);
       return result === 'unknown' ? undefined : result;
     }
     return this.#select(state, message, nowMs, plan.calendar === undefined ? undefined : window.endMs);

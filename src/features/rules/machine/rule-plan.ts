@@ -37,7 +37,7 @@ export interface RulePlan {
    * True if a report must not become `previous`: it is missing a property that `where` reads or whose absence caused
    * `error`, and it has none of the properties that `where` reads from `previous`.
    */
-  readonly lacksProperty: (report: RuleMessage, error: unknown) => boolean;
+  readonly isMissingProperty: (report: RuleMessage, error: unknown) => boolean;
   readonly window: WindowPlan | undefined;
   readonly alarm: AlarmPlan | undefined;
   readonly everyMs: number | undefined;

@@ -96,9 +96,9 @@ export const muteOperations = [
  * Creates a mute within the device scope of the caller. `by` is always the caller's own name, and only the `tenants`
  * mapping may set `tenant`.
  */
-function muteInScope(given: MuteRequest, { ask, caller }: OperationRequest): Promise<MuteChange> {
+function muteInScope(given: MuteRequest, { invoke, caller }: OperationRequest): Promise<MuteChange> {
   const request = withoutUndefined({ ...given, tenant: undefined, by: caller.name });
-  if (isInScope(caller.principal.scope.devices, request)) return ask(muteWire, request);
+  if (isInScope(caller.principal.scope.devices, request)) return invoke(muteWire, request);
   const why = `${caller.name} may mute only its own devices: name a device, a product or a label from its devices permission`;
   throw new ClusterError('unauthorized', why, { ran: false });
 }
@@ -106,12 +106,12 @@ function muteInScope(given: MuteRequest, { ask, caller }: OperationRequest): Pro
 async function unmuteInScope(given: { readonly id: string }, request: OperationRequest): Promise<MuteChange> {
   const id = readField(given, 'id');
   const mute = (await listInScope(request)).find((one) => one.id === id);
-  if (mute !== undefined) return request.ask(unmuteWire, { id: mute.id });
+  if (mute !== undefined) return request.invoke(unmuteWire, { id: mute.id });
   throw new ClusterError('not-found', 'there is no such mute; see scalebus alarm mutes', { ran: false });
 }
 
-async function listInScope({ ask, caller }: OperationRequest): Promise<readonly Mute[]> {
-  return (await ask(mutesWire, {})).filter((mute) => isInScope(caller.principal.scope.devices, mute));
+async function listInScope({ invoke, caller }: OperationRequest): Promise<readonly Mute[]> {
+  return (await invoke(mutesWire, {})).filter((mute) => isInScope(caller.principal.scope.devices, mute));
 }
 
 /**

@@ -107,7 +107,7 @@ export class MuteTable {
    * Removes and returns the rules that these mutes have matched. They must recheck their alarms when a mute ends or
    * matches fewer devices.
    */
-  takeUsers(mutes: readonly Mute[]): readonly string[] {
+  takeMatchedRules(mutes: readonly Mute[]): readonly string[] {
     const rules = mutes.flatMap(({ id }) => Array.from(this.#users.get(id) ?? []));
     for (const { id } of mutes) this.#users.delete(id);
     return rules;

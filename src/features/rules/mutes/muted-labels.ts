@@ -63,7 +63,7 @@ export class MutedLabels {
   }
 
   /** Marks the cache as possibly stale, because events may have been lost. */
-  doubt(): void {
+  markStale(): void {
     this.#isInDoubt = true;
   }
 
@@ -75,7 +75,7 @@ export class MutedLabels {
   async #read(): Promise<void> {
     const { bus, parts } = this.#node;
     const newer = new Set<string>();
-    const doubt = (): void => this.doubt();
+    const doubt = (): void => this.markStale();
     const options = { id: 'labels of mutes', onGap: doubt, onDropped: doubt };
     [this.#newer, this.#isInDoubt] = [newer, false];
     try {
@@ -83,7 +83,7 @@ export class MutedLabels {
       await this.#states.ready({ scope: 'cluster' }).catch(doubt);
       await outsideCalls(() => this.#readExcept(newer));
     } catch (error) {
-      this.doubt();
+      this.markStale();
       parts.logger.info('the labels of mutes were not read; a later round retries', { error });
     }
     if (this.#newer === newer) this.#newer = undefined;

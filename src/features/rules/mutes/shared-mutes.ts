@@ -113,7 +113,7 @@ export class SharedMutes {
   }
 
   #onChange(changes: readonly MuteRecord[]): Promise<void> {
-    const rules = this.table.takeUsers(changes.filter(({ isEnded }) => isEnded === true));
+    const rules = this.table.takeMatchedRules(changes.filter(({ isEnded }) => isEnded === true));
     for (const rule of rules) this.#toWake.add(rule);
     if (rules.length > 0) this.#planWake();
     return this.#followLabels();
@@ -142,7 +142,7 @@ export class SharedMutes {
     if (mute.label !== undefined) await this.#checkLabel(mute.label);
     // Check again, because other requests may have added mutes during the await.
     this.table.checkCapacity(mute);
-    return { ...mute, missing: await this.#map.spread(mute) };
+    return { ...mute, missing: await this.#map.broadcast(mute) };
   }
 
   async #checkLabel(label: string): Promise<void> {
@@ -156,7 +156,7 @@ export class SharedMutes {
     const mute = this.table.list(findText(request, 'tenant', 24), this.#nowMs).find((one) => one.id === id);
     if (mute === undefined) throw new ClusterError('not-found', 'there is no such mute; see scalebus alarm mutes');
     const { by: _by, note: _note, ...short } = mute;
-    const missing = await this.#map.spread({ ...short, isEnded: true });
+    const missing = await this.#map.broadcast({ ...short, isEnded: true });
     return { ...mute, untilMs: Math.max(mute.fromMs, this.#nowMs), missing };
   }
 
@@ -175,7 +175,7 @@ export class SharedMutes {
   #repairLabels(): void {
     const members = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
     // A node can die after changing a label and before announcing it, so a membership change triggers a reload.
-    if (this.#members !== members.join()) this.#labels.doubt();
+    if (this.#members !== members.join()) this.#labels.markStale();
     this.#members = members.join();
     this.#labels.repair();
   }
@@ -206,7 +206,7 @@ export class SharedMutes {
     this.#cancelWake ??= clock.setTimer(after(clock.now(), wakeMs), () => {
       this.#cancelWake = undefined;
       const ofLabels = this.#hasLostLabel ? this.table.list(undefined, 0).filter(hasLabel) : [];
-      const rules = new Set([...this.#toWake, ...this.table.takeUsers(ofLabels)]);
+      const rules = new Set([...this.#toWake, ...this.table.takeMatchedRules(ofLabels)]);
       this.#toWake.clear();
       this.#hasLostLabel = false;
       this.#wake([...rules]);

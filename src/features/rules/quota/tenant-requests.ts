@@ -134,7 +134,7 @@ export class TenantRequests {
   }
 
   /** Returns a warning for each server that has stopped responding to a rule of the tenant. */
-  findConcerns(tenant: string): readonly Concern[] {
+  findWarnings(tenant: string): readonly Concern[] {
     const isStuck = ({ silentSinceMs }: Requests): boolean => this.#clock.now() - silentSinceMs >= stuckAfterMs;
     return [...this.#servers.values()]
       .filter((server) => server.tenant === tenant && [...server.rules.values()].some(isStuck))

@@ -37,7 +37,7 @@ export const receiverOperations = [
       output: (all, tenant) => all.flatMap((info) => findOwn(info, tenant) ?? []),
     },
     http: 'GET /api/alarms/receivers',
-    answer: (_input, { node, ask }) => (nodesOf(node.rpc, service).length > 0 ? ask(list, {}) : []),
+    answer: (_input, { node, invoke }) => (nodesOf(node.rpc, service).length > 0 ? invoke(list, {}) : []),
     relay: (_input, request) => request.call({}),
     commands: ['receiver ls'],
   }),
@@ -45,7 +45,7 @@ export const receiverOperations = [
     usage: 'receiver ls',
     summary: 'list the receivers with their waiting messages and failures',
     run: async (work) => {
-      const all = (await work.nodesOf(service)).length > 0 ? await work.ask(list, {}) : [];
+      const all = (await work.nodesOf(service)).length > 0 ? await work.call(list, {}) : [];
       for (const info of all) work.print(info, receiverToLine(info));
       if (all.length === 0) work.hint(service.absent.text);
     },
@@ -58,14 +58,14 @@ export const receiverOperations = [
     tenants: { input: ({ name }, tenant) => ({ name: readName(tenant, name) }), output: findOwn },
     http: 'POST /api/alarms/receivers/test',
     audit: ['name'],
-    answer: (input, { ask }) => ask(test, input, { timeoutMs: testMs }),
+    answer: (input, { invoke }) => invoke(test, input, { timeoutMs: testMs }),
     relay: (input, request) => request.call(input),
     commands: ['receiver test'],
   }),
   defineCommand({
     usage: 'receiver test <name>',
     summary: 'send a test message to a receiver; fail if it does not arrive',
-    run: async ({ ask, print, timeoutMs }, { name }) => {
+    run: async ({ call: ask, print, timeoutMs }, { name }) => {
       const result = await ask(test, { name }, { timeoutMs: Math.max(timeoutMs, testMs) });
       const { isSent, node, error = '' } = result;
       if (!isSent) throw new ClusterError('remote', `node ${node} has not reached ${name}: ${error}`);

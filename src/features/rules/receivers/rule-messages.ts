@@ -86,8 +86,8 @@ export class RuleMessages implements StepMessages {
   }
 
   /** Describes the problem if sending keeps failing. Only the owner of the queue knows this. */
-  findTrouble(): string | undefined {
-    return this.#queue?.findTrouble();
+  findSendError(): string | undefined {
+    return this.#queue?.findSendError();
   }
 
   /**
@@ -103,7 +103,7 @@ export class RuleMessages implements StepMessages {
   }
 
   /** Adds a message to the queue of a receiver. A dry run has no receivers, and sends nothing. */
-  async tell(name: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void> {
+  async sendToReceiver(name: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void> {
     const receivers = this.#deps.host?.queues?.findReceivers(this.#tenant);
     if (receivers === undefined) return;
     const receiver = receivers.get(toClusterName(this.#tenant, name));
@@ -127,7 +127,7 @@ export class RuleMessages implements StepMessages {
     if (cause.code === 'cancelled') return;
     if (isLast) return this.#note(given, { outcome: { state: 'failed', failures: 1, error } });
     if (this.#queue !== undefined) this.#monitor.leaveToQueue(cause);
-    if (AlarmMessages.of(given.context)?.isTrue(given.event) === false) return;
+    if (AlarmMessages.of(given.context)?.isCurrent(given.event) === false) return;
     const deferred = readDeferred(cause);
     await this.#queue
       ?.add({

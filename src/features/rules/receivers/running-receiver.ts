@@ -68,7 +68,7 @@ export class RunningReceiver {
       textShares: () => bytesMaxOf(this.settings.type) / chatBytesMax,
       expired: (count) => logger.warn(givenUp, { receiver: parts.name, count }),
       routing: {
-        wants: (alarm) => this.#wants(alarm),
+        matches: (alarm) => this.#wants(alarm),
         waitMs: () => this.waitMs(),
         loaded: () => this.#compareTimer.set(clock.now() + firstCompareMs),
       },

@@ -133,8 +133,9 @@ async function post(
   if (!httpUrl.test(target.url) || !URL.canParse(target.url)) {
     throw new ClusterError('invalid-options', `the address of ${settings.type} is not a URL with http:// or https://`);
   }
-  const resolveHidden = async (secret: LateSecret): Promise<string> => secrets.keepWords(await secrets.resolve(secret));
-  secrets.keepWords(target.url.replace(/^\w+:\/\/[^/?]*/, ''));
+  const resolveHidden = async (secret: LateSecret): Promise<string> =>
+    secrets.addWithWords(await secrets.resolve(secret));
+  secrets.addWithWords(target.url.replace(/^\w+:\/\/[^/?]*/, ''));
   const headers: Record<string, string> = { 'content-type': 'application/json; charset=utf-8' };
   if (settings.webhook !== undefined) headers['idempotency-key'] = notice.id;
   for (const [name, text] of Object.entries(settings.webhook?.headers ?? {})) {
@@ -146,7 +147,7 @@ async function post(
   const request = { ...target, url, method: 'POST', headers, body, timeoutMs: settings.timeoutMs };
   const answer = await deps.services.fetch(request, deps.cancel);
   if (answer.status >= 200 && answer.status < 300 && form.isTaken?.(answer.body) !== false) return;
-  throw toFailure(answer, secrets.hide(toJson(answer.body)), deps.clock.wallMs());
+  throw toFailure(answer, secrets.redact(toJson(answer.body)), deps.clock.wallMs());
 }
 
 function toFailure(answer: HttpAnswer, text: string, wallMs: number): ClusterError {

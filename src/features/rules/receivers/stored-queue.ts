@@ -56,10 +56,10 @@ export interface StoredQueueDeps {
   /** Makes one attempt to send a batch. Never rejects. */
   send(batch: Batch, cancel: CancelToken): Promise<SendResult>;
   /**
-   * Set only for a receiver, because only receivers send alarm changes as messages. `wants` matches an alarm against
+   * Set only for a receiver, because only receivers send alarm changes as messages. `matches` matches an alarm against
    * the routes, and never rejects.
    */
-  readonly routing?: { wants(alarm: Alarm): Promise<boolean>; waitMs(): number; loaded(): void };
+  readonly routing?: { matches(alarm: Alarm): Promise<boolean>; waitMs(): number; loaded(): void };
 }
 
 /** The fields that identify one alarm. */
@@ -197,7 +197,7 @@ export class StoredQueue {
   }
 
   /** Describes the problem if sending keeps failing. It returns `undefined` on any node but the owner. */
-  findTrouble(): string | undefined {
+  findSendError(): string | undefined {
     const { waiting = 0, failures = 0, error = '' } = this.#machine?.summarize() ?? {};
     return failures < failingMin
       ? undefined
@@ -267,7 +267,7 @@ export class StoredQueue {
   }
 
   async #wants(alarm: Alarm): Promise<boolean> {
-    return this.#follows(alarm) || (await this.#deps.routing?.wants(alarm)) === true;
+    return this.#follows(alarm) || (await this.#deps.routing?.matches(alarm)) === true;
   }
 
   /**
@@ -384,12 +384,12 @@ export class StoredQueue {
     if (kind === 'receiver' && result.kind === 'failed') {
       this.#closedUntilMs = Math.max(this.#closedUntilMs, clock.now() + (result.retryAfterMs ?? 0));
     }
-    const wasFailing = this.findTrouble() !== undefined;
+    const wasFailing = this.findSendError() !== undefined;
     const wallMs = Math.floor(result.kind === 'sent' ? clock.wallMs() : cautiousMs(clock));
     const { expired, outdated } = machine.finish(batch, this.#limitDeferred(batch, result), clock.now(), wallMs);
     if (expired > 0) this.#deps.expired(expired);
     if (outdated > 0) logger.warn(leftOut, { [kind]: name, count: outdated });
-    const trouble = this.findTrouble();
+    const trouble = this.findSendError();
     if (!wasFailing && trouble !== undefined) logger.warn('messages do not reach people', { [kind]: name, trouble });
     if (wasFailing && trouble === undefined && result.kind === 'sent') {
       logger.info('messages reach people again', { [kind]: name });
@@ -411,7 +411,7 @@ export class StoredQueue {
    * rules.
    */
   #findConcerns(kind: StoredQueueDeps['kind']): readonly Concern[] {
-    if (this.findTrouble() === undefined) return [];
+    if (this.findSendError() === undefined) return [];
     const { name } = this.#deps;
     const command = kind === 'receiver' ? 'receiver ls' : `rule info ${name}`;
     return [

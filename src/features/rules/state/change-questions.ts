@@ -18,9 +18,9 @@ export interface ChangeQuestionsDeps {
   /** Returns the owner of a key, if it supports change queries. */
   readonly findOwner: (key: string) => string | undefined;
   /** Evaluates a query on this node. It modifies the events. */
-  readonly judge: (events: readonly ForwardedEvent[]) => ChangeAnswer;
+  readonly evaluate: (events: readonly ForwardedEvent[]) => ChangeAnswer;
   /** Sends a query to an owner. Never rejects: if there is no response in time, the result is empty. */
-  readonly ask: (owner: string, events: Uint8Array) => Promise<ChangeAnswer>;
+  readonly query: (owner: string, events: Uint8Array) => Promise<ChangeAnswer>;
 }
 
 /** Stands for this node as the owner, which needs no RPC. */
@@ -98,7 +98,7 @@ export class ChangeQuestions {
     const bytes = encodeEvent(codec, taken);
     const question = this.#isWorthAsking(taken, bytes.length) ? this.#findQuestion(slot, key, isServed) : undefined;
     if (question === undefined) {
-      this.giveUp(key);
+      this.abandon(key);
       return forwarder.add(slot, taken, bytes);
     }
     const kept = id === undefined ? undefined : new Pending();
@@ -111,7 +111,7 @@ export class ChangeQuestions {
    * Abandons the query of a key, and forwards its events. It MUST be called before any other event of the key proceeds,
    * so that none is overtaken.
    */
-  giveUp(key: string): void {
+  abandon(key: string): void {
     const question = this.#open.size === 0 ? undefined : this.#open.get(key);
     if (question === undefined) return;
     this.#close(question);
@@ -163,7 +163,7 @@ export class ChangeQuestions {
     if (questions.length === 0) return;
     for (const question of questions) question.sentCount = question.events.length;
     const events = questions.flatMap((question) => question.events);
-    const answer = owner === here ? this.#judgeHere(events) : await this.#deps.ask(owner, joinEvents(events));
+    const answer = owner === here ? this.#judgeHere(events) : await this.#deps.query(owner, joinEvents(events));
     let start = 0;
     for (const question of questions) {
       const outcomes = answer.slice(start, (start += question.sentCount)).filter((one) => one !== null);
@@ -176,9 +176,9 @@ export class ChangeQuestions {
    * the value since.
    */
   #judgeHere(events: readonly Asked[]): ChangeAnswer {
-    const { codec, judge, monitor } = this.#deps;
+    const { codec, evaluate, monitor } = this.#deps;
     try {
-      return judge(
+      return evaluate(
         events.map(({ taken, bytes }) => (taken.id === undefined ? decodeEvent(codec, bytes) : copyEvent(taken))),
       );
     } catch (error) {
@@ -192,7 +192,7 @@ export class ChangeQuestions {
     const { monitor } = this.#deps;
     const changes = outcomes.length < question.sentCount;
     this.#lead = Math.max(0, Math.min(leadMax, this.#lead + (changes ? 1 : -1)));
-    if (changes) return this.giveUp(question.key);
+    if (changes) return this.abandon(question.key);
     const answered = question.events.splice(0, question.sentCount);
     for (const { bytes } of answered) this.#bytes -= bytes.length;
     if (question.events.length === 0) this.#close(question);
@@ -208,7 +208,7 @@ export class ChangeQuestions {
 
   #askAgain(question: KeyQuestion): void {
     const owner = this.#deps.findOwner(question.key);
-    if (owner === undefined) this.giveUp(question.key);
+    if (owner === undefined) this.abandon(question.key);
     else this.#plan(owner, question);
   }
 

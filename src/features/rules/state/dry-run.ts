@@ -97,7 +97,7 @@ export class DryRun {
   }
 
   /** Returns the outcome of an event that changes nothing, or `undefined` for any other event. Modifies `state`. */
-  judge(state: KeyState, event: RuleEvent, nowMs: number): QuietOutcome | undefined {
+  evaluate(state: KeyState, event: RuleEvent, nowMs: number): QuietOutcome | undefined {
     const before = state.isStored ? Object.assign({}, state) : undefined;
     const effectCount = this.#effectCount;
     try {
@@ -116,7 +116,7 @@ export class DryRun {
    * True if an event would change the alarm of a key, or its wait. Modifies `state`, which may be a shallow copy if the
    * rule orders readings.
    */
-  turns(state: KeyState, event: RuleEvent, nowMs: number): boolean {
+  changesAlarm(state: KeyState, event: RuleEvent, nowMs: number): boolean {
     const { alarm, holdsMs, hits } = state;
     this.#attempt(state, event, nowMs);
     return state.alarm !== alarm || state.holdsMs !== holdsMs || state.hits !== hits;

@@ -248,7 +248,7 @@ export class KeyStore {
     if (changed.size === 0) return { changes, confirmed };
     for (const state of changed.values()) {
       if (slot.usedMs.size > 0) slot.usedMs.delete(state.key);
-      if (!state.isStored) slot.askedMs.delete(state.key);
+      if (!state.isStored) slot.queriedMs.delete(state.key);
       changes.push({ key: state.key, value: this.#toRecord(slot, state) });
     }
     this.changedCount -= changed.size;
@@ -298,7 +298,7 @@ export class KeyStore {
       if (earlier !== undefined && stored !== undefined) state.ended = this.#convert(key, stored, 0, slot).ended;
       this.#raiseAgain(state);
       slot.usedMs.delete(key);
-      slot.askedMs.delete(key);
+      slot.queriedMs.delete(key);
       if (readRecordHead(record).shape !== this.machine.plan.shape) monitor.reset(1);
       state.wakeMs = undefined;
       this.save(slot, state);
@@ -310,7 +310,7 @@ export class KeyStore {
   }
 
   /** Yields the keys of a slot that a rollback restores. */
-  *sparedKeysOf({ index }: OwnedSlot): Generator<string> {
+  *restoredKeysOf({ index }: OwnedSlot): Generator<string> {
     for (const table of this.#deps.cluster?.spared?.listUndone(this.#resourceId, index) ?? []) {
       for (const [key] of table.entries()) yield key;
     }
@@ -330,7 +330,7 @@ export class KeyStore {
       const earlier = table?.get(key)?.slice();
       table?.delete(key);
       if (fits(stored)) return undefined;
-      if (stored !== undefined) spared.keep(this.#resourceId, index, key, stored);
+      if (stored !== undefined) spared.retainRecord(this.#resourceId, index, key, stored);
       return earlier;
     } catch (error) {
       // A corrupt record is reported when the key is read.
@@ -467,7 +467,7 @@ export class KeyStore {
     if (this.#findIdle(slot, key)?.usedMs !== usedMs) return false;
     const isMissed = this.machine.plan.ordersReadings ? this.find(slot, key)?.hasOnlyReading !== true : true;
     this.#delete(slot, key);
-    if (isMissed) this.#deps.monitor.forgot(key);
+    if (isMissed) this.#deps.monitor.onEvicted(key);
     return true;
   }
 }

@@ -26,7 +26,7 @@ export class KeyTimers {
   readonly #deps: KeyTimersDeps;
   /** Since when a timer has been waiting for budget steps, or `Infinity` if none is. */
   #yieldedMs = Infinity;
-  /** True if the last call of `endSome` used up its byte limit. */
+  /** True if the last call of `fireDue` used up its byte limit. */
   #isBehind = false;
 
   constructor(deps: KeyTimersDeps) {
@@ -34,7 +34,7 @@ export class KeyTimers {
   }
 
   /**
-   * When to call `endSome`. It is `Infinity` after a call that used up its byte limit, because `NodeTurn.readDue` then
+   * When to call `fireDue`. It is `Infinity` after a call that used up its byte limit, because `NodeTurn.readDue` then
    * makes the next call.
    */
   get nextMs(): number {
@@ -42,7 +42,7 @@ export class KeyTimers {
   }
 
   /** Fires the timers that are due at `nowMs`, until about `bytesMax` of records are read. Returns the bytes read. */
-  endSome(nowMs: number, bytesMax: number): number {
+  fireDue(nowMs: number, bytesMax: number): number {
     const { store, scheduler } = this.#deps;
     const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? scheduler?.sharedSteps : undefined;
     if (lateSteps !== undefined && bytesMax > 0) this.#yieldedMs = Infinity;

@@ -133,16 +133,16 @@ export class KeyedRule {
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
     const judge = (events: readonly ForwardedEvent[]): ChangeAnswer =>
-      deps.holdsTaken?.() === true || this.state.time.isStopped ? [] : this.state.judge(events);
+      deps.holdsTaken?.() === true || this.state.time.isStopped ? [] : this.state.evaluateQuery(events);
     this.#stopAnswers = peers?.serve(name, (bytes) => judge(readEvents(deps.codec, bytes)));
     this.#questions =
       peers &&
       new ChangeQuestions({
         ...deps,
         forwarder: this.#forwarder,
-        judge,
+        evaluate: judge,
         findOwner: (key) => peers.findOwner(name, key),
-        ask: (owner, events) => peers.ask(owner, name, events),
+        query: (owner, events) => peers.query(owner, name, events),
       });
   }
 
@@ -192,7 +192,7 @@ export class KeyedRule {
     const index = placed.slotOf(checkKey(key));
     const slot = state.slot(index);
     const taken = { key, event, takenMs: this.#findTakenMs(id), id };
-    if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
+    if (id === undefined && slot !== undefined) this.#questions?.abandon(key);
     const isAway = slot === undefined || !placed.isServing(index);
     if (isAway) this.#keyQueue?.flush(key);
     if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
@@ -212,7 +212,7 @@ export class KeyedRule {
     for (const one of removed === undefined ? [topic] : [topic, removed]) {
       this.state.slot(this.#role.placed.slotOf(latestMark + one))?.changes.push(latest.toChange(one));
     }
-    this.state.planWrite();
+    this.state.scheduleWrite();
   }
 
   /**
@@ -248,7 +248,7 @@ export class KeyedRule {
    */
   async forget(key: string, removalTopic: string): Promise<void> {
     const request = { rule: this.state.store.machine.plan.name, key, note: 'the device was removed' };
-    this.#questions?.giveUp(key);
+    this.#questions?.abandon(key);
     await this.#forwarder.drain(this.#role.placed.slotOf(checkKey(key)));
     await this.#ask(key, ['clear', request, removalTopic]).catch((error: unknown) => {
       if (readField(error, 'code') !== 'not-found') throw error;
@@ -358,7 +358,7 @@ export class KeyedRule {
   #createQueue(): TenantQueue<ForwardedEvent> | KeyQueue {
     const { quota } = this.#deps;
     const run = (taken: ForwardedEvent, owned?: OwnedSlot): void => this.#takeDelayed(taken, owned);
-    if (quota === undefined) return new KeyQueue({ ...this.#deps, run, moved: () => this.state.planWrite() });
+    if (quota === undefined) return new KeyQueue({ ...this.#deps, run, moved: () => this.state.scheduleWrite() });
     const mayRun = (): boolean => !quota.budget.isLowFor('work') && this.state.store.memory?.isHeavy !== true;
     return new TenantQueue({ ...this.#deps, quota, mayRun, run });
   }
@@ -366,10 +366,10 @@ export class KeyedRule {
   #forward(index: number, taken: ForwardedEvent, mayAsk: boolean, isServed: boolean): Promise<void> | undefined {
     const refusal = isServed ? this.#findEarlyRefusal(index, taken) : undefined;
     if (refusal !== undefined) return Promise.reject(refusal);
-    if (mayAsk && this.state.mayJudge && this.#questions !== undefined) {
+    if (mayAsk && this.state.mayQuery && this.#questions !== undefined) {
       return this.#questions.add(index, taken, isServed);
     }
-    this.#questions?.giveUp(taken.key);
+    this.#questions?.abandon(taken.key);
     return this.#forwarder.add(index, taken);
   }
 
@@ -379,7 +379,7 @@ export class KeyedRule {
       merge: (key, sides, dropped) => (isStateKey(key) ? this.state.store.merge(key, sides, dropped) : sides[0]?.value),
       loaded: (index) => {
         this.#slots.set(index, new OwnedSlot(index));
-        this.#deps.clock.afterTurn(() => this.state.planLoad());
+        this.#deps.clock.afterTurn(() => this.state.scheduleLoad());
       },
       flush: (index) => this.#flush(index),
       released: (index, reason) => {
@@ -540,7 +540,7 @@ export class KeyedRule {
     const queue = this.#queue;
     const mustWait = id === undefined && (queue instanceof KeyQueue ? queue.mustWait(taken) : queue.isBusy);
     if (mustWait) queue.add(taken, messageToHeapBytes(event));
-    else if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
+    else if (this.#keepsEvents && id !== undefined) this.state.storeEvent(slot, { ...event, id });
     else if (!this.state.take(slot, taken) && id !== undefined) ids.delete(id);
   }
 

@@ -85,7 +85,7 @@ export class LatestValues {
    * Decodes those postponed `records` whose topics this node has also received itself, because only they can be out of
    * date.
    */
-  readHeard(records: () => Iterable<readonly [key: string, record: Uint8Array]>): void {
+  readReceived(records: () => Iterable<readonly [key: string, record: Uint8Array]>): void {
     if (this.#unread.size === 0 || this.#values.size === 0) return;
     for (const [key] of records()) {
       const topic = key.slice(latestMark.length);

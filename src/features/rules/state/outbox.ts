@@ -376,7 +376,7 @@ export class Outbox {
 
   #finishWhenKept(pending: PendingOutput, outputs: KeptOutputs | undefined): void {
     if (outputs === undefined) this.#finish(pending);
-    else void outputs.kept().then((isKept) => (isKept ? this.#finish(pending) : undefined));
+    else void outputs.whenStored().then((isKept) => (isKept ? this.#finish(pending) : undefined));
   }
 
   /**

@@ -69,7 +69,7 @@ export class OwnedSlot {
    * Like `usedMs`, for change queries. It is separate because an event never counts before the last use of its key, and
    * a query must not move the time of an event.
    */
-  readonly askedMs: SmallMap<string, number> = new SmallMap();
+  readonly queriedMs: SmallMap<string, number> = new SmallMap();
   /** Changes to other records than keys, for the next write. */
   changes: SlotChange[] = [];
   /** Outputs that may run once the next write is confirmed. */
@@ -94,7 +94,7 @@ export class OwnedSlot {
    * state or record.
    */
   findUnwrittenUseMs(key: string, knownMs: number): number | undefined {
-    const [usedMs, askedMs] = [this.usedMs.get(key), this.askedMs.get(key)];
+    const [usedMs, askedMs] = [this.usedMs.get(key), this.queriedMs.get(key)];
     if (usedMs === undefined && askedMs === undefined) return undefined;
     return Math.max(knownMs, usedMs ?? -Infinity, askedMs ?? -Infinity);
   }

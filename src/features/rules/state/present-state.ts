@@ -179,7 +179,7 @@ export class PresentState {
       if (this.#isStopped) return true;
       this.#failureCount += 1;
       this.#lastError = error;
-      if (this.#failureCount > quietFailuresMax) this.#endTrouble ??= monitor.lacksPresent(error);
+      if (this.#failureCount > quietFailuresMax) this.#endTrouble ??= monitor.reportPresentStateError(error);
       else logger.debug('a rule could not read the present state, and retries', { rule: rule.name, error });
       return false;
     }
@@ -237,7 +237,7 @@ export class PresentState {
         const { topic, sinceMs, mayReturn } = present;
         const bare = this.#toMessage(filter, topic, null);
         if ((mayReturn === true && !isLast) || !this.#mayNeed(bare, sinceMs)) continue;
-        await this.#judge(bare, (await present.read()).parts, (key) => state.lacksPresent(key, sinceMs));
+        await this.#judge(bare, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
       }
     } finally {
       if (state.judgedKeys === judged) state.judgedKeys = undefined;
@@ -251,7 +251,7 @@ export class PresentState {
   #mayNeed(bare: RuleMessage, sinceMs: number | undefined): boolean {
     const { rule, keyed } = this.#deps;
     const key = rule.plan.keyCapture === undefined ? findKey(rule, bare) : bare.captures[rule.plan.keyCapture];
-    return key === undefined || (isStateKey(key) && keyed.state.lacksPresent(key, sinceMs));
+    return key === undefined || (isStateKey(key) && keyed.state.needsBackfill(key, sinceMs));
   }
 
   async #judge(bare: RuleMessage, parts: readonly PresentEvent[], mayBegin: (key: string) => boolean): Promise<void> {
@@ -275,7 +275,7 @@ export class PresentState {
       const key = rule.each?.(message) ?? singleKey;
       if (isStateKey(key) && mayBegin(key)) keyed.state.begin(key, { ...message, variables: undefined });
     } catch (error) {
-      monitor.judgingFailed(error, message);
+      monitor.alarmFailed(error, message);
     }
   }
 

@@ -129,7 +129,7 @@ export interface RuleQuestions {
   /** Returns `undefined` if the key has no owner, or its owner runs an earlier release. */
   findOwner(role: string, key: string): string | undefined;
   /** Sends a query to an owner. Never rejects: if there is no response in time, the result is empty. */
-  ask(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer>;
+  query(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer>;
 }
 
 /** A table of rows, indexed by key. */

@@ -81,7 +81,7 @@ const writeBytesMax = 8 * 1024 * 1024;
  *   that write is confirmed.
  * - Changes without an output are written after `writeAfterMs`, or earlier under memory pressure.
  * - No timer fires while the rule is paused or has a backlog.
- * - A change query (`judge`) gets an outcome only from state that every later owner would find too.
+ * - A change query (`evaluateQuery`) gets an outcome only from state that every later owner would find too.
  */
 export class RuleState {
   readonly store: KeyStore;
@@ -125,7 +125,7 @@ export class RuleState {
         monitor.worked(event);
         this.judgedKeys?.add(stateKeyOf(event));
       },
-      behind: (key, timeMs) => monitor.behind(key, timeMs),
+      behind: (key, timeMs) => monitor.onClockReset(key, timeMs),
       mayHold: () => deps.cluster?.hasOldNodes?.() !== true,
       findMute: deps.findMute,
       findDevice: deps.findDevice,
@@ -143,7 +143,7 @@ export class RuleState {
     );
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
     this.readings = new NewestReadings(plan.name, deps.keysMax, deps.quota);
-    this.outbox = new Outbox({ ...deps, finished: () => this.planWrite(), added: () => this.#planCommit() });
+    this.outbox = new Outbox({ ...deps, finished: () => this.scheduleWrite(), added: () => this.#planCommit() });
     this.#timers = new KeyTimers({
       ...deps,
       store: this.store,
@@ -157,7 +157,7 @@ export class RuleState {
    * True if change queries are useful. False if every event must really reach its key, because it would change the key
    * or the rule has watchers.
    */
-  get mayJudge(): boolean {
+  get mayQuery(): boolean {
     return mayStayUnchanged(this.store.machine.plan) && this.#deps.monitor.watchers.size === 0;
   }
 
@@ -240,7 +240,7 @@ export class RuleState {
       this.#noteReading(slot, state);
       this.#saveIfChanged(slot, state, before);
     }
-    this.planWrite();
+    this.scheduleWrite();
     return !isSkipped;
   }
 
@@ -261,7 +261,7 @@ export class RuleState {
    * True if this node serves a key that has no state, or no change since `sinceMs`, and so needs a backfill. The time
    * check keeps a restart from raising an alarm that a person has cleared.
    */
-  lacksPresent(key: string, sinceMs = -Infinity): boolean {
+  needsBackfill(key: string, sinceMs = -Infinity): boolean {
     const { placed } = this.#deps;
     const slot = placed.isServing(placed.slotOf(key)) ? this.slot(placed.slotOf(key)) : undefined;
     if (slot === undefined || this.isPaused || this.judgedKeys?.has(key) === true) return false;
@@ -270,7 +270,7 @@ export class RuleState {
   }
 
   /**
-   * Backfills a key for which `lacksPresent` is true with an event from before the rule started. The event is not
+   * Backfills a key for which `needsBackfill` is true with an event from before the rule started. The event is not
    * counted as received. Throws if its evaluation fails.
    */
   begin(key: string, event: RuleEvent): void {
@@ -288,7 +288,7 @@ export class RuleState {
       store.onTaken(state, event.value);
       this.#noteReading(slot, state);
       store.save(slot, state);
-      this.planWrite();
+      this.scheduleWrite();
       this.writeIfMany();
     }
   }
@@ -307,7 +307,7 @@ export class RuleState {
     if (scheduler?.mustYield === true || quota?.budget.isLowFor('work') === true) return true;
     const state = this.#copy(slot, key);
     scheduler?.open();
-    const turns = this.#useDryRun().turns(state, event, Math.max(nowMs, state.usedMs));
+    const turns = this.#useDryRun().changesAlarm(state, event, Math.max(nowMs, state.usedMs));
     scheduler?.close();
     return turns;
   }
@@ -335,7 +335,7 @@ export class RuleState {
    * Serves a change query. Returns for each event its outcome if it changes nothing, so that it completes without a
    * write, and otherwise `null`.
    */
-  judge(events: readonly ForwardedEvent[]): readonly (QuietOutcome | null)[] {
+  evaluateQuery(events: readonly ForwardedEvent[]): readonly (QuietOutcome | null)[] {
     // Keys with a change, whose events are all forwarded. Later events are not evaluated, because their reading would
     // make the earlier ones late.
     const changed = new Set<string>();
@@ -351,16 +351,16 @@ export class RuleState {
   #judge({ key, event }: ForwardedEvent, nowMs: number): QuietOutcome | null {
     const { store } = this;
     const { scheduler } = this.#deps;
-    const slot = this.mayJudge && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
+    const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.mayOmitUse(state, nowMs)) return null;
     this.#restoreReading(slot, state);
     scheduler?.open();
-    const outcome = this.#useDryRun().judge(state, event, nowMs);
+    const outcome = this.#useDryRun().evaluate(state, event, nowMs);
     scheduler?.close();
     if (outcome !== undefined) this.#noteReading(slot, state);
-    if (outcome !== undefined && state.isStored) slot.askedMs.set(key, state.usedMs);
+    if (outcome !== undefined && state.isStored) slot.queriedMs.set(key, state.usedMs);
     return outcome ?? null;
   }
 
@@ -368,9 +368,9 @@ export class RuleState {
    * Stores an event of a stateless rule until its actions have completed. Each event is its own key, so none retains
    * the record of another.
    */
-  keep(slot: OwnedSlot, event: KeyOutput): void {
+  storeEvent(slot: OwnedSlot, event: KeyOutput): void {
     this.#addOutput(slot, event.id, event);
-    this.planWrite();
+    this.scheduleWrite();
   }
 
   /** True if a key has an active alarm, or `undefined` if this node does not own the key. */
@@ -395,11 +395,11 @@ export class RuleState {
   delay(key: string, line: string, output: KeyOutput, waitMs: number): void {
     const slot = this.slot(this.#deps.placed.slotOf(key));
     if (slot !== undefined && this.#effects.mayHold()) this.outbox.delay({ slot, key, line, output }, waitMs);
-    this.planWrite();
+    this.scheduleWrite();
   }
 
   /** Schedules a delayed write for changes that nobody waits for. */
-  planWrite(): void {
+  scheduleWrite(): void {
     if (this.#writeMs === Infinity) this.#writeMs = this.time.now() + writeAfterMs;
     this.#arm();
   }
@@ -430,7 +430,7 @@ export class RuleState {
         if (slot.phase === 'released') return;
         if (readField(error, 'code') !== 'link-lost') this.#deps.monitor.report(error);
         slot.unconfirmed = [...outputs, ...slot.unconfirmed];
-        this.planWrite();
+        this.scheduleWrite();
       },
     );
   }
@@ -440,7 +440,7 @@ export class RuleState {
    * received before it owned the slot.
    */
   writeForOthers(slot: OwnedSlot): void {
-    this.#deps.joins().latest?.readHeard(() => this.#deps.placed.records(slot.index));
+    this.#deps.joins().latest?.readReceived(() => this.#deps.placed.records(slot.index));
     this.write(slot);
   }
 
@@ -477,11 +477,11 @@ export class RuleState {
       slot.ownedMs += shiftMs;
     }
     this.store.machine = new RuleMachine(plan, this.#effects);
-    this.planLoad();
+    this.scheduleLoad();
   }
 
   /** Schedules loading the keys, a few per turn of the event loop. A key that an event needs is loaded earlier. */
-  planLoad(): void {
+  scheduleLoad(): void {
     NodeTurn.of(this.#deps.clock).load(this.#loadSome);
   }
 
@@ -490,7 +490,7 @@ export class RuleState {
     if (this.time.isStopped) return;
     const { latest } = this.#deps.joins();
     for (const [key, record] of records) latest?.postpone({ slot: undefined, key, record, failed: this.#dropRecord });
-    this.planLoad();
+    this.scheduleLoad();
   }
 
   /** Pauses or resumes the rule. Timers are frozen during a pause, or every device would count as silent after it. */
@@ -573,7 +573,7 @@ export class RuleState {
     }
     const { latest } = this.#deps.joins();
     if (latest === undefined) return bytes;
-    this.planWrite();
+    this.scheduleWrite();
     return bytes + latest.readSome(bytesMax - bytes);
   };
 
@@ -591,7 +591,7 @@ export class RuleState {
       slot.unread = undefined;
       this.#watch(slot, this.time.now());
     }
-    this.planWrite();
+    this.scheduleWrite();
     return bytes + (1 + store.changedCount - changedCount) * keyCostBytes;
   }
 
@@ -611,7 +611,7 @@ export class RuleState {
       if (isStateKey(key)) unread.set(key, slot.shiftMs + (slot.unread?.get(key) ?? 0));
       else bytes += this.#adoptOther(slot, key, record, isNew);
     }
-    for (const key of this.store.sparedKeysOf(slot)) if (!unread.has(key)) unread.set(key, 0);
+    for (const key of this.store.restoredKeysOf(slot)) if (!unread.has(key)) unread.set(key, 0);
     slot.unread = unread;
     slot.shiftMs = 0;
     this.write(slot);
@@ -702,7 +702,7 @@ export class RuleState {
     if (this.time.isStopped) return 0;
     this.#followClock();
     const nowMs = this.time.now();
-    const bytes = this.#timers.endSome(nowMs, bytesMax);
+    const bytes = this.#timers.fireDue(nowMs, bytesMax);
     if (this.#writeMs <= nowMs) {
       this.#writeMs = this.outbox.sweep() ? nowMs + writeAfterMs : Infinity;
       this.writeAll();

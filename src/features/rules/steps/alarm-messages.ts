@@ -56,7 +56,7 @@ export class AlarmMessages {
   }
 
   /** False if the alarm has been raised or cleared since the change in this message. */
-  isTrue(message: RuleMessage): boolean {
+  isCurrent(message: RuleMessage): boolean {
     const isActive = this.#keyed()?.state.hasAlarm(stateKeyOf(message));
     return isActive === undefined || isActive === readField(message.output, 'active');
   }
@@ -68,7 +68,7 @@ export class AlarmMessages {
   isDue(context: RuleContext, message: RuleMessage): boolean {
     const mutedMs = this.#keyed()?.state.findMutedMs(stateKeyOf(message)) ?? 0;
     if (mutedMs > 0) this.delay(context, message, Math.min(mutedMs, muteCheckMs));
-    return mutedMs === 0 && this.isTrue(message);
+    return mutedMs === 0 && this.isCurrent(message);
   }
 
   /** Discards the delayed message of a step, because the step has received a newer one. */
@@ -79,7 +79,7 @@ export class AlarmMessages {
   /** Passes the message to this step again after `waitMs`. Throws `overloaded`. */
   delay(context: RuleContext, message: RuleMessage, waitMs: number): void {
     const state = this.#keyed()?.state;
-    if (state === undefined || !this.isTrue(message)) return;
+    if (state === undefined || !this.isCurrent(message)) return;
     const { topic, value, headers, source, captures, variables, facts, output, id = '' } = message;
     const { step = '' } = context;
     const [line, marks] = [lineOf(step, message), NotifySteps.of(context)?.marksOf(step)];

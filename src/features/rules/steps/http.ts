@@ -33,7 +33,7 @@ export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined 
 /** The destination and settings of an HTTP request. */
 export interface HttpTarget {
   readonly method: string;
-  readonly url: SecretText['piecesOf'];
+  readonly url: SecretText['partsOf'];
   readonly headers: readonly (readonly [string, SecretText])[];
   readonly timeoutMs: number;
   readonly tls: StepTls;
@@ -88,10 +88,10 @@ export async function sendRequest(
   const { traceparent = '' } = message.headers;
   if (/^[\da-f-]{55}$/.test(traceparent)) headers['traceparent'] = traceparent;
   const secrets = new UsedSecrets(services);
-  for (const [name, text] of target.headers) headers[name] = await secrets.resolve(text.piecesOf(message));
+  for (const [name, text] of target.headers) headers[name] = await secrets.resolve(text.partsOf(message));
   const url = await secrets.resolve(target.url(message));
   // The path of a webhook is a secret, even if it does not come from a variable.
-  secrets.keep(url.replace(/^\w+:\/\/[^/?]*/, ''));
+  secrets.add(url.replace(/^\w+:\/\/[^/?]*/, ''));
   const secure = await target.tls(message, new UsedSecrets(services));
   const answer = await services.fetch({ method, url, headers, body, timeoutMs, ...secure }, context.cancel);
   const { status } = answer;
@@ -100,7 +100,7 @@ export async function sendRequest(
   const why =
     status < 400
       ? 'redirects are not followed, so give the final URL'
-      : secrets.hide(toJson(answer.body)).slice(0, 200);
+      : secrets.redact(toJson(answer.body)).slice(0, 200);
   throw new ClusterError(
     code,
     `the server answered ${method} with status ${status}: ${why}`,
@@ -126,7 +126,7 @@ function readUrl(field: FileField): HttpTarget['url'] {
   else checkServer(field, url.outline);
   const nameless = countNameless(url.outline.replaceAll(/\{[^{}]*\}/g, 'x'));
   return (message) => {
-    const pieces = url.piecesOf(message);
+    const pieces = url.partsOf(message);
     if (countNameless(toOutline(pieces)) === nameless) return pieces;
     throw new ClusterError('invalid-value', 'an empty text, "." or ".." cannot be a part of a URL before its ?');
   };

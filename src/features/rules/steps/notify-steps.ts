@@ -37,7 +37,7 @@ export interface StepMessage {
 
 /** The interface through which steps queue their messages and report outcomes. `RuleMessages` implements it. */
 export interface StepMessages {
-  tell(receiver: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void>;
+  sendToReceiver(receiver: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void>;
   hold(given: StepMessage, waitMs: number): Promise<void>;
   failed(given: StepMessage, cause: ClusterError, isLast: boolean): Promise<void>;
   sent(given: StepMessage, isForReceiver: boolean): void;

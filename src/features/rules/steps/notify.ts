@@ -117,7 +117,7 @@ class NotifyStep implements RuleNode {
     if (waitMs === 0) return;
     if (!isDelayed) context.counters.suppressed += 1;
     if (!this.#isShared(key, message)) alarms?.delay(context, message, waitMs);
-    else if (alarms?.isTrue(message) === true) await this.#messages?.hold(this.#describe(message, key), waitMs);
+    else if (alarms?.isCurrent(message) === true) await this.#messages?.hold(this.#describe(message, key), waitMs);
   }
 
   #findLimitKey(message: RuleMessage): string | undefined {
@@ -174,7 +174,8 @@ function defaultKey({ key }: RuleContext, message: RuleMessage): unknown {
 
 function toReceiver(name: string): Target {
   return {
-    send: async (context, event, text) => NotifySteps.of(context)?.messages.tell(name, { context, event, text }),
+    send: async (context, event, text) =>
+      NotifySteps.of(context)?.messages.sendToReceiver(name, { context, event, text }),
     addressOf: () => name,
     bytesMax: chatBytesMax,
     isReceiver: true,
@@ -215,9 +216,9 @@ function readMail(field: FileField, outer: NotifyMap): Target {
     const services = servicesOf(context);
     const secrets = new UsedSecrets(services);
     const mail = {
-      server: await secrets.resolve(server.piecesOf(message)),
-      user: user && (await secrets.resolve(user.piecesOf(message))),
-      password: password && (await secrets.resolve(password.piecesOf(message))),
+      server: await secrets.resolve(server.partsOf(message)),
+      user: user && (await secrets.resolve(user.partsOf(message))),
+      password: password && (await secrets.resolve(password.partsOf(message))),
       ...(await tls(message, secrets)),
       from: from(message),
       to: to.map((address) => address(message)).filter((address) => only?.includes(address) !== false),

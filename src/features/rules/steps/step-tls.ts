@@ -21,7 +21,7 @@ export function readStepTls(field: FileField | undefined): StepTls {
   }
   return async (message, secrets) => {
     const read: Record<string, string> = {};
-    for (const [name, text] of Object.entries(texts)) read[name] = await secrets.resolve(text.piecesOf(message));
+    for (const [name, text] of Object.entries(texts)) read[name] = await secrets.resolve(text.partsOf(message));
     return { tls: { ...read, ...(verify !== undefined && { rejectUnauthorized: verify }) } };
   };
 }

@@ -7,7 +7,7 @@ import type { NamedSecret } from '../fields/read-secret.js';
  */
 export class UsedSecrets {
   readonly #services: RuleServices;
-  /** The strings that `hide` redacts. */
+  /** The strings that `redact` redacts. */
   readonly #parts: string[] = [];
 
   constructor(services: RuleServices) {
@@ -22,18 +22,18 @@ export class UsedSecrets {
   }
 
   /** Records a secret that is written literally in the rule's document. */
-  keep(secret: string): void {
+  add(secret: string): void {
     if (secret.length > 1) this.#parts.push(secret);
   }
 
   /** Records a secret and each of its words of six or more characters. Returns the secret. */
-  keepWords(secret: string): string {
-    for (const part of [secret, ...(secret.match(/[\w-]{6,}/g) ?? [])]) this.keep(part);
+  addWithWords(secret: string): string {
+    for (const part of [secret, ...(secret.match(/[\w-]{6,}/g) ?? [])]) this.add(part);
     return secret;
   }
 
   /** Replaces every recorded secret and word with `***`. */
-  hide(text: string): string {
+  redact(text: string): string {
     return this.#parts.reduce((rest, part) => rest.replaceAll(part, '***'), text);
   }
 

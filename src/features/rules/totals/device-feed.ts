@@ -19,7 +19,7 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
     const filter = createSubscriptionFilter(patterns);
     return (info) => {
       const seen = findSeenDevice(node, tenant, info);
-      return seen !== undefined && filter.wants(seen.root + reportEnd);
+      return seen !== undefined && filter.accepts(seen.root + reportEnd);
     };
   };
   return {

@@ -124,7 +124,7 @@ export class LiveTotal {
    * Switches to a new version of the rule and preserves the cache. Returns false, and changes nothing, if this total is
    * stopped or the version reads different values.
    */
-  goOnWith(next: TotalVersion): boolean {
+  tryUpdate(next: TotalVersion): boolean {
     const [before, now] = [this.#version.total, next.total].map(({ from, label, paths }) => [from, label, paths]);
     if (this.#isStopped || JSON.stringify(before) !== JSON.stringify(now)) return false;
     this.#version = next;

@@ -111,13 +111,13 @@ export class PastRule {
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
       lacked: (field) => monitor.lacked(field),
-      behind: (key, timeMs) => monitor.behind(key, timeMs),
+      behind: (key, timeMs) => monitor.onClockReset(key, timeMs),
       mayHold: () => true,
     });
     this.#table = rule.total && new TotalTable(rule.total, (bytes) => void (this.#bytes += bytes));
     this.#from = toFilter((rule.total ?? rule).from);
     this.#joined = toFilter(findJoined(rule));
-    this.#latest = rule.facts.names.includes('latest') ? new Map() : undefined;
+    this.#latest = rule.attributes.names.includes('latest') ? new Map() : undefined;
     for (const key of joins.watchedKeys()) {
       if (isStateKey(key)) this.#use(key, (state) => this.#machine.watch(state, fromMs));
     }
@@ -191,7 +191,7 @@ export class PastRule {
   }
 
   #toEvent({ device, topic, value }: PastEvent, captures: RuleMessage['captures']): RuleEvent {
-    const { names } = this.rule.facts;
+    const { names } = this.rule.attributes;
     const event = { topic, value, headers: noHeaders, source: '', captures: { ...captures }, variables: undefined };
     if (names.length === 0) return event;
     const known = this.#latest
@@ -253,9 +253,9 @@ export class PastRule {
 
   #learn(topic: string): PastTopic {
     const shared = new SharedEvent(topic, null, { headers: noHeaders, source: '', expiresAt: undefined });
-    const from = this.#from?.wants(topic) === true ? this.#from : undefined;
+    const from = this.#from?.accepts(topic) === true ? this.#from : undefined;
     const captures = from && this.rule.capturesOf(new OwnEvent(shared, null, from.patterns));
-    const known = { captures, isJoined: this.#joined?.wants(topic) === true };
+    const known = { captures, isJoined: this.#joined?.accepts(topic) === true };
     if (this.#topics.size >= topicsMax) this.#topics.clear();
     this.#topics.set(topic, known);
     return known;

@@ -70,7 +70,9 @@ export class PastTrial {
     this.#setup = setup;
     this.#notes = new Set(setup.notes);
     const patterns = selectPatterns(versions, note);
-    const needsFacts = versions.some(({ facts, total }) => facts.names.length > 0 || total?.label !== undefined);
+    const needsFacts = versions.some(
+      ({ attributes, total }) => attributes.names.length > 0 || total?.label !== undefined,
+    );
     this.#events = new PastEvents(node, {
       ...setup,
       patterns,
@@ -211,7 +213,9 @@ export class PastTrial {
  */
 function findLeadMs(rule: CompiledRule): number {
   if (rule.total !== undefined && rule.total.maxAgeMs < Infinity) return rule.total.maxAgeMs;
-  return rule.total !== undefined || findJoined(rule).length > 0 || rule.facts.names.includes('latest') ? dayMs : 0;
+  return rule.total !== undefined || findJoined(rule).length > 0 || rule.attributes.names.includes('latest')
+    ? dayMs
+    : 0;
 }
 
 function parse(texts: readonly string[]): TopicPattern[] {
@@ -236,6 +240,6 @@ function selectPatterns(rules: readonly CompiledRule[], note: (text: string) => 
   for (const { text } of all.filter((one) => !isStored(one))) note(`the history has no events of ${text}`);
   return [
     ...all.filter(isStored),
-    ...parse(rules.flatMap(({ facts }) => (facts.names.includes('latest') ? facts.reports : []))),
+    ...parse(rules.flatMap(({ attributes }) => (attributes.names.includes('latest') ? attributes.reports : []))),
   ];
 }

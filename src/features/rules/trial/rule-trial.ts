@@ -96,7 +96,7 @@ class RuleTrial {
     const compiled = await finishWithPauses(compiling, this.#setup.pause);
     if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false, lacking: [] };
     this.#setup.onCompiled?.(compiled.rules.map(({ name }) => name));
-    for (const doubt of compiled.rules.flatMap((rule) => rule.findDoubts())) this.#setup.warn?.(doubt);
+    for (const doubt of compiled.rules.flatMap((rule) => rule.findWarnings())) this.#setup.warn?.(doubt);
     const services = createTrialServices(clock, this.#record, answers);
     const host: RuleHost = {
       codec,
@@ -164,7 +164,7 @@ class RuleTrial {
               stats.missingField,
             );
       const stuck = (stats.state?.alarms ?? 0) > 0 ? this.#explainActive(rules[index]?.plan.alarm) : undefined;
-      const hint = found ?? stuck ?? (this.#setup.warn === undefined ? rules[index]?.findDoubts()[0] : undefined);
+      const hint = found ?? stuck ?? (this.#setup.warn === undefined ? rules[index]?.findWarnings()[0] : undefined);
       return hint === undefined ? { name: stats.name, counters } : { name: stats.name, counters, hint };
     });
   }

@@ -66,7 +66,7 @@ export function createTrialFeed(startMs: number, devices: ReadonlyMap<string, Tr
     async *list(patterns) {
       const filter = createSubscriptionFilter(patterns);
       const all = Array.from(devices, ([device, { labels = {} }]) => ({ device, labels }));
-      yield all.filter(({ device }) => filter.wants(reportTopic(nameToRef(device))));
+      yield all.filter(({ device }) => filter.accepts(reportTopic(nameToRef(device))));
     },
     read: async (device) => {
       const { latest: properties = {} } = devices.get(device) ?? {};

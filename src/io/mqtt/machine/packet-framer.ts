@@ -38,7 +38,7 @@ export class PacketFramer {
   }
 
   /** Number of buffered bytes that have not been delivered yet. */
-  get heldBytes(): number {
+  get bufferedBytes(): number {
     return this.#end - this.#start;
   }
 

@@ -22,16 +22,16 @@ export interface WriterEffects {
   /** Makes the writes to the segment durable, including the directory entry of a new file. */
   sync(segment: WriterSegment): void;
   /** Releases a segment that the writer will not use again. Called once per segment. */
-  leave(segment: WriterSegment): void;
+  release(segment: WriterSegment): void;
   /** Reports that `storedNext`, `writtenNext` or `syncedNext` may have advanced. */
   advanced(): void;
   /** Reports that the records from this sequence on could not be stored and were dropped. */
-  gaveUp(from: number, fault: DiskFault): void;
+  dropped(from: number, fault: DiskFault): void;
   /**
    * Reports that the sync failed for records that were already acknowledged as `written` or `interval`. They may not
    * survive a power failure.
    */
-  doubted(from: number, next: number): void;
+  durabilityLost(from: number, next: number): void;
 }
 
 /** The reason why a write or sync failed. */
@@ -312,7 +312,7 @@ export class LogWriter {
 
   synced(out: WriterEffects): void {
     const safe = this.#syncs.finish();
-    if (safe !== undefined && safe !== this.#segment) out.leave(safe);
+    if (safe !== undefined && safe !== this.#segment) out.release(safe);
     this.#failures = 0;
     this.#advance(out);
     if (this.#fault !== undefined) {
@@ -329,9 +329,9 @@ export class LogWriter {
     if (segment !== undefined) {
       const from = this.#syncs.syncedNext;
       const next = Math.min(segment.next, this.#firstKept());
-      if (next > from) out.doubted(from, next);
+      if (next > from) out.durabilityLost(from, next);
       this.#syncs.skipTo(next);
-      if (segment !== this.#segment) out.leave(segment);
+      if (segment !== this.#segment) out.release(segment);
     }
     this.#recover(out);
   }
@@ -376,7 +376,7 @@ export class LogWriter {
     this.#open = undefined;
     if (batch.count === 0) {
       // The batch is empty because its only record was rejected.
-      this.#pool.give(batch.target);
+      this.#pool.release(batch.target);
       return;
     }
     if (batch.bytes * 4 < this.#openBytes) this.#openBytes = Math.max(1024, this.#openBytes / 2);
@@ -430,7 +430,7 @@ export class LogWriter {
     segment.replaces = this.#mustReplace;
     this.#mustReplace = false;
     if (current === undefined) return segment;
-    if (!this.#syncs.has(current)) out.leave(current);
+    if (!this.#syncs.has(current)) out.release(current);
     return segment;
   }
 
@@ -472,7 +472,7 @@ export class LogWriter {
 
   #release(batch: PendingBatch): void {
     this.#waitingBytes -= batch.bytes;
-    this.#pool.give(batch.target);
+    this.#pool.release(batch.target);
   }
 
   /** Sequence of the first record that is still in memory, or `next` if there is none. */
@@ -493,9 +493,9 @@ export class LogWriter {
     // Stored records cannot be taken back: readers have seen them, and they were acknowledged.
     invariant(first >= this.#storedNext, 'that a fault takes no stored record back');
     const left = this.#syncs.cut(first);
-    for (const segment of left) out.leave(segment);
+    for (const segment of left) out.release(segment);
     const current = this.#segment;
-    if (current !== undefined && !left.includes(current) && !this.#syncs.has(current)) out.leave(current);
+    if (current !== undefined && !left.includes(current) && !this.#syncs.has(current)) out.release(current);
     this.#segment = undefined;
     this.#mustReplace = true;
     this.#life += 1;
@@ -508,11 +508,11 @@ export class LogWriter {
 
   #giveUp(first: number, fault: DiskFault, out: WriterEffects): void {
     for (const batch of this.#queue.splice(0)) this.#release(batch);
-    if (this.#open !== undefined) this.#pool.give(this.#open.target);
+    if (this.#open !== undefined) this.#pool.release(this.#open.target);
     this.#open = undefined;
     this.#next = first;
     this.#refusal = fault;
-    out.gaveUp(first, fault);
+    out.dropped(first, fault);
   }
 }
 

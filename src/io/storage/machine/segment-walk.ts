@@ -57,7 +57,7 @@ export class SegmentWalk {
   timeMs = 0;
   /** Like `timeMs`, but ignoring batches that were copied from another log. */
   ownMs = 0;
-  wantedBytes: number = batchHeaderBytes;
+  neededBytes: number = batchHeaderBytes;
   readonly #seed: number;
   #limit: number;
   readonly #checksum: Checksum;
@@ -161,13 +161,13 @@ export class SegmentWalk {
     this.#goodEnd = this.#at;
     if (header.kind !== batchKinds.records) return undefined;
     this.#expected = header.next;
-    this.wantedBytes = batchHeaderBytes;
+    this.neededBytes = batchHeaderBytes;
     this.bodyAt = place + batchHeaderBytes;
     return 'batch';
   }
 
   #short(wantedBytes: number, window: FileWindow): WalkStep {
-    this.wantedBytes = wantedBytes;
+    this.neededBytes = wantedBytes;
     return window.isEnd ? 'end' : 'more';
   }
 

@@ -26,7 +26,7 @@ export class TargetPool {
   }
 
   /** Returns a buffer to the pool. The caller MUST NOT use it afterwards. */
-  give(target: RecordTarget): void {
+  release(target: RecordTarget): void {
     const size = target.bytes.length;
     const isOurs = size <= this.bytesMax && size >= smallestBytes && Number.isInteger(Math.log2(size));
     if (!isOurs || this.#keptBytes + size > this.#keptBytesMax) return;

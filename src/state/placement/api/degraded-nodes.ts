@@ -51,19 +51,19 @@ export class DegradedNodes {
    * Checks whether this node is degraded. Features with strict data call it in their ticks, so a node without such data
    * needs no timer.
    */
-  look(): void {
-    const { environment, stopAsked } = this.#host;
+  check(): void {
+    const { environment, stopRequested } = this.#host;
     const now = environment.clock.now();
     if (now - this.#lookedAt >= lookMs / 2) this.#judge(now);
-    if (this.#own.cause === undefined || this.#isLookPlanned || stopAsked.cancelled) return;
+    if (this.#own.cause === undefined || this.#isLookPlanned || stopRequested.cancelled) return;
     // While degraded, use a timer: the others may take all data away from this node, and then no tick would see it
     // recover.
     this.#isLookPlanned = true;
-    const unlisten = stopAsked.listen(
+    const unlisten = stopRequested.listen(
       atGrid(environment.clock, lookMs, () => {
         unlisten();
         this.#isLookPlanned = false;
-        this.look();
+        this.check();
       }),
     );
   }
@@ -92,7 +92,7 @@ export class DegradedNodes {
    */
   isUnresponsive(name: string): boolean {
     const { links, membership } = this.#host.clusterParts;
-    const unansweredMs = links.watch.measureUnansweredMs(name);
+    const unansweredMs = links.watch.measureUnresponsiveMs(name);
     if (unansweredMs === 0 || this.#own.cause !== undefined) return false;
     if (unansweredMs >= stuckLinkMs && membership.findMember(name)?.status === 'alive') return true;
     return this.findAvoided(() => this.#listStoring()).includes(name);

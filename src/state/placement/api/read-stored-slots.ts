@@ -5,5 +5,5 @@ import { factsKey, StoredFormat } from '../stored/stored-format.js';
 export function readStoredSlots(state: StateStore, role: string): number | undefined {
   const format = new StoredFormat(role);
   const facts = state.table(format.headTable).get(factsKey);
-  return facts && format.readFacts(facts).slots;
+  return facts && format.readMetadata(facts).slots;
 }

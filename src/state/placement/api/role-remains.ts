@@ -60,7 +60,7 @@ export function doubtUnowned(host: FeatureHost, search: TenantSearch, role: Plac
     if (seen.has(slot)) continue;
     seen.add(slot);
     if (running?.findOwner?.(role.name, `${key}`) === undefined) {
-      return search.doubt(`slots of ${role.name} have no owner`);
+      return search.markIncomplete(`slots of ${role.name} have no owner`);
     }
   }
 }
@@ -75,7 +75,7 @@ function listJoined(host: FeatureHost): readonly string[] {
 
 /** Deletes the stored records of a role, on a node that was down when the role ended. */
 async function eraseStored(host: FeatureHost, role: string): Promise<void> {
-  await host.find(placement)?.eraseCopies(role);
+  await host.find(placement)?.eraseReplicas(role);
   if (listJoined(host).includes(role)) throw new ClusterError('in-use', `${role} has not ended yet`);
   const state = host.storage?.state;
   if (state === undefined) return;

@@ -44,7 +44,7 @@ export class RoleSuccession {
    * Requests a successor; call it before this node leaves the role. Resolves when a node that stays has joined, or when
    * none will.
    */
-  async ask(clock: Clock, ownsRecords: boolean): Promise<void> {
+  async requestSuccessor(clock: Clock, ownsRecords: boolean): Promise<void> {
     const table = this.#table;
     // Even a node without records needs a successor if the role has another node, which may be handing its records to
     // this one.

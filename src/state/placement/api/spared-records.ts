@@ -27,7 +27,7 @@ export class SparedRecords {
    * Called when a role ends for good. If a grace period applies, it marks the role's tables and returns true: they must
    * then not be deleted.
    */
-  spare(role: string): boolean {
+  retainRole(role: string): boolean {
     const revision = this.#listKept(roleToOwner(role)).at(-1);
     if (revision === undefined) return false;
     this.#state.write([{ table: headTableOf(role), key: sparedKey, value: textToBytes(`${revision}`) }], 'exempt');
@@ -63,12 +63,12 @@ export class SparedRecords {
   }
 
   /** Retains a record that the newest version of a resource replaces. Throws what the state store throws. */
-  keep(id: string, slot: number, key: string, record: Uint8Array): void {
+  retainRecord(id: string, slot: number, key: string, record: Uint8Array): void {
     const revision = this.#listKept(id).at(-1);
     if (revision !== undefined) this.#tableOf(id, revision, slot).put(key, record);
   }
 
-  /** The tables written by `keep` that a rollback must restore, the oldest first. */
+  /** The tables written by `retainRecord` that a rollback must restore, the oldest first. */
   listUndone(id: string, slot: number): readonly StateTable[] {
     const undone = this.#listKept(id).filter((revision) => this.#owners.isUndone(id, revision));
     return undone.map((revision) => this.#tableOf(id, revision, slot));
@@ -124,7 +124,7 @@ export class SparedRecords {
    * it is held in memory too, and ended roles must not take the space of running ones.
    */
   #listKept(id: string): readonly number[] {
-    const kept = this.#owners.listKeptRevisions(id);
+    const kept = this.#owners.listRetainedRevisions(id);
     const size = kept.length === 0 ? undefined : this.#state.size;
     return size !== undefined && size.bytes > 0.75 * size.bytesMax ? [] : kept;
   }

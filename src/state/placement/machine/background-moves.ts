@@ -66,6 +66,8 @@ export class BackgroundMoves {
   #isDone(slot: SlotState): boolean {
     const { ownership, following, contents } = slot;
     if (!this.#context.isBackground(slot)) return true;
-    return ownership === undefined ? following !== undefined || contents.isEmpty : ownership.quietSince !== undefined;
+    return ownership === undefined
+      ? following !== undefined || contents.isEmpty
+      : ownership.reconciledRevision !== undefined;
   }
 }

@@ -93,7 +93,7 @@ export class ClusterView {
    * Grants a lease to a node. Returns false if it is not present or has only just returned, because its slots may then
    * have new owners.
    */
-  giveLease(node: string, now: MonotonicMs): boolean {
+  grantLease(node: string, now: MonotonicMs): boolean {
     if (!this.#present.has(node)) return false;
     // A node that returns immediately must still lose its lease, so that it notices that it was removed.
     const removed = this.#removed.get(node);
@@ -113,7 +113,7 @@ export class ClusterView {
   }
 
   /** True for a node that has returned after its removal, until it has had time to get a lease. */
-  mayLackLease(node: string, now: MonotonicMs): boolean {
+  mayHaveNoLease(node: string, now: MonotonicMs): boolean {
     const removed = this.#removed.get(node);
     return removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs + leaseMs;
   }

@@ -59,8 +59,8 @@ export function confirmWhenStored(context: RoleContext, slot: SlotState, ownersh
 export function isComplete(context: RoleContext, ownership: Ownership): boolean {
   if (isAlone(context, ownership)) return true;
   const { strict, followers } = ownership;
-  const { ranking, settings, self, trailing } = context;
-  const able = ranking.size - Number(ranking.has(self)) - Number(trailing !== undefined);
+  const { ranking, settings, self, degradedFollower } = context;
+  const able = ranking.size - Number(ranking.has(self)) - Number(degradedFollower !== undefined);
   const wanted = Math.max(1, Math.min(settings.copies - 1, able));
   if (strict === undefined) return followers.values().filter((one) => hasAll(ownership, one)).length >= wanted;
   const isThere = (one: Follower): boolean => followers.get(one.node) === one && hasAll(ownership, one);
@@ -133,7 +133,11 @@ function heldByCopies(context: RoleContext, { followers }: Ownership): number {
  * The last change that enough followers have, in a strict role. It needs each replica that the registry may list,
  * because any of them can take over. Without a listed follower, nothing is confirmed.
  */
-function heldByAll({ ledger, trailing }: RoleContext, { followers }: Ownership, strict: StrictOwnership): number {
+function heldByAll(
+  { ledger, degradedFollower }: RoleContext,
+  { followers }: Ownership,
+  strict: StrictOwnership,
+): number {
   const { entry, listed, proposed } = strict;
   if (listed.length === 0 || ledger?.session !== entry.session) return -1;
   let number = Number.POSITIVE_INFINITY;
@@ -143,7 +147,7 @@ function heldByAll({ ledger, trailing }: RoleContext, { followers }: Ownership, 
   // Wait for unlisted live followers too. Otherwise a slower node would never have all confirmed changes, and could
   // never be listed.
   for (const { node, phase, isSilent, held } of followers.values()) {
-    if (phase === 'live' && !isSilent && node !== trailing) number = Math.min(number, held);
+    if (phase === 'live' && !isSilent && node !== degradedFollower) number = Math.min(number, held);
   }
   return number;
 }

@@ -57,11 +57,11 @@ export class Copies {
   wait(slot: SlotState, ownership: Ownership, done: WaitingChange['done']): void {
     if (ownership.waiting.length === 0) ownership.progressAt = this.#context.now;
     ownership.waiting.push({ number: slot.contents.number, done });
-    if (ownership.quietSince !== this.#context.revision) this.#hurry(ownership);
+    if (ownership.reconciledRevision !== this.#context.revision) this.#hurry(ownership);
   }
 
   /** Adds and dismisses followers. Returns true if exactly the right nodes have complete replicas. */
-  care(slot: SlotState, ownership: Ownership): boolean {
+  reconcile(slot: SlotState, ownership: Ownership): boolean {
     const { followers } = ownership;
     for (const follower of followers.values()) this.#checkSilence(slot, ownership, follower);
     const wanted = this.#wanted(slot, ownership);
@@ -98,7 +98,7 @@ export class Copies {
       transfer: undefined,
     };
     ownership.followers.set(follower);
-    ownership.quietSince = undefined;
+    ownership.reconciledRevision = undefined;
     this.#greet(slot, ownership, follower);
     return follower;
   }
@@ -156,7 +156,7 @@ export class Copies {
   #onOffer(slot: SlotState, ownership: Ownership, from: string, history: History): void {
     // A node that has just returned may get the slot soon. If it keeps its old records, it needs only what changed.
     if (this.#context.ranking.isNew(from) || isNeeded(ownership, from)) return;
-    const isInOrder = ownership.quietSince === this.#context.revision;
+    const isInOrder = ownership.reconciledRevision === this.#context.revision;
     if (isInOrder && isComplete(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
   }
 
@@ -170,7 +170,7 @@ export class Copies {
     const wanted = first === undefined || first === self ? [] : [first];
     if (settings.copies === 1) return wanted;
     let missing = settings.copies - 1;
-    for (const { name } of ranking.copiesOf(slot.index, self).slice(0, missing + limits.sparesMax)) {
+    for (const { name } of ranking.followersOf(slot.index, self).slice(0, missing + limits.sparesMax)) {
       if (name !== first) wanted.push(name);
       if (followers.get(name)?.isSilent !== true) missing -= 1;
       if (missing === 0) break;

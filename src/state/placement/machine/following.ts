@@ -23,14 +23,14 @@ export class Followings {
    */
   begin(slot: SlotState, owner: string, { term, attempt }: { readonly term: Term; readonly attempt: number }): void {
     const { effects, now, limits } = this.#context;
-    invariant(slot.ownership === undefined && slot.question === undefined, 'a follower that neither owns nor asks');
+    invariant(slot.ownership === undefined && slot.takeover === undefined, 'a follower that neither owns nor asks');
     invariant(compareTerms(slot.promised ?? term, term) <= 0, 'no owner of an older term than the promised one');
     const known = slot.following;
     const knownAttempt = known !== undefined && compareTerms(known.term, term) === 0 ? known.attempt : 0;
     if (knownAttempt > attempt) return;
     if (knownAttempt < attempt) slot.following = { owner, term, attempt, incoming: undefined, isLive: false };
     slot.promised = term;
-    slot.askAt = now + limits.backOffMs;
+    slot.takeoverAt = now + limits.backOffMs;
     slot.offerAt = now + limits.copyOfferMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
   }
@@ -70,14 +70,14 @@ export class Followings {
     for (const { key, value } of changes) {
       incoming.number += 1;
       if (value === undefined) incoming.records.delete(key);
-      else incoming.records.set(key, memory.keep(key, following.term, incoming.number, value));
+      else incoming.records.set(key, memory.createRecord(key, following.term, incoming.number, value));
     }
   }
 
   /** Handles `forget`: an owner does not need this node's records. */
   onForget(slot: SlotState, { term, attempt, history }: ForgetMessage): void {
     const { following, contents } = slot;
-    if (slot.ownership !== undefined || slot.question !== undefined) return;
+    if (slot.ownership !== undefined || slot.takeover !== undefined) return;
     if (following !== undefined && (compareTerms(following.term, term) || following.attempt - attempt) > 0) return;
     slot.following = undefined;
     if (compareTerms(contents.history.newest?.term ?? term, term) > 0) {
@@ -133,7 +133,7 @@ export function addPiece({ memory }: RoleContext, slot: SlotState, incoming: Inc
     incoming.records.set(key, record);
   }
   for (const [key, { term, number, value }] of piece.records) {
-    incoming.records.set(key, memory.keep(key, term, number, value));
+    incoming.records.set(key, memory.createRecord(key, term, number, value));
   }
   incoming.nextIndex += 1;
   return true;

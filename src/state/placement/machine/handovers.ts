@@ -37,7 +37,7 @@ export class Handovers {
   }
 
   /** Starts or continues the handover of a slot. Returns true if it needs none. */
-  care(slot: SlotState, ownership: Ownership): boolean {
+  reconcile(slot: SlotState, ownership: Ownership): boolean {
     const { ranking, self, isClosing } = this.#context;
     if (isClosing) this.renew(slot, ownership);
     if (ownership.handover !== undefined) {
@@ -52,7 +52,7 @@ export class Handovers {
   }
 
   /** Begins the handover of a slot ahead of the queue, if the next owner is in sync. */
-  hurry(slot: SlotState): void {
+  expedite(slot: SlotState): void {
     this.#start(slot, this.#filled);
   }
 
@@ -101,7 +101,7 @@ export class Handovers {
       .orderOf(slot.index)
       .find(({ name, isCopyOnly }) => isCopyOnly !== true && (stays || followers.get(name)?.isSilent !== true));
     // Without a lease the target would not take the slot over, and no node would serve it meanwhile.
-    if (target === undefined || (settings.lease && view.mayLackLease(target.name, now))) return undefined;
+    if (target === undefined || (settings.lease && view.mayHaveNoLease(target.name, now))) return undefined;
     // Calls are held back from here on, and must not wait for a transfer.
     return hasAll(ownership, followers.get(target.name)) ? target.name : undefined;
   }
@@ -109,7 +109,7 @@ export class Handovers {
   #begin(slot: SlotState, ownership: Ownership, to: string | undefined): void {
     invariant(to === undefined || hasAll(ownership, ownership.followers.get(to)), 'a next owner that is in sync');
     ownership.handover = { to, startedAt: this.#context.now, isDrained: false };
-    ownership.quietSince = undefined;
+    ownership.reconciledRevision = undefined;
     this.#context.effects.drain(slot.index);
   }
 
@@ -131,7 +131,7 @@ export class Handovers {
     invariant(to === undefined || waiting.length === 0, 'no unconfirmed change when another node takes the slot');
     slot.ownership = undefined;
     slot.carried = waiting.splice(0);
-    slot.askAt = to === undefined ? now : now + limits.backOffMs;
+    slot.takeoverAt = to === undefined ? now : now + limits.backOffMs;
     slot.offerAt = now + limits.askAgainMs;
     slot.isOffered = to === undefined;
     slot.givenTo = to;

@@ -35,7 +35,7 @@ export class Lease {
    * Begins a lease request, and returns its number and the nodes to send it to. That is only the last grantor, or all
    * present nodes if the lease is older than `lateMs`.
    */
-  ask(
+  request(
     now: MonotonicMs,
     present: ReadonlyMap<string, number>,
     lateMs: number = leaseMs / 2,

@@ -143,7 +143,7 @@ export class PlacementMachine {
       case 'lease': {
         const { question } = message;
         const seenMs = this.view.seenMsOf(from, now);
-        if (this.view.giveLease(from, now)) this.#effects.sendNode(from, { kind: 'leased', question, seenMs });
+        if (this.view.grantLease(from, now)) this.#effects.sendNode(from, { kind: 'leased', question, seenMs });
         return;
       }
       case 'leased':
@@ -194,7 +194,7 @@ export class PlacementMachine {
     const pauseMs = Math.min(this.#askPauseMs, now - this.#leaseAskedAt);
     const skipped = Math.max(0, pauseMs / leaseAskMs - 1);
     const isAnswered = this.#unanswered.size === 0;
-    const { question, nodes } = this.lease.ask(now, present, isAnswered && skipped > 0 ? 2 * restMs : undefined);
+    const { question, nodes } = this.lease.request(now, present, isAnswered && skipped > 0 ? 2 * restMs : undefined);
     const strictRoles = this.#strictRoles;
     if (!isAnswered) this.#effects.woken?.();
     this.#unanswered.clear();
@@ -204,7 +204,7 @@ export class PlacementMachine {
     for (const node of present.keys()) {
       const isReplica = strictRoles.some(({ context }) => context.peers.has(node));
       if (!isReplica) this.#replicaLeases.remove(node);
-      else if (this.#replicaLeases.asked(node, question, skipped)) for (const role of strictRoles) role.review(now);
+      else if (this.#replicaLeases.requested(node, question, skipped)) for (const role of strictRoles) role.review(now);
       if (!isReplica && !nodes.includes(node)) continue;
       this.#unanswered.add(node);
       this.#effects.sendNode(node, { kind: 'lease', question });

@@ -49,7 +49,7 @@ export class Ranking {
   }
 
   /** True if a ranking of these nodes would be the same. */
-  isOf(candidates: readonly Candidate[]): boolean {
+  matches(candidates: readonly Candidate[]): boolean {
     const isKnown = ({ name, host, zone, isSettled, isCopyOnly = false }: Candidate): boolean => {
       const known = this.#byName.get(name);
       return (
@@ -126,7 +126,7 @@ export class Ranking {
    * The possible followers of `owner`, the best first: one node of each other zone, then one of each other host, then
    * the remaining nodes of those hosts, then the nodes on the owner's host.
    */
-  copiesOf(slot: number, owner: string): readonly Candidate[] {
+  followersOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
     const known = this.#copies.get(order);
     if (known?.owner === owner) return known.nodes;

@@ -63,7 +63,7 @@ export class RecordMemory {
   }
 
   /** Creates a record with a copy of the value. */
-  keep(key: string, term: Term, number: number, value: Uint8Array): PackedRecord {
+  createRecord(key: string, term: Term, number: number, value: Uint8Array): PackedRecord {
     const record = new PackedRecord(term, number);
     this.fill(key, record, value);
     return record;

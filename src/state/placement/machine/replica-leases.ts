@@ -70,7 +70,7 @@ export class ReplicaLeases {
    * Records a request to a node. Returns true if its lease lapses now. `skipped` requests count too, so that an idle
    * node notices that just as early.
    */
-  asked(node: string, question: number, skipped = 0): boolean {
+  requested(node: string, question: number, skipped = 0): boolean {
     const never = Number.NEGATIVE_INFINITY;
     const lease = this.#leases.get(node) ?? {
       question,

@@ -85,11 +85,11 @@ function propose(
 
 /** The followers to list; `undefined` if the list should wait for one that is about to be in sync. */
 function chooseCopies(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
-  const { replicaLeases, now, settings, trailing } = context;
+  const { replicaLeases, now, settings, degradedFollower } = context;
   const answering = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));
   const copies = answering.filter((one) => hasAll(ownership, one) && replicaLeases.isValid(one.node, now));
-  const sound = copies.filter(({ node }) => node !== trailing);
-  if (trailing !== undefined && sound.some(({ node }) => isApart(context, node))) return sound;
+  const sound = copies.filter(({ node }) => node !== degradedFollower);
+  if (degradedFollower !== undefined && sound.some(({ node }) => isApart(context, node))) return sound;
   const isSafe = copies.some(({ node }) => isApart(context, node));
   if (isSafe && copies.length >= settings.copies - 1) return copies;
   if (answering.some((one) => !copies.includes(one) && isComing(one))) return undefined;

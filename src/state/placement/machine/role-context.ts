@@ -81,7 +81,7 @@ export class RoleContext {
   ranking: Ranking;
   /** The time of the current input. */
   now: MonotonicMs;
-  /** Incremented when slots that were reconciled may need a change. See `Ownership.quietSince`. */
+  /** Incremented when slots that were reconciled may need a change. See `Ownership.reconciledRevision`. */
   revision = 0;
   /** Until this time a tick checks only the slots that are due; then it scans all of them. */
   idleUntil: number = 0;
@@ -101,7 +101,7 @@ export class RoleContext {
    * A degraded follower that no other node can replace. It gets all changes, but it is listed and awaited only if the
    * other follower fails.
    */
-  trailing: string | undefined;
+  degradedFollower: string | undefined;
   /** True while another node of the role differs in `strict`, and one of the two is about to change. */
   isMixed = false;
   /** On which side of a partition this node recently was. */
@@ -179,7 +179,7 @@ export class RoleContext {
 
   /** True if the work for this slot is rate-limited by `SlotThrottle`. */
   isThrottled(slot: number): boolean {
-    return this.ledger !== undefined && this.slots.length > unthrottledSlotsMax && !this.throttle.isWanted(slot);
+    return this.ledger !== undefined && this.slots.length > unthrottledSlotsMax && !this.throttle.isPrioritized(slot);
   }
 
   /**
@@ -188,11 +188,11 @@ export class RoleContext {
    */
   isBackground({ index, contents }: SlotState): boolean {
     const isLarge = this.ledger === undefined && this.slots.length > unthrottledSlotsMax;
-    return isLarge && contents.records.size === 0 && !this.throttle.isWanted(index);
+    return isLarge && contents.records.size === 0 && !this.throttle.isPrioritized(index);
   }
 
   /** True if no other node can have taken an owned slot, as far as the role requires that guarantee. */
-  isSure(ownership: Ownership, now: MonotonicMs): boolean {
+  isExclusiveOwner(ownership: Ownership, now: MonotonicMs): boolean {
     const { strict } = ownership;
     if (strict === undefined) {
       return this.ledger === undefined && (!this.settings.lease || this.lease.stateAt(now) === 'valid');
@@ -209,7 +209,7 @@ export class RoleContext {
   }
 
   /** True if a slot has continued without its earlier records for so long that they would do more harm than good. */
-  hasOutgrown({ partialAt }: SlotState): boolean {
+  isPartialExpired({ partialAt }: SlotState): boolean {
     return partialAt !== undefined && this.now - partialAt > this.limits.partialMs && this.standing !== 'minority';
   }
 

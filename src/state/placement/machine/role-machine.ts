@@ -30,7 +30,7 @@ import { Transfers } from './transfers.js';
  * calls do not wait behind it.
  *
  * Invariants:
- * - A slot has at most one of `question`, `ownership` and `following`.
+ * - A slot has at most one of `takeover`, `ownership` and `following`.
  * - An owner releases its slot when another node owns it in a later term, or when its lease is over.
  */
 export class RoleMachine {
@@ -79,7 +79,7 @@ export class RoleMachine {
   /** Sets the nodes that can own slots, and runs a tick. */
   setCandidates(candidates: readonly Candidate[], now: MonotonicMs): void {
     const { context } = this;
-    const isSame = context.ranking.isOf(candidates);
+    const isSame = context.ranking.matches(candidates);
     const settings = JSON.stringify(context.settings);
     if (!isSame) context.ranking = new Ranking(candidates);
     // Most updates from other nodes change neither ranking nor settings. A strict slot also depends on their epochs and
@@ -104,8 +104,8 @@ export class RoleMachine {
   avoid(nodes: readonly string[], now: MonotonicMs): void {
     const { ranking, settings, self } = this.context;
     const trailing = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
-    if (trailing === this.context.trailing) return;
-    this.context.trailing = trailing;
+    if (trailing === this.context.degradedFollower) return;
+    this.context.degradedFollower = trailing;
     this.review(now);
   }
 
@@ -113,7 +113,7 @@ export class RoleMachine {
   modeChanged(now: MonotonicMs): void {
     this.review(now);
     for (const slot of this.context.slots) {
-      slot.question = undefined;
+      slot.takeover = undefined;
       if (slot.ownership !== undefined) this.#handovers.renew(slot, slot.ownership);
     }
   }
@@ -151,8 +151,8 @@ export class RoleMachine {
   }
 
   /** Exempts a slot from throttling, because a call is waiting for it. */
-  want(slot: SlotState): void {
-    this.context.throttle.want(slot.index);
+  prioritize(slot: SlotState): void {
+    this.context.throttle.prioritize(slot.index);
     this.#lookAgain(slot);
   }
 
@@ -160,13 +160,13 @@ export class RoleMachine {
    * Called when a call arrives at a leaving node. If the slot can be handed over now, it is, and the call runs on the
    * next owner.
    */
-  hurry(index: number, now: MonotonicMs): void {
+  expediteHandover(index: number, now: MonotonicMs): void {
     const { context } = this;
     const slot = context.slots[index];
     if (slot === undefined || context.isClosing) return;
     context.stayAwake(now);
     this.#lookAgain(slot);
-    this.#handovers.hurry(slot);
+    this.#handovers.expedite(slot);
   }
 
   /**
@@ -177,7 +177,7 @@ export class RoleMachine {
     if (!this.context.settings.lease) return;
     this.context.wake(now);
     for (const slot of this.context.slots) {
-      slot.question = undefined;
+      slot.takeover = undefined;
       if (slot.ownership === undefined) continue;
       slot.carried = slot.ownership.waiting.splice(0);
       slot.isOffered = true;
@@ -222,14 +222,14 @@ export class RoleMachine {
       const { ownership } = slot;
       if (ownership?.followers.has(node) === true) this.#copies.follow(slot, ownership, node);
       if (slot.following?.owner === node) slot.offerAt = 0;
-      if (this.context.isBackground(slot)) slot.question?.askedAt.delete(node);
+      if (this.context.isBackground(slot)) slot.takeover?.askedAt.delete(node);
     }
   }
 
   /** True if this node owns the slot and may respond to its calls now. */
   isServing(index: number, now: MonotonicMs): boolean {
     const ownership = this.context.slots[index]?.ownership;
-    return ownership !== undefined && this.context.isSure(ownership, now);
+    return ownership !== undefined && this.context.isExclusiveOwner(ownership, now);
   }
 
   /** The other node that owns a slot, or is about to. */
@@ -257,8 +257,8 @@ export class RoleMachine {
     }
     const { ownership } = slot;
     this.#copies.change(slot, ownership, changes, done);
-    if (ownership.followers.size === 0 && ownership.quietSince !== this.context.revision) {
-      this.#copies.care(slot, ownership);
+    if (ownership.followers.size === 0 && ownership.reconciledRevision !== this.context.revision) {
+      this.#copies.reconcile(slot, ownership);
     }
   }
 
@@ -300,7 +300,7 @@ export class RoleMachine {
     } else if (message.kind === 'held') {
       if (ownership === undefined) return;
       this.#copies.onHeld(slot, ownership, from, message);
-      if (ownership.quietSince !== this.context.revision) this.#care(slot);
+      if (ownership.reconciledRevision !== this.context.revision) this.#care(slot);
     } else if (message.kind === 'holding') {
       // Followers send `holding` periodically, which must not keep an idle node awake.
       if (ownership === undefined || this.#copies.onHolding(slot, ownership, from, message)) return;
@@ -345,7 +345,7 @@ export class RoleMachine {
         this.#onTake(slot);
         return;
       case 'want':
-        this.want(slot);
+        this.prioritize(slot);
         return;
       case 'collect':
         this.#onCollect(slot, from, message.attempt);
@@ -409,7 +409,7 @@ export class RoleMachine {
       const isThrottled = mayWait && context.isThrottled(slot.index);
       if (isThrottled ? !context.throttle.mayStart() : mayWait && starts >= startsMax) this.#lookAgain(slot);
       else this.#care(slot);
-      if (!mayWait || slot.ownership?.quietSince !== undefined) continue;
+      if (!mayWait || slot.ownership?.reconciledRevision !== undefined) continue;
       if (isThrottled) context.throttle.started();
       else starts += 1;
     }
@@ -427,18 +427,19 @@ export class RoleMachine {
   /** True for an owned slot that was reconciled until the nodes changed, and has no pending change. */
   #mayStartLater(slot: SlotState): boolean {
     const { ownership } = slot;
-    if (ownership?.quietSince === undefined || ownership.quietSince === this.context.revision) return false;
+    if (ownership?.reconciledRevision === undefined || ownership.reconciledRevision === this.context.revision)
+      return false;
     const mustServe = ownership.strict !== undefined && !this.context.isThrottled(slot.index);
-    if (mustServe && !this.context.isSure(ownership, this.context.now)) return false;
+    if (mustServe && !this.context.isExclusiveOwner(ownership, this.context.now)) return false;
     return ownership.waiting.length === 0 && this.#isInForce(slot, ownership);
   }
 
   /** Reconciles an owned slot. Returns true if it needs no further visit. */
   #careOwned(slot: SlotState, ownership: Ownership): boolean {
     const { context } = this;
-    if ((ownership.strict === undefined) !== (context.ledger === undefined) || context.hasOutgrown(slot)) {
+    if ((ownership.strict === undefined) !== (context.ledger === undefined) || context.isPartialExpired(slot)) {
       this.#handovers.renew(slot, ownership);
-      this.#handovers.care(slot, ownership);
+      this.#handovers.reconcile(slot, ownership);
       return false;
     }
     if (!this.#isInForce(slot, ownership)) {
@@ -448,12 +449,13 @@ export class RoleMachine {
     const isConfirmed = ownership.confirmed >= slot.contents.number;
     const waitedMs = context.now - ownership.progressAt;
     const isOnTime = isConfirmed || (ownership.followers.size > 0 && waitedMs < context.limits.silentMs);
-    if (ownership.quietSince === context.revision && isOnTime) return isConfirmed;
+    if (ownership.reconciledRevision === context.revision && isOnTime) return isConfirmed;
     this.#failOverdue(ownership);
-    const areCopied = this.#copies.care(slot, ownership);
+    const areCopied = this.#copies.reconcile(slot, ownership);
     const areListed = listReplicas(context, slot, ownership, (isDone) => this.#listed(slot, ownership, isDone));
-    const isInOrder = this.#handovers.care(slot, ownership) && areCopied && areListed && isComplete(context, ownership);
-    ownership.quietSince = isInOrder ? context.revision : undefined;
+    const isInOrder =
+      this.#handovers.reconcile(slot, ownership) && areCopied && areListed && isComplete(context, ownership);
+    ownership.reconciledRevision = isInOrder ? context.revision : undefined;
     return false;
   }
 
@@ -510,15 +512,15 @@ export class RoleMachine {
   /** Reconciles a slot that this node does not own. Returns true if it needs no further visit. */
   #careUnowned(slot: SlotState): boolean {
     const { directory, ranking, self, now, limits } = this.context;
-    if (slot.carried.length > 0 && now - slot.askAt > limits.confirmMs) slot.failCarried();
-    if (slot.question !== undefined) {
+    if (slot.carried.length > 0 && now - slot.takeoverAt > limits.confirmMs) slot.failCarried();
+    if (slot.takeover !== undefined) {
       this.#takeovers.check(slot);
       return false;
     }
     const owner = directory.ownerOf(slot.index);
     if (owner === undefined || slot.isOffered) {
       const isMine = slot.isOffered || ranking.firstOf(slot.index) === self;
-      return !isMine || (now >= slot.askAt && this.context.mayOwn && this.#takeOver(slot));
+      return !isMine || (now >= slot.takeoverAt && this.context.mayOwn && this.#takeOver(slot));
     }
     if (slot.contents.isEmpty && slot.following === undefined) return true;
     this.#followings.offer(slot, owner.node);
@@ -543,7 +545,7 @@ export class RoleMachine {
   #lose(slot: SlotState, ownership: Ownership): void {
     const { effects, now } = this.context;
     slot.ownership = undefined;
-    slot.askAt = now;
+    slot.takeoverAt = now;
     slot.offerAt = 0;
     effects.count('lost');
     effects.released(slot.index, 'lost');
@@ -560,11 +562,11 @@ export class RoleMachine {
 
   #onTake(slot: SlotState): void {
     const { isStandingBy, settings } = this.context;
-    if (slot.ownership !== undefined || slot.question !== undefined || isStandingBy || settings.isCopyOnly === true) {
+    if (slot.ownership !== undefined || slot.takeover !== undefined || isStandingBy || settings.isCopyOnly === true) {
       return;
     }
     slot.isOffered = true;
-    slot.askAt = this.context.now;
+    slot.takeoverAt = this.context.now;
     this.#care(slot);
   }
 

@@ -67,7 +67,7 @@ export class SlotContents {
       if (value !== undefined) this.#versions ^= hashVersion(term, this.#number);
     }
     if (value === undefined) this.records.delete(key);
-    else if (record === undefined) this.records.set(key, memory.keep(key, term, this.#number, value));
+    else if (record === undefined) this.records.set(key, memory.createRecord(key, term, this.#number, value));
     else {
       record.term = term;
       record.number = this.#number;

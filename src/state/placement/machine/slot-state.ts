@@ -9,7 +9,7 @@ import type { LedgerEntry } from './strict-ledger.js';
 import type { Term } from './term.js';
 
 /**
- * The state of one slot on one node. At most one of `question`, `ownership` and `following` is set; with none, the slot
+ * The state of one slot on one node. At most one of `takeover`, `ownership` and `following` is set; with none, the slot
  * is idle.
  *
  * Its times are not initialized to 0, because V8 would reshape every slot object when the first fractional time is
@@ -21,7 +21,7 @@ export class SlotState {
   /** The newest term that this node has promised or seen. Older ones are refused. */
   promised: Term | undefined;
   /** Set while this node is taking the slot over. */
-  question: Question | undefined;
+  takeover: Question | undefined;
   /** Set while this node owns the slot. */
   ownership: Ownership | undefined;
   /** Set while this node is a follower, including while it is being filled. */
@@ -34,7 +34,7 @@ export class SlotState {
   /** True if the next tick will visit this slot. */
   isDue: boolean = false;
   /** The earliest time at which this node starts a takeover. */
-  askAt: number = Number.NEGATIVE_INFINITY;
+  takeoverAt: number = Number.NEGATIVE_INFINITY;
   /** True if this node takes the slot whatever its rank: another node sent `take`, or this one owned it until now. */
   isOffered: boolean = false;
   /** True if this node has left the slot to a node with more records. The next time it collects them itself. */
@@ -139,7 +139,7 @@ export class Ownership {
    * The `RoleContext.revision` at which the slot was last found reconciled: on the right owner, with the right
    * followers. `undefined` while work on it is in progress.
    */
-  quietSince: number | undefined;
+  reconciledRevision: number | undefined;
 
   constructor(start: Pick<Ownership, 'term' | 'isPartial' | 'taken'> & Pick<Question, 'entry'>, now: MonotonicMs) {
     this.term = start.term;

@@ -39,11 +39,11 @@ export class SlotThrottle {
     if (this.#wanted.size + this.#wantedBefore.size > 0) [this.#wantedBefore, this.#wanted] = [this.#wanted, new Set()];
   }
 
-  want(slot: number): void {
+  prioritize(slot: number): void {
     this.#wanted.add(slot);
   }
 
-  isWanted(slot: number): boolean {
+  isPrioritized(slot: number): boolean {
     return this.#wanted.has(slot) || this.#wantedBefore.has(slot);
   }
 

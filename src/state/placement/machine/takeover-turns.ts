@@ -41,7 +41,7 @@ export class TakeoverTurns {
 
   /** Forgets the takeovers that have ended without a message. */
   tick(): void {
-    for (const slot of this.#asking) if (slot.question === undefined) this.#asking.delete(slot);
+    for (const slot of this.#asking) if (slot.takeover === undefined) this.#asking.delete(slot);
   }
 
   /** Resumes the deferred slots when a new step has begun. */
@@ -55,7 +55,7 @@ export class TakeoverTurns {
    * the step's budget.
    */
   received(slot: SlotState): void {
-    if (slot.question !== undefined || !this.#asking.delete(slot) || this.#firstWaiting.answer === Infinity) return;
+    if (slot.takeover !== undefined || !this.#asking.delete(slot) || this.#firstWaiting.answer === Infinity) return;
     this.#step.spend(-takeoverRecords);
     this.#resume('answer');
   }
@@ -73,7 +73,7 @@ export class TakeoverTurns {
     for (let index = from; first[awaited] === Infinity; index += 1) {
       const slot = slots[index];
       if (slot === undefined) return;
-      if ((slot.ownership ?? slot.question ?? directory.ownerOf(index)) === undefined) this.#care(slot);
+      if ((slot.ownership ?? slot.takeover ?? directory.ownerOf(index)) === undefined) this.#care(slot);
       // The budget is used up, so the next step continues from there.
       if (first.step <= index) return;
     }

@@ -56,7 +56,7 @@ export class Takeovers {
     slot.promised = term;
     slot.following = undefined;
     slot.givenTo = undefined;
-    slot.question = {
+    slot.takeover = {
       term,
       askedAt: new Map(),
       isToldToWait: false,
@@ -78,35 +78,35 @@ export class Takeovers {
    * response.
    */
   check(slot: SlotState): void {
-    const { question } = slot;
-    if (question === undefined || question.isClaiming) return;
+    const { takeover } = slot;
+    if (takeover === undefined || takeover.isClaiming) return;
     const { view, effects, limits, now, mayOwn } = this.#context;
-    if (question.collection !== undefined) {
-      if (now - question.collection.progressAt > limits.restartMs) this.begin(slot);
+    if (takeover.collection !== undefined) {
+      if (now - takeover.collection.progressAt > limits.restartMs) this.begin(slot);
       return;
     }
     let isComplete = mayOwn;
     for (const node of view.everyone) {
-      if (question.promises.has(node)) continue;
+      if (takeover.promises.has(node)) continue;
       isComplete = false;
-      const askedAt = question.askedAt.get(node);
+      const askedAt = takeover.askedAt.get(node);
       if (askedAt !== undefined && now - askedAt < this.#askPauseMs(slot, node, askedAt)) continue;
-      if (askedAt !== undefined && !view.present.has(node)) this.#askViews(slot, question);
-      question.askedAt.set(node, now);
-      effects.send(node, { kind: 'ask', slot: slot.index, term: question.term });
+      if (askedAt !== undefined && !view.present.has(node)) this.#askViews(slot, takeover);
+      takeover.askedAt.set(node, now);
+      effects.send(node, { kind: 'ask', slot: slot.index, term: takeover.term });
     }
-    if (isComplete && !this.#hasOpenLease()) this.#decide(slot, question);
+    if (isComplete && !this.#hasOpenLease()) this.#decide(slot, takeover);
   }
 
   /** Handles `ask`: another node requests this node's promise for a term. */
   onAsk(slot: SlotState, from: string, term: Term): void {
     const { effects, isRestoring } = this.#context;
-    const { index, ownership, promised, question } = slot;
-    if (ownership !== undefined && this.#context.isSure(ownership, this.#context.now)) {
+    const { index, ownership, promised, takeover } = slot;
+    if (ownership !== undefined && this.#context.isExclusiveOwner(ownership, this.#context.now)) {
       effects.send(from, { kind: 'mine', slot: index, term: ownership.term });
       return;
     }
-    const isAhead = question !== undefined && compareTerms(question.term, term) > 0;
+    const isAhead = takeover !== undefined && compareTerms(takeover.term, term) > 0;
     if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease() || this.#lacksReplicas(slot)) {
       effects.send(from, { kind: 'wait', slot: index, term });
     } else if (promised !== undefined && compareTerms(promised, term) > 0) {
@@ -115,15 +115,15 @@ export class Takeovers {
   }
 
   onPromise(slot: SlotState, from: string, term: Term, history: History): void {
-    const { question } = slot;
-    if (question === undefined || compareTerms(question.term, term) !== 0) return;
-    if (question.collection !== undefined || question.isClaiming) return;
-    question.promises.set(from, history);
+    const { takeover } = slot;
+    if (takeover === undefined || compareTerms(takeover.term, term) !== 0) return;
+    if (takeover.collection !== undefined || takeover.isClaiming) return;
+    takeover.promises.set(from, history);
     this.check(slot);
   }
 
-  onWait({ question }: SlotState): void {
-    if (question !== undefined) question.isToldToWait = true;
+  onWait({ takeover }: SlotState): void {
+    if (takeover !== undefined) takeover.isToldToWait = true;
   }
 
   /** Handles `oust`: a new owner queries whether the old one has lost this node's lease. */
@@ -134,15 +134,15 @@ export class Takeovers {
 
   /** Handles `ousted`: a replica confirms that the old owner has lost its lease. */
   onOusted(slot: SlotState, term: Term): void {
-    const { question } = slot;
-    if (question === undefined || compareTerms(question.term, term) !== 0) return;
-    question.isOusted = true;
+    const { takeover } = slot;
+    if (takeover === undefined || compareTerms(takeover.term, term) !== 0) return;
+    takeover.isOusted = true;
     this.check(slot);
   }
 
   /** Handles `mine`: another node owns the slot. */
   onMine(slot: SlotState, term: Term): void {
-    if (slot.question === undefined) return;
+    if (slot.takeover === undefined) return;
     slot.promised = laterTerm(slot.promised, term);
     this.stop(slot);
     slot.givenTo = term.node;
@@ -151,46 +151,46 @@ export class Takeovers {
   /** Handles `refused`: another node has promised a later term. */
   onRefused(slot: SlotState, term: Term): void {
     slot.promised = laterTerm(slot.promised, term);
-    if (slot.question !== undefined && compareTerms(slot.question.term, term) < 0) this.#askLater(slot);
+    if (slot.takeover !== undefined && compareTerms(slot.takeover.term, term) < 0) this.#askLater(slot);
   }
 
   /** Aborts any takeover, and leaves the slot to another node. */
   stop(slot: SlotState): void {
     const { now, limits } = this.#context;
-    slot.question = undefined;
+    slot.takeover = undefined;
     slot.isOffered = false;
-    slot.askAt = now + limits.backOffMs;
+    slot.takeoverAt = now + limits.backOffMs;
     slot.failCarried();
   }
 
   /** A node is gone, so its promise no longer counts. */
   nodeGone(slot: SlotState, node: string): void {
-    const { question } = slot;
-    if (slot.promised?.node === node) slot.askAt = 0;
-    if (question === undefined) return;
-    question.promises.delete(node);
-    question.askedAt.delete(node);
-    question.joined = question.joined.filter((one) => one !== node);
-    if (question.collection?.sources.has(node) === true) this.#askLater(slot);
+    const { takeover } = slot;
+    if (slot.promised?.node === node) slot.takeoverAt = 0;
+    if (takeover === undefined) return;
+    takeover.promises.delete(node);
+    takeover.askedAt.delete(node);
+    takeover.joined = takeover.joined.filter((one) => one !== node);
+    if (takeover.collection?.sources.has(node) === true) this.#askLater(slot);
   }
 
   /** Handles a chunk of the records that are being collected from another node. */
   onRecords(slot: SlotState, from: string, message: RecordsMessage): void {
-    const { question } = slot;
-    if (question?.collection === undefined) return;
-    const { collection } = question;
+    const { takeover } = slot;
+    if (takeover?.collection === undefined) return;
+    const { collection } = takeover;
     const source = collection.sources.get(from);
     if (source === undefined || !addPiece(this.#context, slot, source, message)) return;
     collection.progressAt = this.#context.now;
     if (message.history === undefined) return;
     // The node has deleted its records since its promise.
-    if (question.promises.get(from)?.equals(message.history) !== true) {
+    if (takeover.promises.get(from)?.equals(message.history) !== true) {
       this.begin(slot);
       return;
     }
-    collection.union.add(source.records, message.history, this.#standingOf(slot, question, message.history));
+    collection.union.add(source.records, message.history, this.#standingOf(slot, takeover, message.history));
     collection.sources.delete(from);
-    if (collection.sources.size === 0) this.#claim(slot, question);
+    if (collection.sources.size === 0) this.#claim(slot, takeover);
   }
 
   /**
@@ -200,7 +200,7 @@ export class Takeovers {
   #askPauseMs(slot: SlotState, node: string, askedAt: MonotonicMs): number {
     const { replicaLeases, limits, view } = this.#context;
     const isQueued =
-      slot.question?.isToldToWait === false && view.present.has(node) && this.#context.isBackground(slot);
+      slot.takeover?.isToldToWait === false && view.present.has(node) && this.#context.isBackground(slot);
     return isQueued || replicaLeases.isBehind(node, askedAt) ? limits.askBehindMs : limits.askAgainMs;
   }
 
@@ -236,8 +236,8 @@ export class Takeovers {
   }
 
   #askLater(slot: SlotState): void {
-    slot.question = undefined;
-    slot.askAt = this.#context.now + this.#context.limits.askAgainMs;
+    slot.takeover = undefined;
+    slot.takeoverAt = this.#context.now + this.#context.limits.askAgainMs;
   }
 
   /**
@@ -384,7 +384,7 @@ export class Takeovers {
       const { revision, ...list } = question.entry ?? { holders: [], listedIn: 0, revision: 0 };
       question.isClaiming = true;
       ledger.write(slot.index, { ...list, term: question.term, session, isLeased: true }, revision, (entry, now) => {
-        if (slot.question !== question) return;
+        if (slot.takeover !== question) return;
         this.#context.wake(now);
         if (entry === undefined || ledger.session !== session) this.#askLater(slot);
         else this.#start(slot, question, entry);
@@ -403,9 +403,9 @@ export class Takeovers {
     slot.promised = laterTerm(slot.promised, term);
     const isListed = entry !== undefined && (entry.holders.length > 0 || this.#context.ledger?.followsPlain !== true);
     const contents = collection?.union.finish(term, isListed ? keepNewest : settings.merge, memory);
-    if (this.#context.hasOutgrown(slot)) slot.partialAt = undefined;
+    if (this.#context.isPartialExpired(slot)) slot.partialAt = undefined;
     this.#context.replace(slot, contents ?? new SlotContents(records, history.with(term, 0), bytes));
-    slot.question = undefined;
+    slot.takeover = undefined;
     slot.isOffered = false;
     slot.wasPassedOn = false;
     const ownership = new Ownership({ term, taken: promises, isPartial, entry }, now);
@@ -442,7 +442,7 @@ export class Takeovers {
   #yields(slot: SlotState, question: Question, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
     const stays = histories.some(endsPartial) && staysPartial(this.#withoutStrangers(slot, question));
-    if (stays) return !this.#context.hasOutgrown(slot);
+    if (stays) return !this.#context.isPartialExpired(slot);
     // Not partial if a replica is back after a restart of all nodes: whatever a late node has beyond its records was
     // probably never confirmed.
     const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
@@ -453,7 +453,7 @@ export class Takeovers {
 
 function assertMayStart(slot: SlotState, question: Question): void {
   // A later takeover or promise would have ended this term, and another node may own the slot by now.
-  invariant(slot.question === question && slot.ownership === undefined, 'the open question of a slot without an owner');
+  invariant(slot.takeover === question && slot.ownership === undefined, 'the open question of a slot without an owner');
   invariant(compareTerms(slot.promised ?? question.term, question.term) === 0, 'no later promise of a new owner');
   invariant(slot.following === undefined, 'that a new owner follows no other one');
   // One of the nodes that promised may be the only replica with a confirmed change.

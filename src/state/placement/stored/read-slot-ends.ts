@@ -10,7 +10,7 @@ export function readSlotEnds(state: StateStore, role: string): readonly SlotEnd[
   const heads = state.table(format.headTable);
   const facts = heads.get(factsKey);
   if (facts === undefined || !heads.has(strictKey)) return [];
-  return Array.from({ length: format.readFacts(facts).slots }, (_, slot) => {
+  return Array.from({ length: format.readMetadata(facts).slots }, (_, slot) => {
     const head = heads.get(`h${slot}`);
     const newest = head && format.readHead(head, heads.get(`n${slot}`)).history.newest;
     return [newest?.term.counter ?? 0, newest?.last ?? 0];

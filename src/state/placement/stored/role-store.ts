@@ -67,7 +67,7 @@ export class RoleStore {
     this.#tables = new SlotTables(deps.state, this.#format, (key) => role.isShared?.(key) === true);
     this.#isStrict = deps.state.table(this.#format.headTable).has(strictKey);
     const bytes = deps.state.table(this.#format.headTable).get(factsKey);
-    this.#facts = bytes === undefined ? { slots, format: 1, members: [] } : this.#format.readFacts(bytes);
+    this.#facts = bytes === undefined ? { slots, format: 1, members: [] } : this.#format.readMetadata(bytes);
     if (this.#facts.slots !== slots) {
       const text = `role ${name} has ${this.#facts.slots} slots in the data directory, and ${slots} here: the number can never change`;
       throw new ClusterError('invalid-options', text);
@@ -128,7 +128,7 @@ export class RoleStore {
     void this.#write(plan, []);
   }
 
-  setFacts(members: readonly string[], format: number): void {
+  setMetadata(members: readonly string[], format: number): void {
     const known = this.#facts;
     if (format <= known.format && members.join() === known.members.join()) return;
     this.#facts = { slots: known.slots, format: Math.max(format, known.format), members };
@@ -240,7 +240,7 @@ export class RoleStore {
     const plan = new WritePlan();
     if (!this.#areFactsStored) {
       const table = this.#format.headTable;
-      plan.add([{ table, key: factsKey, value: this.#format.writeFacts(this.#facts) }]);
+      plan.add([{ table, key: factsKey, value: this.#format.writeMetadata(this.#facts) }]);
       if (this.#isStrict) plan.add([{ table, key: strictKey, value: Uint8Array.of(1) }]);
       else if (this.#deps.state.table(table).has(strictKey)) plan.add([{ table, key: strictKey }]);
       this.#areFactsStored = true;

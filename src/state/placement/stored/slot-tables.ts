@@ -199,7 +199,7 @@ export class SlotTables {
       const { term, number, value } = this.#format.readRecord(bytes, isShared ? shared.get(key) : undefined);
       const name = `${term.counter} ${term.epoch} ${term.node}`;
       if (!terms.has(name)) terms.set(name, term);
-      records.set(key, memory.keep(key, terms.get(name) ?? term, number, value));
+      records.set(key, memory.createRecord(key, terms.get(name) ?? term, number, value));
     }
     return records;
   }

@@ -60,7 +60,7 @@ export class StoredFormat {
     return table.endsWith(`/${this.#role}`);
   }
 
-  writeFacts({ slots, format, members }: RoleFacts): Uint8Array {
+  writeMetadata({ slots, format, members }: RoleFacts): Uint8Array {
     const writer = this.#begin();
     writer.u8(storedVersion);
     writer.varint(slots);
@@ -69,7 +69,7 @@ export class StoredFormat {
     return writer.take();
   }
 
-  readFacts(bytes: Uint8Array): RoleFacts {
+  readMetadata(bytes: Uint8Array): RoleFacts {
     const reader = new ByteReader(bytes);
     if (reader.u8() !== storedVersion) reader.fail();
     const facts = { slots: reader.varint(), format: reader.varint(), members: [] as string[] };

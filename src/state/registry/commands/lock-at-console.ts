@@ -24,7 +24,7 @@ export function lockAtConsole(work: NodeWork, sessionMs: number): LockSource {
 async function acquire(work: NodeWork, name: string, wantedMs: number, waitMs: number): Promise<CommandLock> {
   const { signal } = work.terminal;
   const sentAt = clock.now();
-  const { session: id, sessionMs } = await work.askConsole<LockTicket & { readonly sessionMs: number }>(
+  const { session: id, sessionMs } = await work.requestConsole<LockTicket & { readonly sessionMs: number }>(
     'registry/lock',
     { name, sessionMs: wantedMs },
   );
@@ -72,7 +72,7 @@ async function keepRenewing(work: NodeWork, ticket: LockTicket, session: TimedSe
 async function renew(work: NodeWork, ticket: LockTicket, session: TimedSession): Promise<LockState> {
   const sentAt = clock.now();
   try {
-    const state = await work.askConsole<LockState>('registry/lock/renew', ticket, { outlastsInterrupt: true });
+    const state = await work.requestConsole<LockState>('registry/lock/renew', ticket, { outlastsInterrupt: true });
     session.renewed(sentAt);
     return state;
   } catch (error) {
@@ -86,6 +86,6 @@ async function renew(work: NodeWork, ticket: LockTicket, session: TimedSession):
 async function leave(work: NodeWork, ticket: LockTicket, session: TimedSession): Promise<void> {
   session.end();
   await work
-    .askConsole('registry/unlock', ticket, { outlastsInterrupt: true })
+    .requestConsole('registry/unlock', ticket, { outlastsInterrupt: true })
     .catch((error: unknown) => work.terminal.note(`lock ${ticket.name} ends with its session: ${errorText(error)}`));
 }

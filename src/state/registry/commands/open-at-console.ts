@@ -29,7 +29,7 @@ export async function* watchAtConsole(
   if (revision === undefined) {
     // Read the revision before the keys, so that a concurrent change may be repeated but is never missed.
     const first = new URLSearchParams({ path, limit: '1' });
-    ({ revision } = await work.askConsole<{ readonly revision: number }>(`registry?${first.toString()}`));
+    ({ revision } = await work.requestConsole<{ readonly revision: number }>(`registry?${first.toString()}`));
     yield { type: 'snapshot', revision, ...(await openAtConsole(work).registry.list(path, {})) };
   }
   const query = new URLSearchParams({ path, afterRevision: String(revision) });
@@ -40,13 +40,13 @@ export async function* watchAtConsole(
  * Reads keys through the console for `registry copy`. Only an export of the whole registry includes secrets, and it is
  * audited. Requests outlast an interrupt, because the final pass runs after Ctrl-C.
  */
-export function exportAtConsole({ askConsole }: NodeWork): CopySource {
+export function exportAtConsole({ requestConsole }: NodeWork): CopySource {
   const options = { outlastsInterrupt: true };
   return {
     list: async (path) => {
-      if (path === '/') return askConsole<RegistryListing>('registry/export', {}, options);
+      if (path === '/') return requestConsole<RegistryListing>('registry/export', {}, options);
       const query = `registry?${new URLSearchParams({ path }).toString()}`;
-      const { revision, rows } = await askConsole<Rows<RegistryEntry> & { readonly revision: number }>(
+      const { revision, rows } = await requestConsole<Rows<RegistryEntry> & { readonly revision: number }>(
         query,
         undefined,
         options,
@@ -60,10 +60,10 @@ export function exportAtConsole({ askConsole }: NodeWork): CopySource {
  * Accesses the registry through the console, for a command that uses a login. The console checks permissions and audits
  * changes.
  */
-export function openAtConsole({ askConsole }: NodeWork): RegistryBasics {
+export function openAtConsole({ requestConsole }: NodeWork): RegistryBasics {
   const readPage = async (path: string, stale: boolean, after: string, limit: string) => {
     const query = new URLSearchParams({ path, stale: String(stale), after, limit });
-    const { rows, hasMore } = await askConsole<Rows<RegistryEntry>>(`registry?${query.toString()}`);
+    const { rows, hasMore } = await requestConsole<Rows<RegistryEntry>>(`registry?${query.toString()}`);
     return { rows, next: hasMore ? rows.at(-1)?.path : undefined };
   };
   return {
@@ -76,18 +76,18 @@ export function openAtConsole({ askConsole }: NodeWork): RegistryBasics {
       get: async (path, { stale = false } = {}) =>
         (await readPage(path, stale, '', '1')).rows.find((one) => one.path === path),
       put: async (path, value, { ifRevision } = {}) =>
-        (await askConsole<{ readonly revision: number }>('registry/put', { path, value, ifRevision })).revision,
-      delete: (path, { ifRevision } = {}) => askConsole('registry/delete', { path, ifRevision }),
+        (await requestConsole<{ readonly revision: number }>('registry/put', { path, value, ifRevision })).revision,
+      delete: (path, { ifRevision } = {}) => requestConsole('registry/delete', { path, ifRevision }),
     },
     voters: async () => {
-      const rows = await askConsole<readonly VoterRow[]>('registry/voters');
+      const rows = await requestConsole<readonly VoterRow[]>('registry/voters');
       return new Map(rows.map((row) => [row.address, row.role === 'down' ? new Error(row.error) : row]));
     },
     changeVoters: async (change, address) => {
-      if (change === 'remove') return askConsole('registry/voters/remove', { address });
+      if (change === 'remove') return requestConsole('registry/voters/remove', { address });
       // The console connects only to members, so it takes a node name instead of an address.
-      const member = (await askConsole<readonly MemberView[]>('members')).find((one) => one.address === address);
-      return askConsole('registry/voters/add', { node: member?.name ?? '' });
+      const member = (await requestConsole<readonly MemberView[]>('members')).find((one) => one.address === address);
+      return requestConsole('registry/voters/add', { node: member?.name ?? '' });
     },
   };
 }

@@ -35,7 +35,7 @@ export class Caller {
     this.#clock = clock;
   }
 
-  answer(answer: Answer): void {
+  respond(answer: Answer): void {
     if (this.#isClosed) return;
     if (this.#writer === undefined) this.#clock.afterTurn(() => this.flush());
     this.#writer ??= new ByteWriter();
@@ -44,11 +44,11 @@ export class Caller {
   }
 
   result(id: number, value: number, listing?: RegistryListing): void {
-    this.answer({ type: 'result', id, value, listing });
+    this.respond({ type: 'result', id, value, listing });
   }
 
   fail(id: number, { code, message }: Pick<ClusterError, 'code' | 'message'>): void {
-    this.answer({ type: 'error', id, code, message: withoutCode(message) });
+    this.respond({ type: 'error', id, code, message: withoutCode(message) });
   }
 
   /** Responds to a `get` or `list` query, stale or not. */
@@ -71,7 +71,7 @@ export class Caller {
       from > store.revision
         ? undefined
         : store.feed.follow(subject, from, (revision, changes) =>
-            this.answer({ type: 'changes', id, revision, changes }),
+            this.respond({ type: 'changes', id, revision, changes }),
           );
     if (unfollow === undefined) {
       this.fail(id, {
@@ -96,7 +96,7 @@ export class Caller {
   reportProgress(revision: number): void {
     if (revision - this.#progress < progressRevisions) return;
     this.#progress = revision;
-    for (const id of this.#follows.keys()) this.answer({ type: 'changes', id, revision, changes: [] });
+    for (const id of this.#follows.keys()) this.respond({ type: 'changes', id, revision, changes: [] });
   }
 
   flush(): void {

@@ -11,7 +11,7 @@ export interface FinderDeps {
 }
 
 export interface FinderListener {
-  answered(answer: Exclude<Answer, { type: 'status' }>): void;
+  responded(answer: Exclude<Answer, { type: 'status' }>): void;
   /** The leader has changed or was lost. Requests sent to the old leader will get no response. */
   leaderChanged(): void;
 }
@@ -90,7 +90,7 @@ export class LeaderFinder {
   }
 
   /** The errors reported by voters that are running but cannot vote. */
-  get faults(): readonly string[] {
+  get voterErrors(): readonly string[] {
     return [...this.#contacts.values()].flatMap(({ fault }) => fault ?? []);
   }
 
@@ -105,7 +105,7 @@ export class LeaderFinder {
 
   /** Whether a leader is unlikely to appear soon, so that calls should fail immediately. */
   get isOutage(): boolean {
-    return this.isOverdue && (this.#troubleMs >= slowElectionMsMax || !this.hearsMajority);
+    return this.isOverdue && (this.#troubleMs >= slowElectionMsMax || !this.reachesMajority);
   }
 
   get #troubleMs(): number {
@@ -113,7 +113,7 @@ export class LeaderFinder {
   }
 
   /** Whether a majority of the voters responds. It counts ids, because a voter may have several addresses. */
-  get hearsMajority(): boolean {
+  get reachesMajority(): boolean {
     const heard = new Set<string>();
     for (const contact of this.#contacts.values()) {
       const { status } = contact;
@@ -199,7 +199,7 @@ export class LeaderFinder {
       if (this.#contacts.get(contact.address) !== contact) return;
       if (answer.type === 'status') this.#onStatus(contact, answer.status);
       else if (answer.type === 'error' && answer.id === 0) contact.fault = answer.message;
-      else this.#listener.answered(answer);
+      else this.#listener.responded(answer);
     }
     if (contact === this.#leader) this.#troubleSince = undefined;
   }

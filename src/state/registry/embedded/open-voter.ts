@@ -19,7 +19,7 @@ export interface OpenedVoter {
 
 /**
  * Loads the stored state of a voter, or creates a new voter. If the data is corrupt, the node starts over as a new
- * voter. If it is the only voter, this rejects with `damaged` instead, unless `acceptDamage` is set.
+ * voter. If it is the only voter, this rejects with `damaged` instead, unless `acceptCorruption` is set.
  */
 export async function openVoter(deps: VoterDeps): Promise<OpenedVoter> {
   const { storage } = deps;
@@ -112,14 +112,14 @@ async function begin(data: VoterData, disk: VoterDisk, hasMark = false): Promise
 }
 
 async function recover(deps: VoterDeps, storage: NodeStorage, mark: LogMark, error: ClusterError): Promise<VoterData> {
-  const { logger, firstVoters, acceptDamage } = deps;
+  const { logger, firstVoters, acceptCorruption } = deps;
   const damage = withoutCode(error.message);
   const isAlone = mark.voters === 0 ? firstVoters === 'self' || firstVoters.length === 1 : mark.voters === 1;
   if (!isAlone) {
     logger.error('the data of this voter is damaged, so it joins as a new voter: check the disk', { damage });
     return newVoter(deps);
   }
-  if (!acceptDamage) {
+  if (!acceptCorruption) {
     const todo =
       'Restore the data directory from a copy, or continue with what is readable: --registry-accept-damage (in a program: registry.acceptDamage)';
     throw new ClusterError('damaged', `the data of the only voter is damaged: ${damage}. ${todo}`, { cause: error });

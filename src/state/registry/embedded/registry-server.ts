@@ -219,7 +219,7 @@ export class RegistryServer {
   }
 
   #sendStatus(caller: Caller): void {
-    caller.answer({ type: 'status', id: 0, status: this.status });
+    caller.respond({ type: 'status', id: 0, status: this.status });
     // No call has the id 0, so clients of older releases ignore this error.
     if (this.#fault !== undefined) caller.fail(0, this.#fault.reason);
   }
@@ -390,7 +390,7 @@ export class RegistryServer {
     if (this.#isStopped) return;
     const ids = new Set(voters.map(({ id }) => id));
     if (!ids.has('') && ids.size === voters.length && announced().length === 0) {
-      voter.found(voters);
+      voter.bootstrap(voters);
       return;
     }
     const isLate = clock.now() >= warnAt;

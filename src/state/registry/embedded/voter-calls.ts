@@ -56,7 +56,7 @@ export class VoterCalls {
   constructor(deps: VoterCallsDeps) {
     this.#deps = deps;
     this.#finder = new LeaderFinder(deps, {
-      answered: (answer) => this.#onAnswer(answer),
+      responded: (answer) => this.#onAnswer(answer),
       leaderChanged: () => this.#onLeader(),
     });
     this.#tickIn(0);
@@ -200,14 +200,14 @@ function isWrite(request: Command | Query): boolean {
   return !('subject' in request) || request.type === 'add' || request.type === 'remove';
 }
 
-function describeOutage({ index, faults, hearsMajority, addresses }: LeaderFinder): string {
+function describeOutage({ index, voterErrors, reachesMajority, addresses }: LeaderFinder): string {
   const asked = `(asked: ${addresses.join(', ')})`;
-  if (hearsMajority) {
+  if (reachesMajority) {
     const todo = 'check their CPU load, their disks and the network between them';
-    return [`a majority of the voters answers, but no leader does ${asked}`, ...faults, todo].join('; ');
+    return [`a majority of the voters answers, but no leader does ${asked}`, ...voterErrors, todo].join('; ');
   }
   const guess = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
-  const todo = faults.length > 0 ? faults.join('; ') : `${guess}. ${slowVotersHint}`;
+  const todo = voterErrors.length > 0 ? voterErrors.join('; ') : `${guess}. ${slowVotersHint}`;
   return `no majority of the voters answers ${asked}; ${todo}`;
 }
 

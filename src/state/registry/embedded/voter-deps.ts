@@ -20,7 +20,7 @@ export interface VoterDeps {
   /** Addresses of the initial voters from the options, sorted. `self` means that this node is the only one. */
   readonly firstVoters: readonly string[] | 'self';
   /** Lets a sole voter continue with the readable part of corrupt data. */
-  readonly acceptDamage: boolean;
+  readonly acceptCorruption: boolean;
   /** The voter addresses that other members announce. */
   readonly announced: () => readonly string[];
   /** Minimum growth of the log between two snapshots. Simulations set it low. */

@@ -120,17 +120,17 @@ export class VoterDriver {
    * Returns warnings for voters that do not respond or cannot be dialed. A follower returns none, because it is in
    * contact only with its leader.
    */
-  findConcerns(): readonly Concern[] {
+  findWarnings(): readonly Concern[] {
     const role = this.#role();
     if (this.#isStopped || (role !== 'leader' && role !== 'candidate')) return [];
-    return findVoterConcerns(this.machine.log.voters, (id) => this.#peers.reachOf(id));
+    return findVoterConcerns(this.machine.log.voters, (id) => this.#peers.reachabilityOf(id));
   }
 
   /** Bootstraps a new registry. All voters MUST be empty. */
-  found(voters: readonly Voter[]): void {
+  bootstrap(voters: readonly Voter[]): void {
     if (this.#isStopped || this.machine.log.last > 0) return;
     this.#own.group = this.#own.id;
-    this.machine.found(votersToBytes(voters), this.#deps.clock.now());
+    this.machine.bootstrap(votersToBytes(voters), this.#deps.clock.now());
     this.#flushLater();
   }
 
@@ -142,7 +142,7 @@ export class VoterDriver {
     if (this.#isStopped || envelope.to !== this.#own.id || this.#openCheckpoints >= openCheckpointsMax) return true;
     if (this.machine.log.last === 0 && envelope.message.term > this.machine.term) this.#own.group = group;
     if (group !== this.#own.group) return true;
-    this.#peers.heard(envelope, channel);
+    this.#peers.received(envelope, channel);
     this.#guard(() => this.machine.receive(envelope.from, envelope.message, this.#deps.clock.now()));
     return true;
   }
@@ -150,8 +150,8 @@ export class VoterDriver {
   /** Handles the close of an incoming channel. If the leader was using it, an election starts sooner. */
   closed(channel: Channel): void {
     const { leader } = this.machine;
-    if (this.#isStopped || leader === undefined || !this.#peers.asksOn(leader, channel)) return;
-    this.machine.doubtLeader(this.#deps.clock.now());
+    if (this.#isStopped || leader === undefined || !this.#peers.sendsRequestsOn(leader, channel)) return;
+    this.machine.suspectLeader(this.#deps.clock.now());
   }
 
   /** Proposes a batch of commands. Returns false if this voter is not serving as leader. */
@@ -309,7 +309,7 @@ export class VoterDriver {
   #tick(): void {
     const now = this.#deps.clock.now();
     const { machine } = this;
-    this.#majorityAt = machine.findMajorityHeardAt(now) ?? this.#majorityAt;
+    this.#majorityAt = machine.findMajoritySeenAt(now) ?? this.#majorityAt;
     machine.tick(now, true);
     this.#service?.tick();
     this.#handOverIfHanging(now);

@@ -75,7 +75,7 @@ export class VoterPeers {
     return this.#isUndialed;
   }
 
-  heard(envelope: RaftEnvelope, channel: Channel): void {
+  received(envelope: RaftEnvelope, channel: Channel): void {
     const { from, message } = envelope;
     const isOwn = this.#isOwn(channel);
     if (isOwn) this.#working.add(channel);
@@ -94,13 +94,13 @@ export class VoterPeers {
    * Classifies a voter by the requests that have waited `silentMs` for a response. Only leaders and candidates send
    * requests.
    */
-  reachOf(id: string): Reach {
+  reachabilityOf(id: string): Reach {
     if (this.#ageMs(this.#unansweredAt, id) >= silentMs) return 'silent';
     return this.#ageMs(this.#undialedAt, id) >= silentMs ? 'undialed' : 'dialed';
   }
 
   /** Whether the last request of voter `id` arrived on `channel`. */
-  asksOn(id: string, channel: Channel): boolean {
+  sendsRequestsOn(id: string, channel: Channel): boolean {
     return this.#askedOn.get(id) === channel;
   }
 

@@ -66,7 +66,7 @@ function findBlock(typed: string, readFile: (path: string) => string): unknown {
   // Quote Maven's @name@ placeholders, which are not valid YAML until the build replaces them.
   const text = typed.replaceAll(/(?<=: )@[\w.-]+@(?=\s|$)/g, '"$&"');
   const blocks = [...parseYaml(text, { schema: 'failsafe', merge: true })].map((document) => {
-    const fault = document.findFault({ allowsTags: true });
+    const fault = document.findError({ allowsTags: true });
     if (fault !== undefined) throw refusal(`line ${fault.line} is not valid YAML: ${fault.message}`);
     // Read files lazily, because those referenced outside this block need not exist here.
     return readField(document.values((name) => () => readFile(name)).value, 'registry');

@@ -12,7 +12,7 @@ export async function hintAtConcerns(work: GuestWork): Promise<void> {
   const { name } = work.guest.host;
   const instances = await work.guest.instances(concernsWire.service.name);
   if (!instances.some(({ node, service }) => node === name && concernsWire.name in service.methods)) return;
-  const concerns = await work.ask(concernsWire, undefined);
+  const concerns = await work.call(concernsWire, undefined);
   if (concerns.length === 0) return;
   for (const line of [`${name}:`, ...concernsToLines(concerns)]) work.hint(line);
 }

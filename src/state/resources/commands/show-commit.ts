@@ -37,7 +37,7 @@ export async function showCommit(
   if (!input.wait) return;
   const [{ revision }, { timeoutMs }] = [done, work];
   // Allow extra time, because the reports arrive only after the wait has ended.
-  const reports = await work.ask(status, { revision, waitMs: timeoutMs }, { timeoutMs: timeoutMs + 5000 });
+  const reports = await work.call(status, { revision, waitMs: timeoutMs }, { timeoutMs: timeoutMs + 5000 });
   // A tenant always gets revision 0.
   const what = revision === 0 ? 'the change' : `revision ${revision}`;
   showReports(work, reports, `${what} is committed, but not all nodes are ready`);

@@ -50,14 +50,14 @@ export async function searchNode(
     };
   const search: TenantSearch = {
     tenants,
-    wants: (tenant) => tenant !== undefined && tenants.has(tenant),
+    includes: (tenant) => tenant !== undefined && tenants.has(tenant),
     own: adder(false),
     shared: adder(true),
-    doubt: (why) => void doubts.push(why),
+    markIncomplete: (why) => void doubts.push(why),
   };
   const parts = await host.loadExtensions(tenantParts);
   await Promise.all(
-    parts.map((part) => part(search).catch((error: unknown) => search.doubt(withoutCode(errorText(error))))),
+    parts.map((part) => part(search).catch((error: unknown) => search.markIncomplete(withoutCode(errorText(error))))),
   );
   return { counts: [...counts.values()], doubts, things };
 }

@@ -113,7 +113,7 @@ async function showRemoval(
     for (const obstacle of report.obstacles) if (!told.has(obstacle)) work.hint(obstacle);
     for (const obstacle of report.obstacles) told.add(obstacle);
     await work.pause(askAgainMs);
-    report = await work.ask(wires.info, { name: first.name });
+    report = await work.call(wires.info, { name: first.name });
   }
   work.print(report, reportToLines(report));
 }

@@ -110,8 +110,8 @@ export class TenantRemover {
     const plan = {
       budget: 'registry',
       pause: pauses,
-      isWanted: () => !host.stopAsked.cancelled,
-      wake: (done: () => void) => host.stopAsked.listen(done),
+      isWanted: () => !host.stopRequested.cancelled,
+      wake: (done: () => void) => host.stopRequested.listen(done),
       onRetry: (error: unknown) => logger.debug('this node is not listed for the removal of tenants yet', { error }),
     };
     await retryWhile(clock, plan, () => host.api(registry).put(`${tenantNodesPath}/${host.name}`, ''));
@@ -196,12 +196,12 @@ export class TenantRemover {
 
   #isDue({ tenant, revision }: Removal, { resources }: ResourceLog): boolean {
     const resource = resources.get(`tenant/${tenant}`);
-    return resource?.phase === 'removing' && resource.revision === revision && !this.#deps.host.stopAsked.cancelled;
+    return resource?.phase === 'removing' && resource.revision === revision && !this.#deps.host.stopRequested.cancelled;
   }
 
   #pause(tries: number): Promise<unknown> {
-    const { parts, stopAsked } = this.#deps.host;
-    return waitFor(parts.clock, retryDelayMs(pauses, tries), (end) => stopAsked.listen(end));
+    const { parts, stopRequested } = this.#deps.host;
+    return waitFor(parts.clock, retryDelayMs(pauses, tries), (end) => stopRequested.listen(end));
   }
 }
 

@@ -55,11 +55,11 @@ export class UsageRecorder {
     this.#cancelTimer = clock.setTimer(after(clock.now(), saveMs - (clock.wallMs() % saveMs)), () => {
       this.#save();
       const hour = Math.floor(clock.wallMs() / measureMs);
-      if (hour === this.#measuredHour || host.stopAsked.cancelled) return;
+      if (hour === this.#measuredHour || host.stopRequested.cancelled) return;
       this.#measuredHour = hour;
       this.#measure().catch((error: unknown) => {
         this.#measuredHour = undefined;
-        if (host.stopAsked.cancelled) return;
+        if (host.stopRequested.cancelled) return;
         this.#faults.warn('the devices and the storage of tenants were not measured: check the registry', '', {
           error,
         });

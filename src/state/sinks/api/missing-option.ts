@@ -48,7 +48,7 @@ export function noteMissingCopies(host: FeatureHost): void {
     }
   };
   look();
-  host.stopAsked.listen(links.listen(look));
+  host.stopRequested.listen(links.listen(look));
 }
 
 /**

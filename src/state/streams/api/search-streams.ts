@@ -25,7 +25,7 @@ export async function searchStreams(
     ...(await host.api(registry).children(strictStreamsPath)),
   ]);
   for (const name of names) {
-    if (!search.wants(tenantOf(name))) continue;
+    if (!search.includes(tenantOf(name))) continue;
     await streams.forgetRemoved(name);
     const isLeft =
       streams.definitionOf(name) !== undefined ||
@@ -51,7 +51,7 @@ export async function removeStream(host: FeatureHost, name: string): Promise<voi
   if (place === undefined) return keys.delete(`${strictStreamsPath}/${name}`);
   const whole = partitionOf(place.definition)?.group ?? name;
   if (place.present) return place.home === host.name ? streams.remove(whole) : undefined;
-  const isLost = streams.local?.holdsCopy(name) !== true && (await keys.get(lostNodePath(place.home))) !== undefined;
+  const isLost = streams.local?.holdsReplica(name) !== true && (await keys.get(lostNodePath(place.home))) !== undefined;
   if (!isLost) return streams.remove(whole);
   directory.forgetLeader(name);
   return sinks?.removeListed('stream', name);

@@ -18,7 +18,7 @@ export interface TableRules<Value> {
   /** Returns the heap bytes of a value. Not needed if the values are numbers. */
   readonly weigh?: (value: Value) => number;
   /** Called for an entry that is evicted to free memory. Returns true if the entry was still useful. */
-  readonly onForgotten: (key: string, value: Value) => boolean;
+  readonly onEvicted: (key: string, value: Value) => boolean;
 }
 
 /**
@@ -98,7 +98,7 @@ export class IndexTable<Value> implements CapacityUser {
     for (const [key, value] of this.#entries) {
       if (freed >= bytes) break;
       freed += this.#delete(key, value);
-      if (this.#rules.onForgotten(key, value)) missed += 1;
+      if (this.#rules.onEvicted(key, value)) missed += 1;
     }
     this.count(-freed);
     if (missed > 0) this.#capacity?.report(this, missed);

@@ -37,7 +37,7 @@ export class AloneTurns {
   }
 
   /** Requests a turn for a member that has an event which must run in isolation. */
-  ask(member: LocalMember): void {
+  request(member: LocalMember): void {
     if (member !== this.#running) this.#waiting.add(member);
     this.#hold();
   }

@@ -50,7 +50,7 @@ export interface ConsumerParts {
   readonly store: StreamState;
   /** The table with the stored states of all consumers of this stream. */
   readonly states: StateTable;
-  readonly bury: Bury;
+  readonly writeDeadLetter: Bury;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly concerns: Concerns;
@@ -87,7 +87,7 @@ export class ConsumerCoordinator {
   readonly #members = new Map<number, Member>();
   readonly #effects: ConsumerEffects = {
     deliver: (member, sequence, attempt) => this.#deliver(member, sequence, attempt),
-    bury: (sequence, attempt, reason, hasCrashed) => void this.#bury(sequence, attempt, reason, hasCrashed),
+    deadLetter: (sequence, attempt, reason, hasCrashed) => void this.#bury(sequence, attempt, reason, hasCrashed),
     forget: (sequence) => void this.#reader.records.delete(sequence),
   };
   /** Cached append time of the oldest unfinished event. `timeMs` is 0 while it is unknown. */
@@ -482,7 +482,7 @@ export class ConsumerCoordinator {
     if (record === undefined || !this.#isRunning()) return this.#clearBuryFault?.();
     const { logger, clock, stream } = this.#parts;
     try {
-      await this.#parts.bury(recordsToBatch(record, record), { attempt, reason });
+      await this.#parts.writeDeadLetter(recordsToBatch(record, record), { attempt, reason });
       this.#clearBuryFault?.();
       logger.warn('an event went to the dead-letter stream: correct the cause, and replay it', {
         stream,

@@ -133,7 +133,7 @@ export class MemberSession implements LocalMember {
     const { readingCapacity, turns } = this.#parts;
     for (let [first] = this.#waiting; first !== undefined; [first] = this.#waiting) {
       if (this.#isDecoding || this.#user.isFull === true) return;
-      if (first.turn === 'needed') turns.ask(this);
+      if (first.turn === 'needed') turns.request(this);
       if (first.turn === 'needed' || (first.turn === undefined && turns.isHolding)) return this.#planRenewal();
       const piece = first.pieces.next().value;
       if (piece === undefined) this.#waiting.shift();

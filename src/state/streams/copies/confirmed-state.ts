@@ -48,7 +48,7 @@ export class ConfirmedState implements StreamState {
     try {
       this.#store.write([change]);
     } catch (error) {
-      this.#trouble.note(error);
+      this.#trouble.recordError(error);
       throw error;
     }
     for (const changes of this.collectors) changes.set(`${change.table} ${change.key}`, change);

@@ -86,7 +86,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   async start(): Promise<void> {
-    const { store, directory, ownCopies } = this.#parts;
+    const { store, directory, replicationOption } = this.#parts;
     for (const [stream, bytes] of store.table(heldTable).entries()) this.#add(bytesToHeldRow(stream, bytes));
     const removed = [...this.#replicas.values()].filter(({ row }) => this.#removed.has(row.id));
     // A failed deletion is reported and retried by `ClosedStreams`.
@@ -95,8 +95,8 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       directory.listen((stream) => void this.#replicas.get(stream)?.look()),
       directory.listenToNodes(() => this.#look()),
     ];
-    directory.offerData({ copies: ownCopies, isLeaving: false });
-    if (ownCopies !== undefined) this.#inherited = new InheritedCopies(this.#parts);
+    directory.offerData({ copies: replicationOption, isLeaving: false });
+    if (replicationOption !== undefined) this.#inherited = new InheritedCopies(this.#parts);
     // Do not wait for strict streams. They need the registry, whose majority may be waiting for this node to start.
     const replicas = [...this.#replicas.values()].filter(({ row }) => row.definition.strict !== true);
     await Promise.all(replicas.map((replica) => replica.look()));
@@ -189,7 +189,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   status({ stream, id, resigning }: StatusRequest): Promise<ReplicaStatus> {
-    if (resigning !== undefined) this.#replicas.get(stream)?.leader?.copies.dropDamaged(resigning);
+    if (resigning !== undefined) this.#replicas.get(stream)?.leader?.copies.dropCorrupt(resigning);
     const note = this.#removed.find(id);
     if (note !== undefined) return Promise.resolve({ kind: 'removed', ...note });
     return Promise.resolve(this.#replicas.get(stream)?.status() ?? { kind: 'none' });
@@ -200,7 +200,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { clock, directory } = this.#parts;
     const isKnown = (): boolean => directory.find(stream)?.home === leader;
     await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
-    if (this.#removed.tellIfRemoved(leader, stream, id)) throw this.#busyError(stream);
+    if (this.#removed.notifyIfRemoved(leader, stream, id)) throw this.#busyError(stream);
     return (this.#replicas.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
 
@@ -244,7 +244,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       }
       await replica.remove(removal);
     }
-    return this.#removed.answer({ stream, id });
+    return this.#removed.createDropResponse({ stream, id });
   }
 
   async dropLate(removal: Removal): Promise<void> {
@@ -282,8 +282,8 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
    * follower.
    */
   async #waitForSuccessors(): Promise<void> {
-    const { clock, directory, ownCopies } = this.#parts;
-    directory.offerData({ copies: ownCopies, isLeaving: true });
+    const { clock, directory, replicationOption } = this.#parts;
+    directory.offerData({ copies: replicationOption, isLeaving: true });
     for (const replica of this.#replicas.values()) replica.leader?.copies.prepareToLeave();
     const isFree = (): boolean => ![...this.#replicas.values()].some(({ isNeeded }) => isNeeded);
     await waitUntil(
@@ -310,9 +310,9 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { clock } = this.#parts;
     this.#cancelTimer ??= atGrid(clock, lookMs, () => {
       this.#cancelTimer = undefined;
-      if ([...this.#replicas.values()].some(({ row }) => row.definition.strict === true)) this.#parts.degraded.look();
+      if ([...this.#replicas.values()].some(({ row }) => row.definition.strict === true)) this.#parts.degraded.check();
       this.#look();
-      if (!this.#isStopping) this.#spread.look(this.#replicas);
+      if (!this.#isStopping) this.#spread.check(this.#replicas);
       void this.#checkForDamage();
       if (this.#replicas.size > 0) this.#lookLater();
     });

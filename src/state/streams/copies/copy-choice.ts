@@ -30,7 +30,7 @@ export class CopyChoice {
   }
 
   /** True if there is no candidate, or if all candidates have failed, at least one of them with a disk error. */
-  get isHopeless(): boolean {
+  get isExhausted(): boolean {
     const names = this.candidates().map(({ name }) => name);
     if (!names.every((name) => this.#failed.has(name))) return false;
     return names.length === 0 || names.some((name) => this.#failed.get(name)?.startsWith('disk-') === true);

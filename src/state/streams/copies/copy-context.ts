@@ -32,7 +32,7 @@ export interface CopyParts extends Pick<
   readonly hostOf: (node: string) => string | undefined;
   readonly zoneOf: ZoneOf;
   /** The `copies` option of this node. */
-  readonly ownCopies: CopiesOption | undefined;
+  readonly replicationOption: CopiesOption | undefined;
   /** Reads the free space of this node's disk. Set only if the streams are stored in a data directory. */
   readonly readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
   readonly peer: (node: string, timeoutMs?: number) => CopyPeer;

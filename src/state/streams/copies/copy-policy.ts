@@ -76,7 +76,7 @@ export class CopyPolicy {
   }
 
   /** How many followers the stream should have. */
-  get wantedCount(): number {
+  get desiredCount(): number {
     const count = (this.#leader.held.row.definition.copies ?? 1) - 1;
     return this.#isLeaving && count === 1 ? 2 : count;
   }
@@ -91,7 +91,7 @@ export class CopyPolicy {
   get allowsAlone(): boolean {
     if (this.#leader.strict !== undefined) return false;
     // A stream that is getting its first follower has relied on one disk until now, so it loses nothing.
-    return this.#leader.held.row.isGrowing === true || this.wantedCount === 0 || this.#choice.isHopeless;
+    return this.#leader.held.row.isGrowing === true || this.desiredCount === 0 || this.#choice.isExhausted;
   }
 
   get isLeaderAvoided(): boolean {
@@ -124,7 +124,7 @@ export class CopyPolicy {
     const { names } = this.#inSync;
     const staying = this.#choice.candidates().map(({ name }) => name);
     const count = names.filter((name) => staying.includes(name)).length;
-    return names.length > 0 && count < Math.min(this.wantedCount, staying.length);
+    return names.length > 0 && count < Math.min(this.desiredCount, staying.length);
   }
 
   /** Returns the degraded nodes that this stream should avoid. Empty unless the stream is strict and in use. */
@@ -196,7 +196,7 @@ export class CopyPolicy {
    */
   chooseNew(add: (node: DataNode) => void): void {
     for (;;) {
-      const node = this.#choice.findNext([...this.#followers.keys()], this.wantedCount);
+      const node = this.#choice.findNext([...this.#followers.keys()], this.desiredCount);
       if (node === undefined) break;
       add(node);
     }
@@ -204,9 +204,9 @@ export class CopyPolicy {
     // node.
     const { nodes } = this.#preferred;
     const targets = nodes.length > 0 || this.#rebalance.kind === 'none' ? nodes : [this.#rebalance.to];
-    const target = this.wantedCount > 0 ? this.#choice.findAmong(targets, [...this.#followers.keys()]) : undefined;
+    const target = this.desiredCount > 0 ? this.#choice.findAmong(targets, [...this.#followers.keys()]) : undefined;
     if (target !== undefined) add(target);
-    if (this.#avoided.length === 0 || this.chooseInSync().length >= this.wantedCount) return;
+    if (this.#avoided.length === 0 || this.chooseInSync().length >= this.desiredCount) return;
     // A degraded follower is better than none, and as a learner it can step in immediately.
     for (const node of this.#parts.dataNodes()) {
       if (this.#isAvoided(node.name) && !this.#followers.has(node.name)) add(node);
@@ -217,7 +217,7 @@ export class CopyPolicy {
   chooseInSync(): readonly Follower[] {
     const staying = this.#staying.filter((follower) => !this.shouldBeLearner(follower));
     const spread = this.#choice.spread(staying.length > 0 ? staying : this.#complete);
-    return spread.toSorted((one, other) => this.#rank(one) - this.#rank(other)).slice(0, this.wantedCount);
+    return spread.toSorted((one, other) => this.#rank(one) - this.#rank(other)).slice(0, this.desiredCount);
   }
 
   /**
@@ -228,7 +228,7 @@ export class CopyPolicy {
   shouldBeLearner(follower: Follower): boolean {
     if (!this.#isAvoided(follower.name)) return false;
     const healthy = this.#staying.filter(({ name }) => !this.#isAvoided(name)).length;
-    return healthy >= this.wantedCount || (healthy > 0 && this.#choice.candidates().length < this.wantedCount);
+    return healthy >= this.desiredCount || (healthy > 0 && this.#choice.candidates().length < this.desiredCount);
   }
 
   /**
@@ -240,7 +240,7 @@ export class CopyPolicy {
     for (const other of this.#followers.values()) {
       if (other !== follower && (other.stage === 'complete' || this.shouldBeLearner(other))) return false;
     }
-    return this.#parts.dataNodes().length <= this.wantedCount;
+    return this.#parts.dataNodes().length <= this.desiredCount;
   }
 
   /** True if the follower's node has failed or restarted, or is leaving before it has caught up. */

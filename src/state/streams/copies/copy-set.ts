@@ -93,9 +93,9 @@ export class CopySet {
 
   /** True if the stream has all its followers in sync, and no session with any other node is open. */
   get isFullyReplicated(): boolean {
-    if (this.policy.wantedCount === 0) return this.inSync.state === 'alone';
+    if (this.policy.desiredCount === 0) return this.inSync.state === 'alone';
     const { length } = this.inSync.names;
-    return length >= this.policy.wantedCount && this.#followers.size === length;
+    return length >= this.policy.desiredCount && this.#followers.size === length;
   }
 
   /** Reacts to changes of the cluster, and retries what has failed. */
@@ -131,7 +131,7 @@ export class CopySet {
   }
 
   /** Drops a follower that reports lost files. Without new records, the leader would not notice the loss itself. */
-  dropDamaged(name: string): void {
+  dropCorrupt(name: string): void {
     const follower = this.#followers.get(name);
     if (follower?.stage !== 'complete') return;
     void this.#onFailure(follower, new ClusterError('damaged', `node ${name} has lost files of the stream`));
@@ -212,7 +212,7 @@ export class CopySet {
     if (this.#awaitsFollower) return;
     this.inSync.becomeAlone();
     this.#leader.onChange();
-    if (this.policy.wantedCount === 0 || isGrowing === true) return;
+    if (this.policy.desiredCount === 0 || isGrowing === true) return;
     const { logger, fileWarnings, clock } = this.#parts;
     const why = 'no other node has a data directory that works';
     if (!isFileStream(stream)) logger.warn(`a stream continues without its replica: ${why}`, { stream });
@@ -335,7 +335,7 @@ export class CopySet {
   /** Removes the complete followers that are neither listed nor about to be, and the learners once the list is full. The list MUST be `stored`. */
   #removeSurplus(listed: readonly Follower[]): void {
     const chosen = this.policy.chooseInSync();
-    const isListFull = listed.length >= this.policy.wantedCount;
+    const isListFull = listed.length >= this.policy.desiredCount;
     for (const follower of this.#followers.values()) {
       const mayGo = follower.stage === 'complete' || (isListFull && this.policy.shouldBeLearner(follower));
       if (!mayGo || listed.includes(follower) || chosen.includes(follower)) continue;

@@ -97,12 +97,12 @@ export class SuccessorCheck {
    * if this node has lost files and must rebuild its replica.
    */
   #tellOfEarlier(replica: string): void {
-    const { lacksFiles, row } = this.#held;
-    const text = lacksFiles
+    const { hasMissingFiles, row } = this.#held;
+    const text = hasMissingFiles
       ? 'a replica of a stream has lost files, and a leader of an earlier release cannot fill it again: update the leader'
       : 'an old replica of a stream stays until the nodes of the stream are upgraded';
     if (text !== this.#told) {
-      this.#parts.logger[lacksFiles ? 'warn' : 'info'](text, { stream: row.stream, holder: replica });
+      this.#parts.logger[hasMissingFiles ? 'warn' : 'info'](text, { stream: row.stream, holder: replica });
     }
     this.#told = text;
   }

@@ -16,7 +16,7 @@ export class DiskTrouble {
     this.#clock = clock;
   }
 
-  /** True if the disk hangs, or if it was full since the last `forget`. */
+  /** True if the disk hangs, or if it was full since the last `reset`. */
   get isBlocked(): boolean {
     return this.#wasFull || this.isHanging;
   }
@@ -26,12 +26,12 @@ export class DiskTrouble {
     return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= hangMs;
   }
 
-  forget(): void {
+  reset(): void {
     this.#wasFull = false;
   }
 
   /** Records the error of a write. */
-  note(error: unknown): void {
+  recordError(error: unknown): void {
     this.#wasFull ||= readField(error, 'code') === 'disk-full';
   }
 
@@ -42,7 +42,7 @@ export class DiskTrouble {
     try {
       return await work;
     } catch (error) {
-      this.note(error);
+      this.recordError(error);
       throw error;
     } finally {
       this.#waits.delete(wait);

@@ -159,22 +159,22 @@ export class HeldStream {
   }
 
   /**
-   * True if files of the log were deleted externally. The node does not count as a replica then, until `beginAgain`.
+   * True if files of the log were deleted externally. The node does not count as a replica then, until `restartAsNewReplica`.
    */
-  get lacksFiles(): boolean {
+  get hasMissingFiles(): boolean {
     return this.#missingFrom !== undefined;
   }
 
   /** The id of the run that last stopped gracefully, if the disk has lost nothing since. */
   get stoppedRun(): string | undefined {
     const { stopped } = this.#row;
-    const isWhole = stopped !== undefined && this.log.next >= stopped.next && !this.isDamaged && !this.lacksFiles;
+    const isWhole = stopped !== undefined && this.log.next >= stopped.next && !this.isDamaged && !this.hasMissingFiles;
     return isWhole ? stopped.run : undefined;
   }
 
   get statusRequest(): StatusRequest {
     const { stream, id } = this.#row;
-    return this.lacksFiles ? { stream, id, resigning: this.#parts.self } : { stream, id };
+    return this.hasMissingFiles ? { stream, id, resigning: this.#parts.self } : { stream, id };
   }
 
   get history(): TermHistory {
@@ -196,7 +196,7 @@ export class HeldStream {
     if (this.#log !== undefined) return;
     const { stream, definition } = this.#row;
     this.#log = await this.#parts.logs.open(logName(stream), {
-      ...toLogOptions(definition, this.#parts.ownCopies !== undefined),
+      ...toLogOptions(definition, this.#parts.replicationOption !== undefined),
       mayDrop: (next, isFull) => this.#mayDrop(next, isFull),
       findGrace: () => this.#leaderGrace,
     });
@@ -239,14 +239,14 @@ export class HeldStream {
    * Restarts as a new replica, with a new id and only the records before its first missing file. The leader MUST have
    * all later ones.
    */
-  async beginAgain(): Promise<void> {
+  async restartAsNewReplica(): Promise<void> {
     await this.save({ holder: this.#parts.newId() });
     await this.reopen();
     const { first, next } = this.log;
     const missingFrom = this.#missingFrom;
     const from = Math.max(first, Math.min(next, missingFrom ?? next));
     this.hasLostEnd = true;
-    await this.cut(from);
+    await this.truncate(from);
     // Keep the mark if an older file has disappeared meanwhile.
     if (this.#missingFrom === missingFrom) this.#missingFrom = undefined;
   }
@@ -301,7 +301,7 @@ export class HeldStream {
   }
 
   /** Like `reopen`, but rejects if the files have lost records while they were open. Another replica may still have those. */
-  async reopenWhole(): Promise<void> {
+  async reopenIntact(): Promise<void> {
     const { end } = this.log;
     await this.reopen();
     if (this.log.next >= end) return;
@@ -333,7 +333,7 @@ export class HeldStream {
     if (textOf(definition) !== textOf(this.#row.definition) || (format ?? 1) > this.#row.format) {
       this.#parts.local.owners?.noteChange(this.#row.stream, this.#row.definition, definition);
       await this.save({ definition, format: format ?? this.#row.format });
-      await this.reopenWhole();
+      await this.reopenIntact();
     }
     return true;
   }
@@ -353,7 +353,7 @@ export class HeldStream {
   }
 
   /** Truncates the log, so that its next record gets the sequence `from`; see `Log.cutEnd`. */
-  async cut(from: number): Promise<void> {
+  async truncate(from: number): Promise<void> {
     await this.reopen();
     const { log, repairs } = this;
     // These sequences will be reused, so remove their repairs and prevent new ones.
@@ -402,7 +402,8 @@ export class HeldStream {
           `the replica of stream ${stream} ends at ${this.log.next}, not ${batch.first}`,
         );
       }
-      if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released)) await this.cut(batch.next);
+      if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released))
+        await this.truncate(batch.next);
       else {
         this.#writer ??= new StreamLeader(stream, definition, this.log, local.leaderParts);
         this.#writer.writeBatch(batch.kind === 'gap' ? createPlaceholder(batch) : batch);

@@ -54,12 +54,12 @@ export class InheritedCopies {
    * ends without an error.
    */
   async #raise(stream: string): Promise<void> {
-    const { local, dataNodes, ownCopies, concerns, logger } = this.#parts;
+    const { local, dataNodes, replicationOption, concerns, logger } = this.#parts;
     const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
-    const usual = findCommonCopies([ownCopies, ...others.map(({ copies }) => copies)]);
+    const usual = findCommonCopies([replicationOption, ...others.map(({ copies }) => copies)]);
     const isPossible = !this.#isStopped && others.length > 0 && usual !== undefined;
     try {
-      if (isPossible && (await local.raiseCopies(stream, usual))) {
+      if (isPossible && (await local.raiseReplicationFactor(stream, usual))) {
         logger.info('a stream gets the replicas that the nodes ask for', { stream, copies: usual });
       }
       this.#concerns.get(stream)?.();

@@ -25,14 +25,14 @@ export function isSameStream(row: HeldRow, { id, terms }: LeaderStatus | Waiting
  */
 export class OtherReplicas {
   /** The other nodes of the last term that did not respond. */
-  readonly away: readonly string[];
-  readonly hasAllAnswers: boolean;
+  readonly offline: readonly string[];
+  readonly hasAllResponses: boolean;
   /** Nodes that responded, except stopping ones: the disk of such a node may be the only intact one. */
-  readonly answered: readonly string[];
+  readonly responded: readonly string[];
   /** Nodes that responded and do not withhold records because they are failing or stopping. */
   readonly working: readonly string[];
   /** Nodes that reported everything they have, or that withhold only records of an earlier term. */
-  readonly heard: readonly string[];
+  readonly accountedFor: readonly string[];
   /** The tombstones from nodes that know the stream was removed. */
   readonly removals: readonly RemovalNote[];
   /**
@@ -45,7 +45,7 @@ export class OtherReplicas {
   /** The ids of the replicas that know their disk is intact; see `Succession.isProven`. */
   readonly proven: readonly string[];
   /** Replicas that rank above this node in the leader election. */
-  readonly better: readonly (Candidate & WaitingStatus)[];
+  readonly higherRanked: readonly (Candidate & WaitingStatus)[];
   /** The ids of the higher-ranked replicas that have records which this node is missing. */
   readonly ahead: readonly (string | undefined)[];
   /** Nodes that may have every confirmed record according to this node's terms, but did not report a replica. */
@@ -62,16 +62,16 @@ export class OtherReplicas {
       return status.kind === 'holder' && isSameStream(row, status) ? [{ node, ...status }] : [];
     });
     const partners = row.terms.slice(-1).flatMap(replicasOfTerm);
-    this.away = partners.filter((name) => name !== own.node && !answers.some(({ node }) => node === name));
-    this.hasAllAnswers = answers.length === asked.length;
-    this.answered = answers
+    this.offline = partners.filter((name) => name !== own.node && !answers.some(({ node }) => node === name));
+    this.hasAllResponses = answers.length === asked.length;
+    this.responded = answers
       .filter(({ status }) => status.kind !== 'none' || status.isStopping !== true)
       .map(({ node }) => node);
     this.working = answers.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
     const ownTerm = reachedTerms(own).at(-1)?.number ?? 0;
     const isHeard = ({ status }: (typeof answers)[number]): boolean =>
       !('isFailing' in status) || (status.lastTerm ?? ownTerm) < ownTerm;
-    this.heard = answers.filter(isHeard).map(({ node }) => node);
+    this.accountedFor = answers.filter(isHeard).map(({ node }) => node);
     this.removals = answers.flatMap(({ status }) => (status.kind === 'removed' ? [status] : []));
     this.hasLeader = answers.some(({ status }) => {
       if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
@@ -82,8 +82,8 @@ export class OtherReplicas {
     // Earlier releases ignore corruption in the ranking, and all nodes must compute the same order.
     const knowsDamage = replicas.every(({ isDamaged }) => isDamaged !== undefined);
     const [successor] = knowsDamage ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
-    this.better = replicas.filter((replica) => isBetterLeader(replica, own, knowsDamage, successor));
-    this.ahead = this.better.filter((one) => findFork(own, one) < one.next).map(({ holder: replica }) => replica);
+    this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, own, knowsDamage, successor));
+    this.ahead = this.higherRanked.filter((one) => findFork(own, one) < one.next).map(({ holder: replica }) => replica);
     const lastWithCopy = row.terms.findLastIndex(({ copy }) => copy !== undefined);
     const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(replicasOfTerm));
     this.missing = [...nodes].filter((name) => name !== own.node && !replicas.some(({ node }) => node === name));

@@ -92,7 +92,7 @@ export class OwnLog implements Log {
     try {
       return this.#log.append(record, timing);
     } catch (error) {
-      this.#trouble.note(error);
+      this.#trouble.recordError(error);
       throw error;
     }
   }
@@ -101,7 +101,7 @@ export class OwnLog implements Log {
     try {
       return this.#log.appendBatch(batch);
     } catch (error) {
-      this.#trouble.note(error);
+      this.#trouble.recordError(error);
       throw error;
     }
   }

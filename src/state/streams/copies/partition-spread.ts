@@ -25,7 +25,7 @@ export class PartitionSpread {
     this.#parts = parts;
   }
 
-  look(replicas: ReadonlyMap<string, StreamReplica>): void {
+  check(replicas: ReadonlyMap<string, StreamReplica>): void {
     const { clock, directory } = this.#parts;
     if (clock.now() < this.#looksAtMs) return;
     this.#looksAtMs = clock.now() + lookMs;

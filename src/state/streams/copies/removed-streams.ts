@@ -66,7 +66,7 @@ export class RemovedStreams {
    * Returns true if `leader` serves a removed stream, and notifies it. A lost notification is repeated at the next
    * contact.
    */
-  tellIfRemoved(leader: string, stream: string, id = ''): boolean {
+  notifyIfRemoved(leader: string, stream: string, id = ''): boolean {
     const note = this.find(id);
     if (note === undefined) return false;
     const by = this.#isMovingIn(stream) ? undefined : note.by;
@@ -132,7 +132,7 @@ export class RemovedStreams {
   }
 
   /** Waits for the local deletion, and reports how much of the removal is stored. */
-  async answer({ stream, id }: StreamIdentity): Promise<DropAnswer> {
+  async createDropResponse({ stream, id }: StreamIdentity): Promise<DropAnswer> {
     const { closed } = this.#parts.local;
     await closed.whenTried(stream);
     const [{ status }] = await Promise.allSettled([this.#store(id)]);

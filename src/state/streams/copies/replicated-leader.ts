@@ -34,7 +34,7 @@ const markMs = 5000;
  * `CopySet` does the replication. The leader announces its term and followers in the directory, appends the records
  * that returning replicas submit (`merge`), and watches its own disk.
  *
- * It never steps down by itself. It sets `mustLeave` when it is deposed, its start or its disk has failed, or a
+ * It never steps down by itself. It sets `mustStepDown` when it is deposed, its start or its disk has failed, or a
  * follower should lead instead, and `StreamReplica` then ends it. After `stop`, nothing more is confirmed.
  */
 export class ReplicatedLeader {
@@ -82,19 +82,19 @@ export class ReplicatedLeader {
   }
 
   /** The followers as they are announced to other nodes. */
-  get copyNames(): CopyNames {
+  get followerNames(): CopyNames {
     const { names } = this.copies.inSync;
     return { copy: this.copies.isFullyReplicated ? (names[0] ?? this.#parts.self) : undefined, copies: names };
   }
 
   /** True if the local disk has failed, is full, hangs or has lost files, and a follower can take over. */
   get mustHandOver(): boolean {
-    const hasFailed = this.#log?.hasFailed === true || this.#held.lacksFiles;
+    const hasFailed = this.#log?.hasFailed === true || this.#held.hasMissingFiles;
     return this.#electable.some((name) => hasFailed || name === this.#betterCopy);
   }
 
   /** True if this node must step down: its start has failed, it is deposed, or a follower should lead instead. */
-  get mustLeave(): boolean {
+  get mustStepDown(): boolean {
     return this.#hasStartFailed || this.copies.inSync.isDeposed || this.mustHandOver || this.#nextLeader !== undefined;
   }
 
@@ -109,8 +109,8 @@ export class ReplicatedLeader {
       patientLog: { read: (from) => log.readPatiently(from) },
       ownLog: new OwnLog(this.#held, this.#trouble),
       state: this.#state,
-      copies: () => confirmations.copies,
-      copyNodes: () => this.copies.inSync.names,
+      replicaCount: () => confirmations.copies,
+      inSyncFollowers: () => this.copies.inSync.names,
       checkLeader: () => this.copies.inSync.checkLeader(),
       isNew: row.terms.length === 1,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
@@ -262,7 +262,7 @@ export class ReplicatedLeader {
         this.#parts.logger.debug('a stream cannot move to its replica', { stream, error });
       }
     }
-    this.#trouble.forget();
+    this.#trouble.reset();
     this.#isTryingCopy = false;
   }
 
@@ -311,7 +311,7 @@ export class ReplicatedLeader {
 
   #claim(): void {
     const { stream, definition, createdMs } = this.#held.row;
-    const changing = { term: this.copies.inSync.termNumber, ...this.copyNames };
+    const changing = { term: this.copies.inSync.termNumber, ...this.followerNames };
     const text = JSON.stringify(changing);
     if (this.confirmations.isEnded || text === this.#claimed) return;
     this.#claimed = text;

@@ -23,7 +23,7 @@ export function isNextLeader(standing: Standing, others: OtherReplicas, isPatien
   if (others.hasLeader || (standing.hasDiskFailed && standing.mayWait)) return false;
   // A node that does not respond may have more records, or be taking over. The wait is limited, because a node whose
   // disk hangs stays a member and never responds.
-  if (isPatient && !others.hasAllAnswers) return false;
+  if (isPatient && !others.hasAllResponses) return false;
   return standing.held.row.definition.strict === true || isBest(standing, others, logger);
 }
 
@@ -31,14 +31,14 @@ export function isNextLeader(standing: Standing, others: OtherReplicas, isPatien
  * The election rule of a stream that is not strict. False while this node waits for the other nodes of its last term.
  */
 function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logger: Logger): boolean {
-  const { ids, away, better } = others;
+  const { ids, offline, higherRanked } = others;
   // Corruption may have destroyed the terms that name the other replicas.
   if (mayWait && held.isDamaged && ids.length === 0) return false;
-  if (better.length > 0) return false;
-  if (hasAll || away.length === 0) return true;
+  if (higherRanked.length > 0) return false;
+  if (hasAll || offline.length === 0) return true;
   if (mayWait) return false;
   const text = 'a stream continues without a node that may have more records; they are added when it is back';
-  logger.warn(text, { stream: held.row.stream, node: away.join(', ') });
+  logger.warn(text, { stream: held.row.stream, node: offline.join(', ') });
   return true;
 }
 

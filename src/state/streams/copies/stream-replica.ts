@@ -145,7 +145,7 @@ export class StreamReplica {
     const { history, isDamaged, isProven } = this.#held;
     return this.#leader === undefined
       ? { kind: 'holder', id, holder: replica, isDamaged, isProven, successor: this.#successor, ...history }
-      : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#leader.copyNames, ...history };
+      : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#leader.followerNames, ...history };
   }
 
   /**
@@ -215,7 +215,7 @@ export class StreamReplica {
       if (place?.home !== leader || this.#held.isOlderThan(place)) throw this.#refusal();
       await this.#stepDown();
       const found = this.#strict?.readAhead();
-      if (this.#held.lacksFiles || (await this.#align(leader, found)) === undefined) throw this.#refusal();
+      if (this.#held.hasMissingFiles || (await this.#align(leader, found)) === undefined) throw this.#refusal();
       if (!(await this.#held.follow(facts, format))) {
         // Both sides of a partition defined the stream. The leader now has all records of this one.
         await this.#delete();
@@ -234,7 +234,7 @@ export class StreamReplica {
     return this.#step(async () => {
       const session = this.#session;
       // A deposed leader has an earlier session, and must not get a confirmation.
-      if (session?.id !== update.session || this.#held.lacksFiles) throw this.#refusal();
+      if (session?.id !== update.session || this.#held.hasMissingFiles) throw this.#refusal();
       invariant(this.#leader === undefined, 'that a leader takes no update of another one');
       await this.#held.apply(update, session.isNew);
       if (update.confirmed !== undefined) void this.#held.markConfirmed(update.confirmed);
@@ -373,9 +373,9 @@ export class StreamReplica {
     const place = directory.find(this.row.stream);
     if (place?.present !== true) return false;
     const leader = this.#leader;
-    if (leader !== undefined) return place.home === self && !leader.mustLeave;
+    if (leader !== undefined) return place.home === self && !leader.mustStepDown;
     if (this.#shouldDepose(place)) return false;
-    return place.home === this.#session?.home && !isSpare(self, place) && !this.#held.lacksFiles;
+    return place.home === this.#session?.home && !isSpare(self, place) && !this.#held.hasMissingFiles;
   }
 
   #shouldDepose({ home: leader }: StreamPlace): boolean {
@@ -408,9 +408,9 @@ export class StreamReplica {
   async #giveUpFiles(leader: string, status: LeaderStatus): Promise<void> {
     invariant(this.#leader === undefined, 'that a leader keeps its files');
     const term = status.terms.at(-1)?.id;
-    if (this.#held.lacksFiles) {
+    if (this.#held.hasMissingFiles) {
       this.#session = undefined;
-      if (await this.#successorCheck.step(term, [leader])) await this.#held.beginAgain();
+      if (await this.#successorCheck.step(term, [leader])) await this.#held.restartAsNewReplica();
     } else if (status.copy !== undefined && isSpare(this.#parts.self, status)) {
       const replicas = [leader, ...(status.copies ?? [status.copy])];
       if (await this.#successorCheck.step(term, replicas)) await this.#delete();
@@ -485,7 +485,7 @@ export class StreamReplica {
     const entered = await strict?.takeOver(this.row, id, succession);
     if (strict !== undefined && entered === undefined) return;
     const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
-    await this.#held.reopenWhole();
+    await this.#held.reopenIntact();
     const isDoubtful =
       entered?.isDoubtful ?? (succession !== undefined && mayLackRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
@@ -512,7 +512,7 @@ export class StreamReplica {
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
     this.#isHanging = this.#hasDiskFailed;
     try {
-      await this.#held.reopenWhole();
+      await this.#held.reopenIntact();
     } finally {
       this.#isHanging = false;
     }
@@ -522,7 +522,7 @@ export class StreamReplica {
     const leader = this.#leader;
     this.#leader = undefined;
     this.#standby?.stop();
-    this.#entry.clearConcern();
+    this.#entry.clearWarning();
     leader?.stop(error);
     if (leader !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
@@ -534,10 +534,10 @@ export class StreamReplica {
   async #align(leader: string, found?: Promise<FoundEntry>): Promise<LeaderStatus | undefined> {
     const status = await this.#parts.peer(leader).status(this.#held.statusRequest);
     if (status.kind === 'removed') await this.#removeUnlessInUse([status]);
-    if (status.kind !== 'home' || this.#removed.tellIfRemoved(leader, this.row.stream, status.id)) return undefined;
+    if (status.kind !== 'home' || this.#removed.notifyIfRemoved(leader, this.row.stream, status.id)) return undefined;
     if (status.isStrict !== false) await this.#strict?.checkLeader(leader, status.terms, found);
     else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
-    this.#entry.clearConcern();
+    this.#entry.clearWarning();
     this.#held.wasLeader = false;
     const { history } = this.#held;
     const fork = findFork(recallTerms(this.#candidate, status), status);

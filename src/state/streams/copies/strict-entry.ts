@@ -145,7 +145,7 @@ export class StrictEntry {
     const untilMs = clock.now() + enteredMs;
     const written = await this.#write(own, revision);
     this.#entered = { entry: own, revision: written, untilMs };
-    this.clearConcern();
+    this.clearWarning();
     const isDoubtful = this.#reportDoubts(lost, entry, succession);
     return { number: Math.max(base + written, last + 1), isDoubtful };
   }
@@ -188,7 +188,7 @@ export class StrictEntry {
   /**
    * Clears the warning about the missing leader. Called when the stream has a leader again, or has ended on this node.
    */
-  clearConcern(): void {
+  clearWarning(): void {
     this.#clearConcern?.();
   }
 
@@ -197,7 +197,7 @@ export class StrictEntry {
    * records.
    */
   review({ ids }: OtherReplicas): void {
-    if (ids.join() !== this.#reportedIds) this.clearConcern();
+    if (ids.join() !== this.#reportedIds) this.clearWarning();
   }
 
   /** Warns the operator that records of this node got new sequences, which a strict stream otherwise rules out. */
@@ -278,7 +278,7 @@ export class StrictEntry {
   #isBeginning({ terms }: HeldRow, entry: Entry | undefined, { others, awaitsEntered }: Succession): boolean {
     if (!awaitsEntered || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
     // The new leader does not respond while it opens its log.
-    if (!others.answered.includes(entry.home)) return this.#parts.dataNodes().some(({ name }) => name === entry.home);
+    if (!others.responded.includes(entry.home)) return this.#parts.dataNodes().some(({ name }) => name === entry.home);
     return others.ids.some((id) => id !== undefined && entry.nodes?.[id] === entry.home);
   }
 
@@ -290,7 +290,7 @@ export class StrictEntry {
     if (entry === undefined && row.terms.length === 0) return [];
     if (succession === undefined) return this.#checkUnasked(row, entry);
     const { others } = succession;
-    if (entry === undefined && !others.hasAllAnswers) throw this.#refusal('not all nodes answer');
+    if (entry === undefined && !others.hasAllResponses) throw this.#refusal('not all nodes answer');
     const isUnlisted = entry !== undefined && !entry.holders.includes(row.holder);
     if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
     const awaited = entry === undefined ? this.#findAway(others) : this.#findAwaited(row, entry, succession);
@@ -309,9 +309,11 @@ export class StrictEntry {
    * name exactly as many nodes as are online. Fewer seeds say nothing about who is offline. A live member that has not
    * reported its records is awaited too, because the local terms may be too old to name it.
    */
-  #findAway({ hasPartner, ids, missing, working, heard }: OtherReplicas): readonly string[] {
+  #findAway({ hasPartner, ids, missing, working, accountedFor }: OtherReplicas): readonly string[] {
     const { dataNodes, namedNodeCount, storingMembers } = this.#parts;
-    const unheard = [...dataNodes().map(({ name }) => name), ...storingMembers()].filter((one) => !heard.includes(one));
+    const unheard = [...dataNodes().map(({ name }) => name), ...storingMembers()].filter(
+      (one) => !accountedFor.includes(one),
+    );
     const mayPass = hasPartner || (ids.length > 0 && dataNodes().length + 1 === namedNodeCount());
     return [...new Set([...missing.filter((node) => !mayPass || !working.includes(node)), ...unheard])];
   }
@@ -353,7 +355,7 @@ export class StrictEntry {
     if (shown.length === 0) return unseen;
     if (shown.length === listed.length || entry.isLargeCluster !== true) return [];
     // A failing disk is one of the two tolerated failures, so one of the other replicas is intact.
-    return unseen.filter((node) => !others.answered.includes(node));
+    return unseen.filter((node) => !others.responded.includes(node));
   }
 
   /** The value of `Entry.isLargeCluster` for the next write. */
@@ -368,7 +370,7 @@ export class StrictEntry {
   #reportWaiting({ id, holder: replica }: HeldRow, awaited: readonly string[], others: OtherReplicas): ClusterError {
     const { self, concerns, storingMembers } = this.#parts;
     if (awaited.length === 0) {
-      this.clearConcern();
+      this.clearWarning();
       return this.#refusal('another node has more of them');
     }
     const away = awaited.filter((node) => !storingMembers().includes(node));
@@ -492,9 +494,9 @@ function proveByStop({ holder: replica }: HeldRow, entry: Entry | undefined, suc
  * it may be unable to reach the registry.
  */
 function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
-  if (entry?.id !== id) return entry === undefined && others.better.length > 0;
+  if (entry?.id !== id) return entry === undefined && others.higherRanked.length > 0;
   const isListed = (replica: string | undefined): boolean => replica === undefined || entry.holders.includes(replica);
-  if (isPatient && others.better.some(({ holder: replica }) => isListed(replica))) return true;
+  if (isPatient && others.higherRanked.some(({ holder: replica }) => isListed(replica))) return true;
   return !isProven && others.ahead.some((replica) => replica !== undefined && isListed(replica));
 }
 
@@ -502,9 +504,9 @@ function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven
  * True if a higher-ranked replica can take over. An unlisted replica waits for a listed one, so a listed one must not
  * wait for it in turn.
  */
-function hasBetter(row: HeldRow, entry: Entry | undefined, { better }: OtherReplicas): boolean {
-  if (entry?.holders.includes(row.holder) !== true) return better.length > 0;
-  return better.some(({ holder: replica }) => replica === undefined || entry.holders.includes(replica));
+function hasBetter(row: HeldRow, entry: Entry | undefined, { higherRanked }: OtherReplicas): boolean {
+  if (entry?.holders.includes(row.holder) !== true) return higherRanked.length > 0;
+  return higherRanked.some(({ holder: replica }) => replica === undefined || entry.holders.includes(replica));
 }
 
 function toList(replicas: readonly NamedReplica[]): Pick<Entry, 'holders' | 'nodes' | 'runs'> {

@@ -54,7 +54,7 @@ export async function giveUpTail(held: HeldStream, handover: Handover, parts: Co
     await held.save({ holder: parts.newId() });
     return false;
   }
-  await held.cut(fork);
+  await held.truncate(fork);
   const fields = { stream: held.row.stream, home: leader, from: fork, records: own.next - fork };
   parts.logger[tail === 'unconfirmed' ? 'info' : 'warn'](tailTexts[tail], fields);
   if (tail !== 'unconfirmed') strict?.reportMoved(leader, { first: fork, next: own.next });

@@ -21,7 +21,7 @@ export interface ConsumerEffects {
    * Stores an event in the dead-letter stream, and then calls `done`. Programs compare `reason`, so its strings MUST
    * NOT change.
    */
-  bury(sequence: number, attempt: number, reason: string, hasCrashed: boolean): void;
+  deadLetter(sequence: number, attempt: number, reason: string, hasCrashed: boolean): void;
   /** Releases the bytes of a finished event. */
   forget(sequence: number): void;
 }
@@ -470,7 +470,7 @@ export class ConsumerMachine {
     if (item.state === 'flying') this.#endFlight(item);
     item.state = 'burying';
     this.deadLettered += 1;
-    out.bury(item.sequence, item.attempt, reason, item.crashes > 0);
+    out.deadLetter(item.sequence, item.attempt, reason, item.crashes > 0);
   }
 
   #finish(item: WorkItem, out: ConsumerEffects): void {

@@ -42,7 +42,7 @@ function readPartition(
   stream: EventStream,
   partition: number,
   { from, after, onGap, ...rest }: ReadOptions,
-  { clock, hasCopies }: NodeStreamParts,
+  { clock, isReplicated }: NodeStreamParts,
 ): AsyncIterator<StreamEvent> {
   // Deduplicate gaps, because the next leader reports those after the last event again.
   const gaps = new Map<string, number>();
@@ -70,7 +70,7 @@ function readPartition(
         return;
       } catch (error) {
         if (clock.now() - startMs > servedMs) tries = 0;
-        if (tries >= triesMax || !isFailover(error) || !hasCopies(stream.name)) throw error;
+        if (tries >= triesMax || !isFailover(error) || !isReplicated(stream.name)) throw error;
         await sleep(clock, retryPauseMs(clock, pace, error));
       }
     }

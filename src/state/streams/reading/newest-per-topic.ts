@@ -28,7 +28,7 @@ export class NewestPerTopic {
   readonly #kept: IndexTable<number[]>;
   /** The oldest retained sequence of any evicted topic. */
   #oldestForgotten = Infinity;
-  /** Number of calls of `doubt`. A change makes a running scan start again. */
+  /** Number of calls of `invalidate`. A change makes a running scan start again. */
   #doubts = 0;
   /** False until the log has been scanned. Until then, all records count as retained. */
   #isComplete = false;
@@ -40,7 +40,7 @@ export class NewestPerTopic {
     this.#kept = new IndexTable(place, {
       kind: 'topics',
       weigh: (kept) => weighList(kept.length),
-      onForgotten: (_key, kept) => {
+      onEvicted: (_key, kept) => {
         if ((kept.at(-1) ?? 0) < log.first) return false;
         this.#oldestForgotten = Math.min(this.#oldestForgotten, kept[0] ?? 0);
         return true;
@@ -58,7 +58,7 @@ export class NewestPerTopic {
   }
 
   /** Invalidates the index, because it includes records that the log failed to store. The log must be scanned again. */
-  doubt(): void {
+  invalidate(): void {
     this.#kept.clear();
     this.#oldestForgotten = Infinity;
     this.#doubts += 1;
@@ -85,7 +85,7 @@ export class NewestPerTopic {
     else this.#kept.count(weighList(kept.length) - weighList(kept.length - 1));
   }
 
-  isKept(topic: string, sequence: number): boolean {
+  isRetained(topic: string, sequence: number): boolean {
     const kept = this.#isComplete ? this.#kept.get(shortenKey(topic)) : undefined;
     return kept === undefined || kept.length < this.#max || sequence >= (kept[0] ?? 0);
   }

@@ -30,7 +30,7 @@ export class TopicHeads implements StreamIndex {
     this.#log = log;
     this.#sequences = new IndexTable(place, {
       kind: 'expect',
-      onForgotten: (key, sequence) => this.#noteForgotten(key, sequence),
+      onEvicted: (key, sequence) => this.#noteForgotten(key, sequence),
     });
     this.ready = readStored(log, () => log.first, this);
   }
@@ -39,7 +39,7 @@ export class TopicHeads implements StreamIndex {
    * Returns true if `get` cannot determine whether the topic has a record after `expect`. The next `lookUp` then
    * includes the topic.
    */
-  ask(topic: string, expect: number): boolean {
+  requestLookUp(topic: string, expect: number): boolean {
     if (this.#newestForgotten <= expect || this.#newestForgotten < this.#log.first) return false;
     const key = shortenKey(topic);
     if (this.#find(key) !== undefined || this.#forgotten?.mayHave(key) !== true) return false;
@@ -47,7 +47,7 @@ export class TopicHeads implements StreamIndex {
     return true;
   }
 
-  /** Scans the log once for all topics that `ask` has queued. `get` MUST wait for the scan. */
+  /** Scans the log once for all topics that `requestLookUp` has queued. `get` MUST wait for the scan. */
   lookUp(): Promise<void> {
     this.#found = this.#wanted;
     this.#wanted = undefined;

@@ -52,7 +52,7 @@ class BridgeRun {
       await this.#until(() => this.#judge());
       await this.#run.stopAll();
     } catch (error) {
-      this.#run.faults.push(`${this.#kind}: ${String(error)}`);
+      this.#run.violations.push(`${this.#kind}: ${String(error)}`);
     }
     const arrivals = this.#arrivals;
     const repeated = arrivals.length - new Set(arrivals.map(({ id }) => id)).size;
@@ -153,7 +153,7 @@ class BridgeRun {
     const info = await this.#run.cluster.node(name).bridges.info('up');
     this.#sums += info.parts.length;
     if (!info.parts.every(({ counters }) => addsUp(counters))) {
-      this.#run.faults.push(`wrong sum: ${JSON.stringify(info.counters)}`);
+      this.#run.violations.push(`wrong sum: ${JSON.stringify(info.counters)}`);
     }
     return info;
   }

@@ -56,7 +56,7 @@ export class OrderClients {
    * Checks the order of the wills that the subscriber has received. Call it only if no node was unresponsive for long,
    * because such a node may receive the messages of two others in any order.
    */
-  findWillFaults(): string[] {
+  findWillViolations(): string[] {
     const live = this.clients[1].messages.filter(({ retain }) => !retain);
     return findWillFaults(
       live.map(({ payload }) => payload.toString()),
@@ -68,7 +68,7 @@ export class OrderClients {
    * Changes a retained value while new clients subscribe, and checks that all subscribers end with the latest values.
    * The cluster must be stable.
    */
-  async findFaults(): Promise<string[]> {
+  async findViolations(): Promise<string[]> {
     await this.connect();
     const [device, watcher] = this.clients;
     const topic = `order/${this.#seed}/door`;

@@ -111,7 +111,7 @@ class SessionsRun {
     await this.#order.connect();
     await this.#finish();
     await this.#fail();
-    await this.#brokers.calm();
+    await this.#brokers.untilStable();
     this.#planLoad(6, 20);
     await cluster.pass(1200);
     await this.#finish();
@@ -120,8 +120,8 @@ class SessionsRun {
     await cluster.pass(400);
     // Wait longer before reporting, in case delivery is only slow.
     if (this.#findFaults(late).length > 0) await cluster.pass(20_000);
-    const faults = [...this.#findFaults(late), ...(await this.#order.findFaults())];
-    if (['stop', 'kill', 'two-kills'].includes(this.#failure)) faults.push(...this.#order.findWillFaults());
+    const faults = [...this.#findFaults(late), ...(await this.#order.findViolations())];
+    if (['stop', 'kill', 'two-kills'].includes(this.#failure)) faults.push(...this.#order.findWillViolations());
     if (this.#hasCopies) faults.push(...(await cluster.settle(this.#findStreamFaults())));
     const counts = {
       [this.#failure]: 1,
@@ -167,7 +167,7 @@ class SessionsRun {
       case 'two-kills':
         this.#kill(victim);
         if (this.#hasCopies) cluster.disk(victim).erase();
-        if (this.#random.below(2) === 0) await this.#brokers.calm();
+        if (this.#random.below(2) === 0) await this.#brokers.untilStable();
         await this.#brokers.startAll();
         // A wiped voter counts as failed until it has caught up. A second failure before that would stop the registry.
         if (this.#hasCopies) await cluster.pass(5000);
@@ -221,7 +221,7 @@ class SessionsRun {
     this.#planLoad(20, cutMs);
     await this.#cluster.pass(cutMs);
     faults.heal();
-    await this.#brokers.calm();
+    await this.#brokers.untilStable();
     await this.#cluster.pass(3000);
     await this.#finish();
     for (const message of this.#published) if (!safe.has(message)) this.#uncertain.add(message);

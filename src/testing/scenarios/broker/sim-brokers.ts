@@ -39,7 +39,7 @@ export class SimBrokers {
   }
 
   /** True if every node sees all others, and each slot has one owner and a complete follower. */
-  get isCalm(): boolean {
+  get isStable(): boolean {
     const { running } = this.cluster;
     if (running.some((name) => this.cluster.node(name).members().length !== running.length)) return false;
     const infos = running
@@ -65,18 +65,18 @@ export class SimBrokers {
     return { owner, copy: explain(owner)?.copy ?? '' };
   }
 
-  /** Starts the nodes that are not running, and waits until `isCalm`. */
+  /** Starts the nodes that are not running, and waits until `isStable`. */
   async startAll(): Promise<this> {
     await this.start(this.#names.filter((name) => !this.cluster.running.includes(name)));
     return this;
   }
 
   /**
-   * Starts some nodes, and waits until `isCalm`. `suffix` is appended to the machine's name to form the node's name.
+   * Starts some nodes, and waits until `isStable`. `suffix` is appended to the machine's name to form the node's name.
    */
   async start(names: readonly string[], suffix = '', options: NodeOptions = {}): Promise<void> {
     await this.open(names, suffix, options);
-    await this.calm();
+    await this.untilStable();
   }
 
   /** Like `start`, but it only waits until the ports are open. */
@@ -84,9 +84,9 @@ export class SimBrokers {
     await this.cluster.settle(Promise.all(names.map((name) => this.#start(name, { ...options, name: name + suffix }))));
   }
 
-  /** Lets time pass until `isCalm`. */
-  async calm(): Promise<void> {
-    for (let step = 0; step === 0 || !this.isCalm; step += 1) {
+  /** Lets time pass until `isStable`. */
+  async untilStable(): Promise<void> {
+    for (let step = 0; step === 0 || !this.isStable; step += 1) {
       assert(step < 1200, 'brokers that are calm within two minutes');
       await this.cluster.pass(100);
     }

@@ -11,7 +11,7 @@ export interface MarkedValue {
 
 /**
  * Checks the guarantees of the event bus in a simulation, as a black box. A scenario reports each publish, receipt,
- * delivery and loss report to it, and calls `judgeLosses` at the end. Violations are collected in `faults`. Publishers
+ * delivery and loss report to it, and calls `checkLosses` at the end. Violations are collected in `faults`. Publishers
  * are identified by their generation (`life`), written as `NODE@EPOCH`.
  *
  * Each delivery is checked immediately: the event must have been published, match the subscription, arrive only once,
@@ -41,7 +41,7 @@ export class BusChecker {
     const expected = this.#subscriptions.filter(
       (subscription) =>
         subscription.isSure &&
-        subscription.wants(topic) &&
+        subscription.matches(topic) &&
         (subscription.life === value.life || (subscription.isKnownTo(value.life) && known.has(subscription.way))),
     );
     const expectations = expected.map((subscription) => ({ subscription, revision: subscription.revision }));
@@ -78,7 +78,7 @@ export class BusChecker {
   }
 
   /** Records that a generation of a node has ended. Its subscriptions must receive nothing more. */
-  lifeEnded(life: string): void {
+  generationEnded(life: string): void {
     for (const subscription of this.#subscriptions) if (subscription.life === life) subscription.end();
   }
 
@@ -102,16 +102,16 @@ export class BusChecker {
     }
     if (published.gotBy.has(subscription)) fail('came twice');
     published.gotBy.add(subscription);
-    if (!subscription.wants(event.topic)) fail('was not wanted');
+    if (!subscription.matches(event.topic)) fail('was not wanted');
     if (subscription.isOver) fail('came after stop');
     const last = subscription.lastOf.get(value.life) ?? 0;
     if (value.number <= last) fail(`came after number ${last}`);
     subscription.lastOf.set(value.life, value.number);
-    subscription.came(value);
+    subscription.recordDelivery(value);
   }
 
   /** Checks that every missing event is explained. Call it once everything has had time to arrive. */
-  judgeLosses(): void {
+  checkLosses(): void {
     const missing = new Map<string, Missing>();
     for (const event of this.#published) {
       // A publish that never returned promised nothing.
@@ -209,7 +209,7 @@ export class CheckedSubscription {
   /** Generations of the other nodes that are confirmed to know the current patterns. */
   #knownTo: ReadonlySet<string> = new Set();
   #patterns: readonly TopicPattern[];
-  /** Cached results of `wants`, by topic. Runs have few topics and many events. */
+  /** Cached results of `matches`, by topic. Runs have few topics and many events. */
   #answers = new Map<string, boolean>();
 
   constructor(checker: BusChecker, life: string, patterns: readonly string[], index: number) {
@@ -240,7 +240,7 @@ export class CheckedSubscription {
   }
 
   /** Records that all linked peers know the subscription. Other nodes learn of it with their next link. */
-  sure(linked: Iterable<string>): void {
+  markKnown(linked: Iterable<string>): void {
     this.isSure = true;
     this.#knownTo = new Set([...this.#knownTo, ...linked]);
   }
@@ -254,7 +254,7 @@ export class CheckedSubscription {
     this.isSure = false;
   }
 
-  wants(topic: string): boolean {
+  matches(topic: string): boolean {
     const known = this.#answers.get(topic);
     if (known !== undefined) return known;
     const segments = topicToSegments(topic);
@@ -272,9 +272,9 @@ export class CheckedSubscription {
   }
 
   /** Records a delivery. Only `BusChecker` calls it. */
-  came({ life, number }: MarkedValue): void {
+  recordDelivery({ life, number }: MarkedValue): void {
     this.#got += 1;
-    this.gaps.came(life, number, this.#got);
+    this.gaps.recordDelivery(life, number, this.#got);
   }
 }
 
@@ -306,7 +306,7 @@ export class GapLog {
    * Records the subscription's delivery number `got`. If that exceeds the events received before a gap, this event came
    * after the gap and bounds it.
    */
-  came(life: string, number: number, got: number): void {
+  recordDelivery(life: string, number: number, got: number): void {
     for (const gap of this.#openEnded.get(life) ?? []) {
       if (got > gap.receivedBefore) gap.below = Math.min(gap.below, number);
     }

@@ -73,7 +73,7 @@ class BusRun {
     else if (draw < 92) this.#toggleCut(name);
     else if (draw < 96) this.#congest(name);
     else if (draw < 98) await this.#restart(name);
-    for (const host of this.#hosts.values()) host.subscriptions.beSureAgain();
+    for (const host of this.#hosts.values()) host.subscriptions.reconfirm();
     await this.#sim.runAsync(this.#random.below(60));
   }
 
@@ -89,7 +89,7 @@ class BusRun {
     const isQuiet = (): boolean => [...this.#hosts.values()].every(isIdle);
     const hasSettled = await this.#sim.runUntil(isQuiet, quietMaxMs);
     if (!hasSettled) this.#checker.faults.push(`not quiet ${quietMaxMs} ms after all healed`);
-    this.#checker.judgeLosses();
+    this.#checker.checkLosses();
     this.#compareInterest();
     for (const name of names) await this.#end(name);
     this.#hub.stop();
@@ -100,7 +100,7 @@ class BusRun {
       Array.from(this.#hosts, ([node, { bus, subscriptions }]) => ({
         node,
         topic,
-        wants: subscriptions.wants(topic),
+        wants: subscriptions.isSubscribedTo(topic),
         sendsTo: [...new Set(bus.explain(topic).nodes.map((one) => one.node))],
       })),
     );
@@ -155,7 +155,7 @@ class BusRun {
 
   async #end(name: string): Promise<void> {
     const host = this.#host(name);
-    this.#checker.lifeEnded(host.life);
+    this.#checker.generationEnded(host.life);
     await host.bus.stop();
     await host.tables.stop();
   }

@@ -53,7 +53,7 @@ export class LossLog {
   }
 
   /** Returns the number of events from one generation to another that were reported as lost or unknown. */
-  toldOf(from: string, to: string): number {
+  reportedOf(from: string, to: string): number {
     return this.#told.get(`${from}>${to}`) ?? 0;
   }
 
@@ -64,7 +64,7 @@ export class LossLog {
       else if (kind === 'unsent') this.unsent += count;
       else this.refused += count;
       const to = `${peer}@${epoch}`;
-      this.#told.set(`${life}>${to}`, this.toldOf(life, to) + count);
+      this.#told.set(`${life}>${to}`, this.reportedOf(life, to) + count);
       this.#checker.senderLost(life, peer, count);
     });
   }
@@ -85,7 +85,7 @@ export function listInterests(hosts: readonly EventNode[], topics: readonly stri
     hosts.map(({ node, subscriptions }) => ({
       node: node.name,
       topic,
-      wants: subscriptions.wants(topic),
+      wants: subscriptions.isSubscribedTo(topic),
       sendsTo: node.bus.explain(topic).nodes.flatMap((one) => (one.linked ? one.node : [])),
     })),
   );

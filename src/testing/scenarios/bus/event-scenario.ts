@@ -142,7 +142,7 @@ class EventRun {
     else if (draw < 72) this.#confirm(host);
     else if (draw < 78) this.#ask(host);
     else this.#changeGroups(host);
-    for (const one of this.#hosts.values()) one.subscriptions.beSureAgain();
+    for (const one of this.#hosts.values()) one.subscriptions.reconfirm();
     await this.#cluster.pass(this.#random.below(10) === 0 ? this.#random.below(6000) : this.#random.below(200));
   }
 
@@ -203,7 +203,7 @@ class EventRun {
   #ended(name: string): void {
     const host = this.#hosts.get(name);
     if (host === undefined) return;
-    this.#checker.lifeEnded(host.life);
+    this.#checker.generationEnded(host.life);
     this.#hosts.delete(name);
   }
 
@@ -261,7 +261,7 @@ class EventRun {
     const answer = host.node.bus.request(`/ask/${name}`, question, { timeoutMs: requestMs });
     this.#watch(host, `request ${question} of ${name}`, answer, (event) => {
       this.#counts.answered += 1;
-      this.#requests.answered(question, name, event.value);
+      this.#requests.responded(question, name, event.value);
     });
   }
 
@@ -334,8 +334,8 @@ class EventRun {
     await simulator.runUntil(() => isQuiet([...this.#hosts.values()]), 180_000);
     await this.#cluster.pass(quietMs);
     for (const { life, open } of this.#hosts.values()) this.#requests.ended(life, open);
-    this.#checker.judgeLosses();
-    for (const group of this.#eachGroup()) group.judge((from, to) => this.#log.toldOf(from, to));
+    this.#checker.checkLosses();
+    for (const group of this.#eachGroup()) group.judge((from, to) => this.#log.reportedOf(from, to));
     for (const name of this.#names) await this.#stopNode(name);
   }
 

@@ -50,8 +50,8 @@ export class RandomSubscriptions {
     return this.entries.every(({ subscription }) => subscription.stats.queued === 0);
   }
 
-  wants(topic: string): boolean {
-    return this.entries.some(({ checked }) => checked.wants(topic));
+  isSubscribedTo(topic: string): boolean {
+    return this.entries.some(({ checked }) => checked.matches(topic));
   }
 
   add(): void {
@@ -111,7 +111,7 @@ export class RandomSubscriptions {
    * Waits for readiness again where a newly linked node is not yet known to have a subscription. Nodes that had no link
    * when it was announced learn of it later.
    */
-  beSureAgain(): void {
+  reconfirm(): void {
     const linked = this.#owner.linked();
     for (const entry of this.entries) {
       const { checked } = entry;
@@ -127,7 +127,7 @@ export class RandomSubscriptions {
     const { revision } = subscription;
     subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).then(
       () => {
-        if (!checked.isOver && subscription.revision === revision) checked.sure(this.#owner.linked());
+        if (!checked.isOver && subscription.revision === revision) checked.markKnown(this.#owner.linked());
         return undefined;
       },
       // An injected fault outlasted the timeout, so the checker expects no events.

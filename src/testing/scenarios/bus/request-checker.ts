@@ -11,7 +11,7 @@ export class RequestChecker {
   readonly faults: string[] = [];
 
   /** Checks a response. A node responds with its `NODE@EPOCH`, followed by the request. */
-  answered(question: string, asked: string, answer: unknown): void {
+  responded(question: string, asked: string, answer: unknown): void {
     const [life = '', ...words] = String(answer).split(' ');
     if (life.startsWith(`${asked}@`) && words.join(' ') === question) return;
     this.faults.push(`${question} of ${asked} was answered by ${String(answer)}`);

@@ -48,7 +48,7 @@ class EdgeRun {
     for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
     for (const name of [...hubs, ...edges]) this.#makeSpace(name);
     await this.#run.heal((name) => this.#start(name));
-    this.#run.faults.push(...(await this.#run.untilRight(2000, calmMaxMs, () => this.#judge())));
+    this.#run.violations.push(...(await this.#run.untilNoViolations(2000, calmMaxMs, () => this.#judge())));
     this.#isStopping = true;
     await this.#run.stopAll();
     const acknowledged = [...this.#checkers.values()].reduce((sum, checker) => sum + checker.acknowledged, 0);
@@ -66,7 +66,7 @@ class EdgeRun {
     const sources = [{ edge: '*', stream: 'readings' }];
     const stream = await this.#run.cluster.node('h1').streams.define('all', { sources, whenFull: 'refuse' });
     this.#follow(stream).catch((error: unknown) => {
-      if (!this.#isStopping) this.#run.faults.push(`following the hub: ${String(error)}`);
+      if (!this.#isStopping) this.#run.violations.push(`following the hub: ${String(error)}`);
     });
   }
 
@@ -86,7 +86,7 @@ class EdgeRun {
     if (kind === 'backups') this.#backUp(name);
     else if (kind === 'restores') await this.#restore(name);
     else if (kind === 'fullDisks') this.#fill(name);
-    else if (kind !== 'start') this.#run.strike(kind, name);
+    else if (kind !== 'start') this.#run.inject(kind, name);
     else if (!cluster.running.includes(name)) await this.#start(name);
     await cluster.pass(random.below(random.below(6) === 0 ? 12_000 : 1000));
   }

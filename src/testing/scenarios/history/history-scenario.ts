@@ -56,7 +56,7 @@ class HistoryRun {
     const { cluster, random } = this.#run;
     await this.#run.attempt('the start', Promise.all(this.#names.map((name) => this.#start(name))));
     every(cluster.network.machine('clients').clock, 250, () => this.#send());
-    for (let step = 0; step < steps && this.#run.faults.length === 0; step += 1) {
+    for (let step = 0; step < steps && this.#run.violations.length === 0; step += 1) {
       await this.#run.attempt('a removal', this.#writeAndRemove(`old/${step}`));
       const leader = await this.#findWorkingLeader();
       const repairClock = random.below(2) === 0 ? this.#run.jumpClock(leader) : undefined;
@@ -77,7 +77,8 @@ class HistoryRun {
     await this.#run.attempt('the last compaction', this.#anyStore().compact(neverCancelled), 180_000);
     await this.#judge(true);
     const acknowledged = this.#sent.filter(({ isAcknowledged }) => isAcknowledged).length;
-    if (acknowledged < this.#sent.length / 10) this.#run.faults.push(`only ${acknowledged} readings were acknowledged`);
+    if (acknowledged < this.#sent.length / 10)
+      this.#run.violations.push(`only ${acknowledged} readings were acknowledged`);
     return this.#run.outcome({ sent: this.#sent.length, acknowledged });
   }
 
@@ -144,7 +145,7 @@ class HistoryRun {
     const goals = new Map(cluster.running.map((name) => [name, writtenOf(name) + random.below(4000)]));
     const find = (): string | undefined => cluster.running.find((name) => writtenOf(name) > (goals.get(name) ?? 0));
     if (!(await cluster.simulator.runUntil(() => find() !== undefined, 120_000))) {
-      this.#run.faults.push('no leader writes pages');
+      this.#run.violations.push('no leader writes pages');
     }
     await cluster.pass(random.below(50) / 10);
     return find() ?? 'a';
@@ -159,7 +160,7 @@ class HistoryRun {
     if (kind === 'fullDisks') disk.faults.totalBytes = disk.names.usedBytes + random.below(300);
     else if (kind === 'pauses') cluster.network.machine(name).loop.stall(awayMs, 'timer');
     else if (kind === 'stops') await this.#run.attempt(`the stop of ${name}`, cluster.stop(name));
-    else this.#run.strike(kind, name);
+    else this.#run.inject(kind, name);
     for (const missing of this.#run.missing) this.#stores.delete(missing);
     await cluster.pass(awayMs);
     disk.faults.totalBytes = soundDisk().totalBytes;
@@ -182,7 +183,7 @@ class HistoryRun {
     if (seen === undefined) return;
     this.#run.count('answers');
     const sent = this.#sent.map((reading) => ({ ...reading, isAcknowledged: acknowledged.has(reading) }));
-    this.#run.faults.push(...findHistoryFaults({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
+    this.#run.violations.push(...findHistoryFaults({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
   }
 
   /**
@@ -201,7 +202,7 @@ class HistoryRun {
     };
     try {
       const { completeUntilMs, notes = [] } = await store.catchUp(range, neverCancelled);
-      this.#run.faults.push(...notes.filter((note) => note.includes('was lost')));
+      this.#run.violations.push(...notes.filter((note) => note.includes('was lost')));
       if (completeUntilMs < askedMs && !isQuiet) return undefined;
       for await (const points of store.readPoints(selection, neverCancelled)) seen.points.push(...points);
       for await (const names of store.listDevices(undefined, neverCancelled)) seen.devices.push(...names);

@@ -50,7 +50,7 @@ interface Observer {
  * the actual member list with the model and checks the size limits.
  *
  * `MembershipRun` checks the rules `convergence` and `healthy-pair` (two healthy nodes that can reach each other do not
- * stay apart), and reports through `blame`. `checked` counts each check that could have failed.
+ * stay apart), and reports through `reportViolation`. `checked` counts each check that could have failed.
  */
 export class MembershipChecker {
   readonly faults: string[] = [];
@@ -83,8 +83,8 @@ export class MembershipChecker {
    * in the next turn, so a mismatch between the list and the events counts only if it persists through two calls of
    * `later`.
    */
-  look(watched: Watched, later: (look: () => void) => void): void {
-    this.#truth.noteAll();
+  poll(watched: Watched, later: (look: () => void) => void): void {
+    this.#truth.recordAll();
     const observer = this.#observers.get(watched);
     if (observer === undefined) return;
     this.#lookAtSelf(observer);
@@ -95,22 +95,22 @@ export class MembershipChecker {
   }
 
   /** Records each node's current statement about itself. */
-  note(): void {
-    this.#truth.noteAll();
+  recordStatements(): void {
+    this.#truth.recordAll();
   }
 
   /** Records a violation of a rule. */
-  blame(rule: MembershipRule, text: string): void {
+  reportViolation(rule: MembershipRule, text: string): void {
     if (this.faults.length < faultsMax) this.faults.push(`${rule}: ${Math.round(this.#nowMs())} ms: ${text}`);
   }
 
   #told(observer: Observer, event: MemberEvent): void {
-    this.#truth.noteAll();
+    this.#truth.recordAll();
     const { kind, member } = event;
     const what = `${observer.name} is told ${kind} ${textOf(member)}`;
     if (member.name === observer.name) {
       this.#count('self-liveness');
-      if (kind !== 'updated') this.blame('self-liveness', what);
+      if (kind !== 'updated') this.reportViolation('self-liveness', what);
       return;
     }
     this.#checkTruth(what, member);
@@ -124,9 +124,9 @@ export class MembershipChecker {
   #checkPair(what: string, before: Belief | undefined, { kind, member }: MemberEvent): void {
     this.#count('illegal-pair');
     const from = before?.status ?? 'unknown';
-    if (!befores[kind].includes(from)) this.blame('illegal-pair', `${what} while it is ${from}`);
+    if (!befores[kind].includes(from)) this.reportViolation('illegal-pair', `${what} while it is ${from}`);
     else if (kind !== 'joined' && before?.epoch !== member.epoch) {
-      this.blame('illegal-pair', `${what} while it knows epoch ${before?.epoch}`);
+      this.reportViolation('illegal-pair', `${what} while it knows epoch ${before?.epoch}`);
     }
   }
 
@@ -134,20 +134,20 @@ export class MembershipChecker {
     this.#count('incarnation-monotonic');
     const isSameEpoch = before.epoch === member.epoch;
     if (member.epoch < before.epoch || (isSameEpoch && member.incarnation < before.incarnation)) {
-      this.blame('incarnation-monotonic', `${what} after ${before.epoch}/${before.incarnation}`);
+      this.reportViolation('incarnation-monotonic', `${what} after ${before.epoch}/${before.incarnation}`);
     }
     if (kind !== 'joined' || !isSameEpoch) return;
     this.#count('no-resurrection');
-    if (before.status === 'left') this.blame('no-resurrection', `${what} after it left`);
+    if (before.status === 'left') this.reportViolation('no-resurrection', `${what} after it left`);
     else if (member.incarnation <= before.incarnation) {
-      this.blame('no-resurrection', `${what} after it was held for failed at ${before.incarnation}`);
+      this.reportViolation('no-resurrection', `${what} after it was held for failed at ${before.incarnation}`);
     }
   }
 
   #checkTruth(what: string, member: Member): void {
     this.#count('self-incarnation');
-    const fault = this.#truth.findFault(member);
-    if (fault !== undefined) this.blame('self-incarnation', `${what}, which ${fault}`);
+    const fault = this.#truth.findError(member);
+    if (fault !== undefined) this.reportViolation('self-incarnation', `${what}, which ${fault}`);
   }
 
   #lookAtSelf(observer: Observer): void {
@@ -155,18 +155,22 @@ export class MembershipChecker {
     this.#count('self-incarnation');
     const isSameEpoch = self.epoch === observer.selfEpoch;
     if (self.epoch < observer.selfEpoch || (isSameEpoch && self.incarnation < observer.selfIncarnation)) {
-      this.blame('self-incarnation', `${observer.name} went back from ${observer.selfIncarnation} to ${textOf(self)}`);
+      this.reportViolation(
+        'self-incarnation',
+        `${observer.name} went back from ${observer.selfIncarnation} to ${textOf(self)}`,
+      );
     }
     observer.selfEpoch = self.epoch;
     observer.selfIncarnation = self.incarnation;
     if (!isUp) return;
     this.#count('self-liveness');
-    if (self.status !== 'alive') this.blame('self-liveness', `${observer.name} holds itself for ${self.status}`);
+    if (self.status !== 'alive')
+      this.reportViolation('self-liveness', `${observer.name} holds itself for ${self.status}`);
   }
 
   /**
    * Compares the member list with the events so far. On a mismatch, returns false in the mode `doubt`, and records a
-   * violation in the mode `blame`.
+   * violation in the mode `reportViolation`.
    */
   #lookAtTable(observer: Observer, unequal: 'doubt' | 'blame'): boolean {
     const { name, watched, beliefs } = observer;
@@ -176,7 +180,7 @@ export class MembershipChecker {
     const { goneCount, updateCount, healthScore } = watched;
     if (members.length + goneCount > names || updateCount > names || healthScore > this.#limits.healthMax) {
       const sizes = `${members.length} live, ${goneCount} gone, ${updateCount} updates, health ${healthScore}`;
-      this.blame('boundedness', `${name} has ${sizes} where ${names} names ever were`);
+      this.reportViolation('boundedness', `${name} has ${sizes} where ${names} names ever were`);
     }
     for (const member of members) {
       if (member.name === name) continue;
@@ -185,9 +189,9 @@ export class MembershipChecker {
       const belief = beliefs.get(member.name);
       if (belief === undefined || belief.epoch !== member.epoch || belief.status !== member.status) {
         if (unequal === 'doubt') return false;
-        this.blame('illegal-pair', `${what}, but was told ${belief?.status ?? 'nothing'}`);
+        this.reportViolation('illegal-pair', `${what}, but was told ${belief?.status ?? 'nothing'}`);
       } else if (member.incarnation < belief.incarnation) {
-        this.blame('incarnation-monotonic', `${what}, after ${belief.incarnation}`);
+        this.reportViolation('incarnation-monotonic', `${what}, after ${belief.incarnation}`);
       } else {
         belief.incarnation = member.incarnation;
       }
@@ -203,7 +207,7 @@ export class MembershipChecker {
   #checkMetadata(what: string, member: Member): void {
     if (member.status !== 'alive' || member.metadata === undefined || member.metadata.length === 0) return;
     this.#count('metadata-per-incarnation');
-    if (!this.#truth.isMetadataTrue(member)) this.blame('metadata-per-incarnation', what);
+    if (!this.#truth.isMetadataTrue(member)) this.reportViolation('metadata-per-incarnation', what);
   }
 
   #count(rule: MembershipRule): void {

@@ -113,7 +113,7 @@ export class MembershipRun {
     });
     member.started.catch((error: unknown) => {
       if (this.#hostOf.get(name) !== host) return;
-      this.checker.blame('convergence', `${name} does not start: ${String(error)}`);
+      this.checker.reportViolation('convergence', `${name} does not start: ${String(error)}`);
     });
     this.#hostOf.set(name, host);
     const plain = watchedOf(member.membership);
@@ -197,7 +197,7 @@ export class MembershipRun {
     const membership = host === '' ? undefined : this.#sim.get(host);
     this.#within(host, () => {
       membership?.updateMetadata(bytes);
-      this.checker.note();
+      this.checker.recordStatements();
     });
   }
 
@@ -231,18 +231,18 @@ export class MembershipRun {
     const isOneView = await this.#sim.simulator.runUntil(() => this.#isOneView(), this.convergenceMs);
     this.#counts['converged-ms'] = Math.round(this.#sim.simulator.now() - from);
     if (!isOneView) {
-      for (const text of this.#differences()) this.checker.blame('convergence', text);
+      for (const text of this.#differences()) this.checker.reportViolation('convergence', text);
       await this.#sim.run(this.convergenceMs);
     } else {
       await this.#sim.run(stayMs);
     }
     this.checker.checked['healthy-pair'] += this.#hostOf.size * (this.#hostOf.size - 1);
-    for (const text of this.#differences()) this.checker.blame('healthy-pair', `still, ${text}`);
+    for (const text of this.#differences()) this.checker.reportViolation('healthy-pair', `still, ${text}`);
     // A suspicion about a member that failed long ago may resurface once, but such updates must stop too.
     const isQuiet = (): boolean =>
       this.#hostOf.size < 2 || this.#live().every(([, watched]) => watched.updateCount === 0);
     if (!(await this.#sim.simulator.runUntil(isQuiet, stayMs))) {
-      this.checker.blame('boundedness', 'updates are sent without end');
+      this.checker.reportViolation('boundedness', 'updates are sent without end');
     }
   }
 
@@ -286,7 +286,7 @@ export class MembershipRun {
   #lookAgain(): void {
     for (const [name, watched] of this.#live()) {
       const host = this.#hostOf.get(name) ?? '';
-      this.#within(host, () => this.checker.look(watched, (look) => this.#within(host, look)));
+      this.#within(host, () => this.checker.poll(watched, (look) => this.#within(host, look)));
     }
     this.#cancelLook = this.#sim.simulator.setTimer(after(this.#sim.simulator.now(), lookMs), () => this.#lookAgain());
   }

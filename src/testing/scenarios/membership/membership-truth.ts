@@ -35,12 +35,12 @@ export class MembershipTruth {
   }
 
   /** Records the current state of all processes. Call it before checking a node's view. */
-  noteAll(): void {
+  recordAll(): void {
     for (const nodes of this.#nodes.values()) for (const node of nodes) note(node);
   }
 
   /** Returns why this view of a member is impossible, or `undefined` if it is possible. */
-  findFault(member: Member): string | undefined {
+  findError(member: Member): string | undefined {
     const node = this.#nodes.get(member.name)?.find(({ epochs }) => epochs.has(member.epoch));
     if (node === undefined) return 'is a life that never was';
     const { self } = node.watched;

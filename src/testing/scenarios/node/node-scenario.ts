@@ -75,7 +75,7 @@ class NodeRun {
       this.#run.count('losses');
       network.faults.setEverywhere({ lossPercent: random.below(20) });
     } else if (kind !== 'kills' || cluster.running.length > 1) {
-      this.#run.strike(kind, name);
+      this.#run.inject(kind, name);
     }
     await cluster.pass(500 + random.below(4000));
   }
@@ -103,7 +103,7 @@ class NodeRun {
 
   async #becomesRight(findFaults: () => string[], maxMs: number): Promise<boolean> {
     const isRight = await this.#run.cluster.simulator.runUntil(() => findFaults().length === 0, maxMs);
-    if (!isRight) this.#run.faults.push(...findFaults());
+    if (!isRight) this.#run.violations.push(...findFaults());
     return isRight;
   }
 
@@ -122,7 +122,7 @@ class NodeRun {
       if (last === `hello ${to}`) return;
       await this.#run.cluster.pass(500);
     }
-    this.#run.faults.push(`call from ${from.name} to ${to} for ${linkedMaxMs} ms: ${last}`);
+    this.#run.violations.push(`call from ${from.name} to ${to} for ${linkedMaxMs} ms: ${last}`);
   }
 
   async #checkEvent(from: ClusterNode): Promise<void> {
@@ -134,7 +134,7 @@ class NodeRun {
     await this.#run.attempt(`subscriptions to ${topic}`, ready, 6000);
     from.bus.publish(topic, { from: from.name });
     await this.#run.cluster.pass(1000);
-    this.#run.faults.push(...findEventFaults(this.#names, from.name, gotBy));
+    this.#run.violations.push(...findEventFaults(this.#names, from.name, gotBy));
     for (const subscription of subscriptions) subscription.stop();
   }
 

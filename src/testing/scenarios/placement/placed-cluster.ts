@@ -49,7 +49,7 @@ export class PlacedCluster {
   readonly nodes: Map<string, PlacedNode> = new Map();
   readonly counts: Record<string, number> = {};
   /** True while no call may fail. A failed call is then a violation. */
-  isGentle = false;
+  expectsSuccess = false;
   readonly #wasStrict: boolean;
 
   constructor(seed: number, kind: ClusterKind) {
@@ -95,7 +95,7 @@ export class PlacedCluster {
   async startMember(name: string, seeds: readonly string[]): Promise<void> {
     const { isStrict, isStored, isThrottled } = this.kind;
     const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
-    if (!isStrict) this.checker.wasPlain(allSlots);
+    if (!isStrict) this.checker.wasNonStrict(allSlots);
     const starting = this.sim.start(name, {
       seeds: [...new Set([name, ...seeds])].map((host) => `${host}:7700`),
       ...(isStored ? { data: 'data' } : {}),
@@ -135,7 +135,7 @@ export class PlacedCluster {
     this.nodes.delete(name);
   }
 
-  /** Allows the sides of a partition to diverge until the next `calm`, unless the role is strict. */
+  /** Allows the sides of a partition to diverge until the next `awaitStable`, unless the role is strict. */
   allowSplit(): void {
     this.checker.isSplit = !this.kind.isStrict;
   }
@@ -144,7 +144,7 @@ export class PlacedCluster {
    * Waits until the cluster is stable: all nodes know each other, and each slot has its owner and its followers. The
    * next fault may then be injected.
    */
-  async calm(): Promise<void> {
+  async awaitStable(): Promise<void> {
     // After a partition, the last records are offered for merging within a second.
     const calmMs = this.checker.isSplit ? 1500 : 200;
     for (let waitedMs = 0, sinceMs = 0; waitedMs - sinceMs < calmMs;) {
@@ -160,7 +160,7 @@ export class PlacedCluster {
   }
 
   /** Waits until each slot has an owner and up-to-date followers, even if the nodes define the role differently. */
-  async copied(): Promise<void> {
+  async awaitReplicated(): Promise<void> {
     const isCopied = (): boolean => {
       const infos = [...this.nodes.values()].flatMap(({ placement }) => placement.info());
       const owned = infos.reduce((total, info) => total + info.owned, 0);

@@ -73,7 +73,7 @@ export class PlacementChecker {
    * Records that the role is not strict. If it becomes strict, each of these slots may still merge until it has
    * confirmed a change.
    */
-  wasPlain(slots: readonly number[]): void {
+  wasNonStrict(slots: readonly number[]): void {
     this.#changing = new Set(slots);
   }
 

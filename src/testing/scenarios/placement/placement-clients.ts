@@ -43,7 +43,7 @@ export class PlacementClients {
     const cluster = this.#cluster;
     const [node] = cluster.nodes.values();
     this.#isOver = true;
-    cluster.isGentle = true;
+    cluster.expectsSuccess = true;
     if (node === undefined) return;
     await cluster.sim.settle(Promise.all(cluster.checker.keys.map((key) => this.#use(node, key, 'read', true))));
   }
@@ -78,7 +78,7 @@ export class PlacementClients {
     repeat: boolean,
   ): Promise<readonly number[] | undefined> {
     const cluster = this.#cluster;
-    const wasGentle = cluster.isGentle;
+    const wasGentle = cluster.expectsSuccess;
     try {
       const answer = await node.placement.call({ role: roleName, key, body: textToBytes(String(order)), repeat });
       cluster.count('answered');
@@ -87,7 +87,7 @@ export class PlacementClients {
       const error = ClusterError.from(cause, 'internal');
       cluster.count(error.code);
       if (error.ran === false && typeof order === 'number') cluster.checker.refused(order);
-      if (wasGentle && cluster.isGentle) cluster.checker.fail(`a call for ${key} failed: ${error.message}`);
+      if (wasGentle && cluster.expectsSuccess) cluster.checker.fail(`a call for ${key} failed: ${error.message}`);
       return undefined;
     }
   }

@@ -25,7 +25,7 @@ async function run(seed: number): Promise<SimOutcome> {
   const story = [JSON.stringify(kind)];
   try {
     for (const name of ['a', 'b', 'c', 'd'].slice(0, findRandom(random, [2, 3, 3, 4]))) await cluster.start(name);
-    await cluster.calm();
+    await cluster.awaitStable();
     clients.work();
     const chosen = random.below(3) === 0 ? [first, findRandom(random, names) ?? first] : [first];
     if (kind.isStored && kind.isStrict && !chosen.includes('redefined')) chosen.push('restoredFolder');
@@ -38,7 +38,7 @@ async function run(seed: number): Promise<SimOutcome> {
       story.push(`${name} of ${cluster.names.join('')} at ${cluster.sim.simulator.now().toFixed(0)} ms`);
       cluster.count(name);
       await (schedules[name] ?? diskSchedules[name])?.(cluster, clients);
-      await cluster.calm();
+      await cluster.awaitStable();
     }
     await clients.readAll();
   } catch (error) {

@@ -73,7 +73,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
   /** A paused node whose peers were all replaced must not conclude that it is alone. */
   async peersReplaced(cluster) {
     if (cluster.nodes.size < 3) await join(cluster);
-    await cluster.calm();
+    await cluster.awaitStable();
     const name = cluster.pick();
     const endMs = pause(cluster, name, 16_000);
     await cluster.sim.pass(12_000);
@@ -171,17 +171,17 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     // lasted.
     if (cluster.sim.network.faults.counts.piecesHeld > 0) await cluster.sim.pass(cluster.sim.simulator.now());
     if (cluster.kind.isStrict && cluster.nodes.size < 3) await join(cluster);
-    await cluster.calm();
-    cluster.isGentle = true;
+    await cluster.awaitStable();
+    cluster.expectsSuccess = true;
     for (const name of cluster.names) {
       clients.call(10);
       await cluster.pass(2);
       await cluster.stop(name);
       await cluster.start(name);
-      await cluster.calm();
+      await cluster.awaitStable();
     }
     await cluster.sim.pass(500);
-    cluster.isGentle = false;
+    cluster.expectsSuccess = false;
   },
 
   /**
@@ -206,7 +206,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     const { random, sim } = cluster;
     if (cluster.kind.copies < 3) return;
     while (cluster.spare !== undefined) await join(cluster);
-    await cluster.calm();
+    await cluster.awaitStable();
     const first = cluster.pick();
     const victims = [first, cluster.pick(first)];
     for (const name of victims) {
@@ -227,7 +227,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
   async redefined(cluster, clients) {
     const { random, kind } = cluster;
     if (cluster.nodes.size < 3) await join(cluster);
-    await cluster.calm();
+    await cluster.awaitStable();
     const isStrict = random.below(4) === 0 ? kind.isStrict : !kind.isStrict;
     cluster.kind = { ...kind, isStrict, copies: random.below(2) === 0 ? 2 : 3 };
     const crashAt = random.below(2 * cluster.nodes.size);
@@ -239,7 +239,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
       else await cluster.stop(name);
       await cluster.start(name);
       // Wait for complete replicas both before the crash and before the next node leaves after it.
-      if (index === crashAt || index + 1 === crashAt) await cluster.copied();
+      if (index === crashAt || index + 1 === crashAt) await cluster.awaitReplicated();
       else await cluster.pass(7000);
     }
   },

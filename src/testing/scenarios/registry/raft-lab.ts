@@ -54,7 +54,7 @@ export interface LabWeather {
  * pause and disconnect voters.
  *
  * The lab takes the place of the driver. It gives each machine a disk that completes writes in order after random
- * delays, a timer, and a network that loses, duplicates and delays messages according to `weather`. Call a machine only
+ * delays, a timer, and a network that loses, duplicates and delays messages according to `conditions`. Call a machine only
  * through `use`, which then flushes it and resets its timer.
  *
  * A voter is running, paused (its callbacks are queued until it resumes) or down (only its disk remains). A
@@ -65,7 +65,7 @@ export class RaftLab {
   readonly voters: LabVoter[] = [];
   readonly #checker = new RaftChecker();
   readonly faults: string[] = this.#checker.faults;
-  readonly weather: LabWeather = { losePercent: 0, repeatPercent: 0, delayMaxMs: 5, diskMaxMs: 3 };
+  readonly conditions: LabWeather = { losePercent: 0, repeatPercent: 0, delayMaxMs: 5, diskMaxMs: 3 };
   /** Connections that are cut, as `from>to`. */
   readonly cuts: Set<string> = new Set();
   readonly committed: ReadonlyMap<number, string> = this.#checker.committed;
@@ -85,7 +85,7 @@ export class RaftLab {
     for (const voter of this.voters) this.start(voter);
     const first = this.voters[0];
     const voters = this.voters.map(({ id, address }) => ({ id, address }));
-    this.use(first, (machine) => machine.found(votersToBytes(voters), this.simulator.now()));
+    this.use(first, (machine) => machine.bootstrap(votersToBytes(voters), this.simulator.now()));
   }
 
   /** Adds a voter with an empty disk, without starting it. */
@@ -253,7 +253,7 @@ export class RaftLab {
     const { disk, life } = voter;
     disk.isBusy = disk.waiting.length > 0;
     if (!disk.isBusy) return;
-    const delayMs = (this.#random.below(100) / 100) * this.weather.diskMaxMs;
+    const delayMs = (this.#random.below(100) / 100) * this.conditions.diskMaxMs;
     this.simulator.setTimer(after(this.simulator.now(), delayMs), () => {
       if (voter.life !== life) return;
       const work = disk.waiting.shift();
@@ -269,7 +269,7 @@ export class RaftLab {
     }
     const target = this.voters.find(({ id }) => id === to);
     if (target === undefined || !this.filter(from.id, to, message)) return;
-    const { losePercent, repeatPercent, delayMaxMs } = this.weather;
+    const { losePercent, repeatPercent, delayMaxMs } = this.conditions;
     const copies = this.#random.below(100) < repeatPercent ? 2 : 1;
     for (let copy = 0; copy < copies; copy += 1) {
       if (this.#random.below(100) < losePercent) continue;

@@ -21,7 +21,7 @@ export function runRaftSeed(seed: number): SimOutcome {
   const lab = new RaftLab(seed, [1, 3, 3, 5][seed % 4] ?? 3, { messageBytes: 2000 });
   const random = lab.simulator.random.fork('run');
   const draw = new Drawer(lab, random, counts);
-  Object.assign(lab.weather, {
+  Object.assign(lab.conditions, {
     losePercent: random.below(3) === 0 ? random.below(20) : 0,
     repeatPercent: random.below(3) === 0 ? 10 : 0,
     delayMaxMs: 1 + random.below(60),
@@ -43,7 +43,7 @@ export function runRaftSeed(seed: number): SimOutcome {
 
 function heal(lab: RaftLab): void {
   lab.cuts.clear();
-  lab.weather.losePercent = 0;
+  lab.conditions.losePercent = 0;
   for (const voter of lab.voters) {
     if (voter.isPaused) lab.resume(voter);
     if (voter.machine === undefined) lab.start(voter);

@@ -65,7 +65,7 @@ export class RegistryLab {
     });
   }
 
-  async start(name: string, acceptDamage = false): Promise<void> {
+  async start(name: string, acceptCorruption = false): Promise<void> {
     this.network.revive(name);
     const { clock, disk } = this.network.machine(name);
     const random = this.simulator.random.fork(this.#createId());
@@ -92,7 +92,7 @@ export class RegistryLab {
         logger,
         concerns: this.concerns,
         storage,
-        acceptDamage,
+        acceptCorruption,
         dial: this.channels.dialFrom(name),
         createId: () => this.#createId(),
         firstVoters: this.firstVoters,
@@ -128,7 +128,7 @@ export class RegistryLab {
    * Flips one bit at the offset `at` in the newest log segment of a voter that is down. Returns false if there is no
    * such byte.
    */
-  damage(name: string, at: number): boolean {
+  corrupt(name: string, at: number): boolean {
     const { names } = this.network.machine(name).disk;
     const path = names.filePaths
       .filter((one) => /registry-.*\.segment$/.test(one))

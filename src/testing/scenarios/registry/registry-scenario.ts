@@ -117,7 +117,7 @@ class RegistryRun {
   #damage(voter: string): void {
     if (this.#counts['damagedLogs'] !== undefined || !this.#lab.servers.has(voter)) return;
     this.#kill(voter, 'process');
-    if (this.#lab.damage(voter, this.#random.below(300))) addCount(this.#counts, 'damagedLogs');
+    if (this.#lab.corrupt(voter, this.#random.below(300))) addCount(this.#counts, 'damagedLogs');
   }
 
   #changeVoters(address: string): void {

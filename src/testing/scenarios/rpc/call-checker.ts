@@ -44,7 +44,7 @@ export class CallChecker {
     if (!(error instanceof ClusterError)) this.fail(`${kind} threw ${String(error)}`);
   }
 
-  judgeRemains({ open, nodes, streams, itemsWithoutCredit }: CallRemains): void {
+  checkLeftovers({ open, nodes, streams, itemsWithoutCredit }: CallRemains): void {
     if (open > 0) this.fail(`${open} calls never settled`);
     for (const { name, made, served } of nodes) {
       if (made + served > 0) this.fail(`${name} still has ${made} calls made and ${served} served`);

@@ -259,7 +259,7 @@ class SeedRun {
   #checkQuiet(): void {
     const { hub } = this.#cluster;
     const nodes = Array.from(this.#cluster.nodes, ([name, { rpc }]) => ({ name, ...rpc.inFlight }));
-    this.#checker.judgeRemains({
+    this.#checker.checkLeftovers({
       open: this.#open,
       nodes,
       streams: hub.streamCount(),

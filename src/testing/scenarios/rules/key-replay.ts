@@ -84,7 +84,7 @@ export class KeyReplay {
   }
 
   /** Returns `undefined` if some execution explains the history, and otherwise the reason why none does. */
-  findFault(): string | undefined {
+  findError(): string | undefined {
     const state = new KeyState(this.#key);
     if (this.#machine.plan.nextAt !== undefined) this.#machine.watch(state, this.#history.startMs);
     const main = { state, lastRun: -1, counted: [] };

@@ -29,7 +29,7 @@ export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
       taken: taken.filter(({ event }) => event.key === key),
       runs: runs.filter((run) => run.key === key),
     };
-    const fault = findLateEvent(own) ?? new KeyReplay(plan, key, own).findFault();
+    const fault = findLateEvent(own) ?? new KeyReplay(plan, key, own).findError();
     if (fault !== undefined) faults.push(`${key}: ${fault}`);
   }
   return faults;

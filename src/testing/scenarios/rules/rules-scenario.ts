@@ -112,7 +112,7 @@ class RulesRun {
   async run(): Promise<SimOutcome> {
     const { simulator } = this.#cluster;
     await this.#rules.start(...names.filter((name) => name !== 'b' || this.#failure !== 'join'));
-    await this.#rules.calm();
+    await this.#rules.awaitStable();
     await this.#passUntil(400);
     const startMs = Math.floor(simulator.wallMs());
     this.#runs.length = 0;
@@ -212,7 +212,7 @@ class RulesRun {
     // Connections take a while to recover after a cut. Repeat until all nodes list alarms promptly.
     const lists = (): Promise<unknown> => Promise.all(names.map((name) => clusterAlarms(cluster.node(name)).list()));
     for (let sinceMs = -Infinity; cluster.simulator.now() - sinceMs > 100;) {
-      await this.#rules.calm();
+      await this.#rules.awaitStable();
       sinceMs = cluster.simulator.now();
       await cluster.settle(lists());
     }
@@ -245,7 +245,7 @@ class RulesRun {
     const aloneMs = cluster.running.length === 1 ? 1000 : 0;
     const untilMs = Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseBackMs());
     this.#outages.push({ fromMs: wallMs, untilMs: wallMs + untilMs - fromMs, ...this.#harmOf(victim, wasRemoved()) });
-    await this.#rules.calm();
+    await this.#rules.awaitStable();
     this.#sending = devices;
   }
 

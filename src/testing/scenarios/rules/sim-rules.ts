@@ -69,7 +69,7 @@ export class SimRules {
   }
 
   /** Advances simulated time until each slot has one owner and an up-to-date follower. */
-  async calm(): Promise<void> {
+  async awaitStable(): Promise<void> {
     for (let step = 0; step === 0 || !this.#isCalm(); step += 1) {
       assert(step < 1200, 'rules that are calm within two minutes');
       await this.cluster.pass(100);

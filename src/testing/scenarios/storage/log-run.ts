@@ -155,7 +155,7 @@ export class LogRun {
     });
     const isTrusted = this.#weather !== 'lying-disk' && this.#weather !== 'damage';
     if (isTrusted) this.#stateChecker.opened(folder.state);
-    else this.#stateChecker.forgive(folder.state);
+    else this.#stateChecker.resetBaseline(folder.state);
     for (const one of this.#logs) {
       one.log = await folder.logs.open(one.name, one.options);
       one.isCleaning = false;

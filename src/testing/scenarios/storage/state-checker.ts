@@ -46,7 +46,7 @@ export class StateChecker {
    * Accepts the store's current contents as the new baseline. Used after a faked sync or corruption, when anything may
    * be missing.
    */
-  forgive(store: CheckedStore): void {
+  resetBaseline(store: CheckedStore): void {
     this.#batches = [Array.from(contentOf(store), ([name, value]) => toChange(name, value))];
     this.#promise(1);
   }
@@ -66,7 +66,7 @@ export class StateChecker {
     this.faults.push(
       `the state is that after no batch from ${written} to ${this.#batches.length}: ${JSON.stringify([...seen])}`,
     );
-    this.forgive(store);
+    this.resetBaseline(store);
   }
 
   /** Marks the first `count` batches as durable, because whatever is visible after opening must stay. */

@@ -121,7 +121,7 @@ class CopiesRun {
       if (losses !== undefined) await this.#flipBit();
       await this.#run.stopAll();
     } catch (error) {
-      this.#run.faults.push(`${this.#plan.name}: ${String(error)}`);
+      this.#run.violations.push(`${this.#plan.name}: ${String(error)}`);
     }
     return this.#run.outcome({ appended: this.#appended, confirmed: this.#checker.promised });
   }
@@ -345,7 +345,7 @@ class CopiesRun {
 
   #noteFailure(error: unknown): void {
     if (error instanceof ClusterError) this.#run.count('refused');
-    else this.#run.faults.push(String(error));
+    else this.#run.violations.push(String(error));
   }
 
   #nextValue(): number {
@@ -386,7 +386,7 @@ class CopiesRun {
   async #until(look: () => Promise<readonly string[]>): Promise<void> {
     const settled = (): Promise<readonly string[]> =>
       this.#run.cluster.settle(look().catch((error: unknown) => [String(error)]));
-    const faults = await this.#run.untilRight(1000, calmMaxMs, settled);
+    const faults = await this.#run.untilNoViolations(1000, calmMaxMs, settled);
     if (faults.length > 0) throw new ClusterError('deadline-exceeded', faults.join('; '));
   }
 }

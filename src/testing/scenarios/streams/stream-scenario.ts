@@ -37,12 +37,12 @@ class StreamRun {
   async run(): Promise<SimOutcome> {
     for (const name of names) await this.#start(name);
     // In some runs, the stream is defined on both sides of a partition.
-    if (this.#run.random.below(2) === 0) this.#run.strike('partitions', 'b');
+    if (this.#run.random.below(2) === 0) this.#run.inject('partitions', 'b');
     await this.#run.cluster.pass(this.#run.random.below(30_000));
     for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
     await this.#run.heal((name) => this.#start(name));
     for (const name of names) this.#use(name, 1);
-    this.#run.faults.push(...(await this.#run.untilRight(5000, calmMaxMs, () => this.#judge())));
+    this.#run.violations.push(...(await this.#run.untilNoViolations(5000, calmMaxMs, () => this.#judge())));
     await this.#run.stopAll();
     const { appended, acknowledged } = this.#checker;
     return this.#run.outcome({ appended, acknowledged });
@@ -67,7 +67,7 @@ class StreamRun {
       this.#run.count(kind);
       repair = beginGrayFailure(cluster, name, kind, random);
       for (const running of cluster.running) this.#use(running, random.below(20));
-    } else if (kind !== 'start') this.#run.strike(kind, name);
+    } else if (kind !== 'start') this.#run.inject(kind, name);
     else if (!cluster.running.includes(name)) await this.#start(name);
     await cluster.pass(200 + random.below(20_000));
     repair?.();

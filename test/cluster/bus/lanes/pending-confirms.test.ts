@@ -60,7 +60,7 @@ describe('bus/pending-confirms', () => {
     }
     assert.equal(pending.first(), slow);
     assert.equal(pending.find(4999), undefined);
-    assert.ok(pending.placesHeld < 600, `${pending.placesHeld} places`);
+    assert.ok(pending.backingLength < 600, `${pending.backingLength} places`);
   });
 });
 

@@ -20,7 +20,7 @@ describe('assembly', () => {
           expected.push(...data);
           assert.ok(assembly.add(PayloadView.of(index === 0 ? metadata : nothing, data)));
         }
-        const view = assembly.show(new PayloadView());
+        const view = assembly.toView(new PayloadView());
         // The next slab of the pool must not be part of the payload.
         for (let count = 0; count < 9; count += 1) pool.take().fill(0xff);
         assert.deepEqual([view.isOwned, view.metadata()], [true, metadata]);

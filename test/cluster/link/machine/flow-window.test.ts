@@ -20,7 +20,7 @@ describe('flow window of long payloads', () => {
     flowWindow.onShortFrame();
     const probes = fill(flowWindow, 0);
     assert.equal(probes.length, windowBytes / fragment);
-    flowWindow.onAnswer(at(1), probes[1] ?? 0);
+    flowWindow.onEcho(at(1), probes[1] ?? 0);
     assert.ok(flowWindow.isOpen);
     assert.equal(fill(flowWindow, 1).length, 2);
   });
@@ -32,7 +32,7 @@ describe('flow window of long payloads', () => {
     while (flowWindow.windowBytes === windowBytes) {
       for (const probe of fill(flowWindow, 0)) {
         written += fragment;
-        flowWindow.onAnswer(at(0), probe);
+        flowWindow.onEcho(at(0), probe);
       }
     }
     assert.ok(written >= 4 * kiB * kiB && written <= 5 * kiB * kiB, `${written}`);
@@ -44,11 +44,11 @@ describe('flow window of long payloads', () => {
     const flowWindow = makeWindow();
     flowWindow.onShortFrame();
     const [first = 0] = fill(flowWindow, 0);
-    for (const forged of [0, -1, 99, 0x7fff_ffff, -0x8000_0000]) flowWindow.onAnswer(at(1), forged);
+    for (const forged of [0, -1, 99, 0x7fff_ffff, -0x8000_0000]) flowWindow.onEcho(at(1), forged);
     assert.ok(!flowWindow.isOpen);
-    flowWindow.onAnswer(at(1), first);
+    flowWindow.onEcho(at(1), first);
     assert.equal(fill(flowWindow, 1).length, 1);
-    flowWindow.onAnswer(at(2), first);
+    flowWindow.onEcho(at(2), first);
     assert.ok(!flowWindow.isOpen);
   });
 
@@ -72,7 +72,7 @@ describe('flow window of long payloads', () => {
           let last = 0;
           for (const { bytes, isShort } of steps) {
             if (isShort) flowWindow.onShortFrame();
-            if (!flowWindow.isOpen) flowWindow.onAnswer(at(0), last);
+            if (!flowWindow.isOpen) flowWindow.onEcho(at(0), last);
             assert.ok(flowWindow.isOpen);
             last = flowWindow.onWritten(at(0), bytes) || last;
           }
@@ -115,7 +115,7 @@ function pathOf(roundTripMs: number, bytesPerMs: number): number {
     const next = onWay.shift();
     assert.ok(next !== undefined, 'closed with no probe on its way');
     now = Math.max(now, next.dueMs);
-    flowWindow.onAnswer(at(now), next.probe);
+    flowWindow.onEcho(at(now), next.probe);
   }
   return flowWindow.windowBytes;
 }

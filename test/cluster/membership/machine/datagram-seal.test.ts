@@ -138,7 +138,7 @@ describe('a replay window', () => {
           const fresh = !taken.has(number) && number > highest - 512;
           assert.equal(window.isFresh(number), fresh, `${number}`);
           if (!fresh) continue;
-          window.take(number);
+          window.accept(number);
           taken.add(number);
         }
       }),

@@ -17,9 +17,9 @@ describe('the ring', () => {
     const rings = new Map(slots.map((slot) => [slot, new Ring(table)]));
     const walk = (from: number): number[] => {
       const seen = [from];
-      for (let at = rings.get(from)?.follower(from) ?? -1; at !== from && seen.length < 50;) {
+      for (let at = rings.get(from)?.successor(from) ?? -1; at !== from && seen.length < 50;) {
         seen.push(at);
-        at = rings.get(at)?.follower(at) ?? -1;
+        at = rings.get(at)?.successor(at) ?? -1;
       }
       return seen.toSorted((left, right) => left - right);
     };
@@ -34,7 +34,7 @@ describe('the ring', () => {
 
   it('has no successor for a single member', () => {
     const table = new MemberTable(new MemberCatalogue());
-    assert.equal(new Ring(table).follower(table.put(life('a'), 0)), -1);
+    assert.equal(new Ring(table).successor(table.put(life('a'), 0)), -1);
   });
 });
 
@@ -58,7 +58,7 @@ describe('the member table', () => {
         const fresh = new MemberTable(new MemberCatalogue());
         for (const name of names) {
           const slot = table.findSlot(name);
-          if (slot >= 0 && table.isLive(slot)) fresh.put(table.lifeOf(slot), table.incarnationOf(slot));
+          if (slot >= 0 && table.isLive(slot)) fresh.put(table.generationOf(slot), table.incarnationOf(slot));
         }
         assert.equal(table.hash, fresh.hash);
         assert.equal(table.liveCount, fresh.liveCount);
@@ -91,15 +91,15 @@ describe('the member table', () => {
     left.put(life('a'), 0);
     right.put(life('b'), 0);
     right.put(life('a', 200, 'elsewhere:1'), 4);
-    assert.equal(left.lifeOf(left.findSlot('a')).epoch, 100);
-    assert.equal(right.lifeOf(right.findSlot('a')).address, 'elsewhere:1');
+    assert.equal(left.generationOf(left.findSlot('a')).epoch, 100);
+    assert.equal(right.generationOf(right.findSlot('a')).address, 'elsewhere:1');
     assert.equal(left.findSlot('b'), -1);
     const copy = new MemberTable(catalogue);
     copy.copyFrom(right);
     assert.equal(copy.hash, right.hash);
     copy.mark(copy.findSlot('a'), 'failed', 4, now);
     copy.forget(copy.findSlot('a'));
-    assert.equal(right.lifeOf(right.findSlot('a')).epoch, 200);
+    assert.equal(right.generationOf(right.findSlot('a')).epoch, 200);
   });
 });
 

@@ -133,7 +133,7 @@ function newHouse(inputWindow: number): ConstructorParameters<typeof ServedCall>
     inputWindow,
     dropped: () => undefined,
     ended: () => undefined,
-    unheard: () => undefined,
+    oneWayFailed: () => undefined,
     threw: () => undefined,
     countLate: () => undefined,
   };

@@ -18,10 +18,10 @@ describe('table machine', () => {
     pair.writer.set('t', 'a', textToBytes('1'), pair.fromWriter);
     pair.connect();
     pair.writer.set('t', 'b', textToBytes('2'), pair.fromWriter);
-    assert.equal(pair.writer.isHeld('t', 2), false);
+    assert.equal(pair.writer.isAcknowledged('t', 2), false);
     pair.settle();
     pair.check();
-    assert.equal(pair.writer.isHeld('t', 2), true);
+    assert.equal(pair.writer.isAcknowledged('t', 2), true);
     assert.deepEqual(pair.changes, ['set a', 'set b']);
   });
 
@@ -174,7 +174,7 @@ describe('table machine', () => {
     pair.writer.set('late', 'a', textToBytes('1'), pair.fromWriter);
     pair.settle();
     assert.equal(pair.reader.findReplica('late', writerId)?.rows.size, 1);
-    assert.equal(pair.writer.isHeld('late', 1), true);
+    assert.equal(pair.writer.isAcknowledged('late', 1), true);
   });
 
   it('converges under lost messages, reconnects and small logs', () => {
@@ -236,7 +236,7 @@ describe('table machine', () => {
         const framed = Uint8Array.from([1, kind, 1, 0x74, ...bytes]);
         for (const message of [bytes, framed]) {
           pair.reader.receiveRows(link, new ByteReader(message), pair.fromReader);
-          pair.writer.receiveAnswer(link, new ByteReader(message), pair.fromWriter);
+          pair.writer.receiveResponse(link, new ByteReader(message), pair.fromWriter);
         }
         const replica = pair.reader.findReplica('t', writerId);
         assert.ok((replica?.rows.size ?? 0) <= 64);
@@ -271,13 +271,13 @@ class Pair {
         this.rowMessages += 1;
         this.longest = Math.max(this.longest, message.length);
       },
-      sendAnswer: () => undefined,
+      sendResponse: () => undefined,
       changed: () => undefined,
     };
     this.fromReader = {
       ...nothing,
       sendRows: () => undefined,
-      sendAnswer: (_link, message) => this.toWriter.push(message),
+      sendResponse: (_link, message) => this.toWriter.push(message),
       changed: (_table, change) => {
         this.changes.push('key' in change ? `${change.kind} ${change.key}` : change.kind);
       },
@@ -319,7 +319,7 @@ class Pair {
     const rows = this.toReader.shift();
     if (rows !== undefined) this.reader.receiveRows(link, new ByteReader(rows), this.fromReader);
     const answer = this.toWriter.shift();
-    if (answer !== undefined) this.writer.receiveAnswer(link, new ByteReader(answer), this.fromWriter);
+    if (answer !== undefined) this.writer.receiveResponse(link, new ByteReader(answer), this.fromWriter);
   }
 
   settle(): void {
@@ -332,7 +332,7 @@ class Pair {
 
   gossip(atMs: number): void {
     const digest = this.writer.digest('t');
-    this.reader.heard({ table: 't', node: writerId, digest }, toMonotonicMs(atMs), this.fromReader);
+    this.reader.receiveDigest({ table: 't', node: writerId, digest }, toMonotonicMs(atMs), this.fromReader);
   }
 
   check(): void {

@@ -91,7 +91,7 @@ describe('the attribution of an ambiguous failure', () => {
       bench.add('good', 2);
       bench.pass(200);
       assert.deepEqual(
-        [bench.stored.map(({ sequence }) => sequence), bench.window.takeServerFault()],
+        [bench.stored.map(({ sequence }) => sequence), bench.window.takeFailoverError()],
         [sequences, undefined],
       );
     }
@@ -104,7 +104,7 @@ describe('the attribution of an ambiguous failure', () => {
     for (let key = 0; key < 100; key += 1) bench.add(String(key));
     bench.add('good');
     bench.pass(10_000);
-    assert.deepEqual([bench.stored.length, bench.dead, bench.window.takeServerFault()], [1, [], 'no']);
+    assert.deepEqual([bench.stored.length, bench.dead, bench.window.takeFailoverError()], [1, [], 'no']);
   });
 
   for (const ending of ['fails', 'passes', 'is recalled']) {

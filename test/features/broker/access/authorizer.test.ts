@@ -17,7 +17,7 @@ async function start(acl = '') {
   const authorizer: Authorizer = {
     cacheMs: 60_000,
     cacheMax: 2,
-    ask: async (_client, { action, topic }) => {
+    authorize: async (_client, { action, topic }) => {
       service.asked.push(`${action} ${topic}`);
       await sleep(fixture.simulator, answerMs);
       const word = service.ruling ?? topic.split('/')[0];
@@ -26,7 +26,7 @@ async function start(acl = '') {
   };
   const file = readAclFile(acl);
   const fixture = new BrokerFixture({
-    gate: { authorizer, defaultRights: (names) => aclFileToRights(() => file, names) },
+    gate: { authorizer, defaultPermissions: (names) => aclFileToRights(() => file, names) },
   });
   await fixture.start();
   const events: string[] = [];
@@ -67,20 +67,20 @@ describe('a broker with an authorizer', () => {
   });
 
   it('consults neither the service nor the ACL file for a client whose login grants permissions', async () => {
-    const ask = mock.fn<Authorizer['ask']>(async () => 'deny');
+    const authorize = mock.fn<Authorizer['authorize']>(async () => 'deny');
     const file = readAclFile('topic deny a');
     const fixture = new BrokerFixture({
       authenticate: () => ({ kind: 'admitted', ...allRights }),
       gate: {
-        authorizer: { cacheMs: 60_000, cacheMax: 2, ask },
-        defaultRights: (names) => aclFileToRights(() => file, names),
+        authorizer: { cacheMs: 60_000, cacheMax: 2, authorize },
+        defaultPermissions: (names) => aclFileToRights(() => file, names),
       },
     });
     await fixture.start();
     const listener = fixture.bus.subscribe('/mqtt/a', () => undefined);
     (await fixture.connect('c')).send(message('a', 'x', 1));
     await fixture.simulator.runAsync(10 * answerMs);
-    assert.deepEqual([listener.stats.received, ask.mock.callCount()], [1, 0]);
+    assert.deepEqual([listener.stats.received, authorize.mock.callCount()], [1, 0]);
   });
 
   it('caches a few results for a while, including for topics with an alias', async () => {

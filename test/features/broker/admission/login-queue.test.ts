@@ -144,9 +144,9 @@ describe('the login queue', () => {
   it('warns while logins queue up', () => {
     const rig = Object.assign(new Rig(), { costMs: 10 });
     rig.offer(500, 5);
-    assert.match(rig.queue.findConcerns()[0]?.message ?? '', /^\d+ clients wait to log in, the oldest for \d s/);
+    assert.match(rig.queue.findWarnings()[0]?.message ?? '', /^\d+ clients wait to log in, the oldest for \d s/);
     rig.clock.run(10_000);
-    assert.deepEqual(rig.queue.findConcerns(), []);
+    assert.deepEqual(rig.queue.findWarnings(), []);
   });
 });
 
@@ -179,7 +179,7 @@ describe('a TLS handshake', () => {
     arrive('silent', '');
     clock.run(2000);
     arrive('new');
-    assert.deepEqual([passed, queue.waitingCount, queue.findConcerns().length], [['first'], 2, 1]);
+    assert.deepEqual([passed, queue.waitingCount, queue.findWarnings().length], [['first'], 2, 1]);
     logins.isCrowded = false;
     clock.run(100);
     assert.deepEqual(passed, ['first', 'new', 'old']);

@@ -31,7 +31,7 @@ export function createSlot(
     isBroker: () => true,
     findPresentMs: () => 0,
     isLost: () => false,
-    mayLackReplicas: () => true,
+    mayMissAllReplicas: () => true,
     findGroups: () => [],
     hasMember: () => false,
     hasConnectedMember: () => false,

@@ -131,7 +131,7 @@ describe('the search of a node for a page of devices', function search() {
     const sieve = new RecordSieve({ labels: { site: 'a'.repeat(15) } });
     const block = new Uint8Array(100_000).fill('a'.charCodeAt(0));
     assert.equal(sieve.passesRecord('p/1', { block, start: 0, length: block.length }, false), false);
-    assert.ok(sieve.isTired);
+    assert.ok(sieve.shouldYield);
   });
 
   describe('on one node', () => {

@@ -9,7 +9,7 @@ const offsetAt = (timeMs: number): number => (timeMs < 0 ? 120 : 60) * minuteMs;
 function assertKept(minutes: readonly number[], arrivalOf: (minute: number) => number): void {
   const times = new LocalTimes();
   const take = (minute: number): number =>
-    times.take('p/d', minute * minuteMs + offsetAt(minute), offsetAt, arrivalOf(minute) * minuteMs) / minuteMs;
+    times.toUtc('p/d', minute * minuteMs + offsetAt(minute), offsetAt, arrivalOf(minute) * minuteMs) / minuteMs;
   assert.deepEqual(minutes.map(take), minutes);
 }
 

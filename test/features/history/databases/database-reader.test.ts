@@ -34,7 +34,7 @@ function openDatabase(value: number, { countsMeters = true, rowsMax = Infinity }
     write: unused,
     remove: unused,
     removeRange: unused,
-    removedAtOnce: 1,
+    devicesPerRemovalMax: 1,
     expire: unused,
     listDevices: unused,
     readEntries: unused,

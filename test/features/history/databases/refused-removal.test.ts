@@ -128,7 +128,7 @@ class Plant extends SimCluster {
       removeRange: async () => true,
       close: nothing,
       countsMeters: true,
-      removedAtOnce: 1,
+      devicesPerRemovalMax: 1,
       listDevices: none,
       summarize: none,
       readReadings: none,

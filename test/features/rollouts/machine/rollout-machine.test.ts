@@ -54,7 +54,7 @@ class Bench {
     for (let idle = 0; idle < 2;) {
       const looks = machine.step();
       for (const row of looks) {
-        machine.onLook(row, this.facts && { isOnline: true, hasVersion: false, progress: [], ...this.facts });
+        machine.onChecked(row, this.facts && { isOnline: true, hasVersion: false, progress: [], ...this.facts });
       }
       for (const row of machine.takeOrders()) {
         sent.push(row);
@@ -208,7 +208,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
       bench.pass(500_000);
       [bench.facts, bench.outcome] = [{}, { kind: 'taken' }];
       if (way === 'is sent') assert.deepEqual(bench.pass(quietMs), [bench.row]);
-      else bench.machine.onAsk(bench.row);
+      else bench.machine.onPull(bench.row);
       bench.machine.onProgress(bench.row, { state: 'downloading' });
       bench.takeOver();
       assert.deepEqual([bench.pass(599_000).length, bench.row.state], [0, 'downloading']);
@@ -223,7 +223,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     bench.facts = { progress: [{ state: 'downloading', atMs: bench.nowMs + 1000 }] };
     bench.nowMs += 10_000;
     bench.takeOver();
-    bench.machine.onAsk(bench.row);
+    bench.machine.onPull(bench.row);
     assert.deepEqual([bench.pass(quietMs).length, bench.row.state], [0, 'downloading']);
   });
 
@@ -232,7 +232,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     bench.outcome = { kind: 'unknown' };
     for (let ask = 0; ask < 100; ask += 1) {
       bench.pass(quietMs / 2);
-      bench.machine.onAsk(bench.row);
+      bench.machine.onPull(bench.row);
     }
     assert.equal(bench.row.state, 'failed');
   });
@@ -241,10 +241,10 @@ describe('features/rollouts/machine/rollout-machine', () => {
     const bench = new Bench(1);
     bench.pass();
     bench.machine.control('pause');
-    assert.equal(bench.machine.mayAnswer(bench.row), true);
+    assert.equal(bench.machine.mayReplyToPull(bench.row), true);
     bench.nowMs += 600_000;
     bench.takeOver();
-    assert.equal(bench.machine.mayAnswer(bench.row), false);
+    assert.equal(bench.machine.mayReplyToPull(bench.row), false);
   });
 
   it('stores about 100 bytes of a failure reason, whatever characters a device sends', () => {
@@ -276,13 +276,13 @@ describe('features/rollouts/machine/rollout-machine', () => {
     const bench = new Bench(0, { atOnce: 1 }, 2);
     const { machine, row } = bench;
     assert.deepEqual(
-      machine.rows.all.map((one) => machine.onAsk(one)),
+      machine.rows.all.map((one) => machine.onPull(one)),
       [true, false],
     );
-    machine.onLook(row, { isOnline: true, hasVersion: false, progress: [] });
-    assert.deepEqual([machine.takeOrders(), machine.mayAnswer(row)], [[], true]);
+    machine.onChecked(row, { isOnline: true, hasVersion: false, progress: [] });
+    assert.deepEqual([machine.takeOrders(), machine.mayReplyToPull(row)], [[], true]);
     machine.control('pause');
-    assert.equal(machine.mayAnswer(row), false);
+    assert.equal(machine.mayReplyToPull(row), false);
   });
 
   it('keeps a device that is missing from a listing, until a check confirms its removal', () => {

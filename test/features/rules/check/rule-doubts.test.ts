@@ -4,7 +4,7 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 
 function doubtsOf(fields: string, from = '/device/boiler/{device}/message/**'): string {
   const [rule] = textToRules(`name: r\nfrom: ${from}\nto: /out\n${fields}`, new Simulator({ seed: 1 }));
-  return rule?.findDoubts().join('\n') ?? assert.fail();
+  return rule?.findWarnings().join('\n') ?? assert.fail();
 }
 
 describe('the warnings about a rule', () => {

@@ -89,7 +89,7 @@ describe('the device attributes in a rule', () => {
       assert.match(line, /one side is a string: write double/);
     }
     const [rule] = textToRules(`${head}where: settings.a == "90" && settings.d == "007"\nto: /out`, clock);
-    assert.match(rule?.findDoubts().join('\n') ?? '', /^rule r: settings.a never equals the text "90"[^\n]*$/);
+    assert.match(rule?.findWarnings().join('\n') ?? '', /^rule r: settings.a never equals the text "90"[^\n]*$/);
   });
 
   it('keep a setting that its product declares as a string, and let a rule compare it with one', async () => {
@@ -115,7 +115,7 @@ describe('the device attributes in a rule', () => {
     ].map((fields) => `name: r\n${fields}\nto: /out`);
     rules.push(`${head}steps: [{ name: wanted, select: device }, { to: /out, select: wanted }]`);
     for (const text of rules) {
-      assert.deepEqual(textToRules(text, clock)[0]?.facts.names, [], text);
+      assert.deepEqual(textToRules(text, clock)[0]?.attributes.names, [], text);
       assert.deepEqual(await run(text, {}, report('b1', {})), ['/out "b1"'], text);
     }
     const both = 'name: r\nfrom: /device/boiler/{labels}/message/**\nselect: labels + settings.x\nto: /out';

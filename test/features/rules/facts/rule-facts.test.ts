@@ -61,7 +61,7 @@ async function startLocal(text: string, bytesMax = Infinity) {
   };
   let version = 0;
   const announce = (state: string): void => cache?.onState('boiler/a', { state, node: 'a', version: (version += 1) });
-  return { rule, directory, send, announce, doubt: () => cache?.doubt() };
+  return { rule, directory, send, announce, doubt: () => cache?.markStale() };
 }
 
 describe('a rule that reads device attributes', () => {
@@ -356,7 +356,7 @@ describe('a rule that reads device attributes in a cluster', () => {
         withCopies(names),
       );
       await fill();
-      await rules.calm();
+      await rules.awaitStable();
       const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
       const others = ids.filter((id) => rules.ownerOf(id) !== 'a');
       for (const n of [0, 95]) {
@@ -373,7 +373,7 @@ describe('a rule that reads device attributes in a cluster', () => {
     const next = overLimit.replace('raise:', 'raise: value.n > 0 &&');
     const { rules, cluster, got, put, fill } = await start((name) => (name === 'a' ? before : next), withCopies(names));
     await fill();
-    await rules.calm();
+    await rules.awaitStable();
     const id = ids.find((one) => rules.ownerOf(one) === 'b') ?? assert.fail();
     const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
     const sendCool = () => cluster.settle(durablePublisher.keep(topicOf(id), { n: 0 }, { key: id }));

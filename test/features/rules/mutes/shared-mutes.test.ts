@@ -22,7 +22,7 @@ async function start(names: readonly string[] = ['a'], text = rule, node: NodeOp
   const rules = new SimRules(1, names, { node, rules: (clock) => textToRules(text, clock) });
   const { cluster } = rules;
   await rules.start(...names);
-  await rules.calm();
+  await rules.awaitStable();
   const got: string[] = [];
   const listen = (): void =>
     void cluster.node('a').bus.subscribe('/alarm/*/*', ({ value }) => {
@@ -185,7 +185,7 @@ describe('a mute', () => {
     cluster.failPower();
     await rules.start(...names);
     listen();
-    await rules.calm();
+    await rules.awaitStable();
     assert.deepEqual([await send(1, ...devices.slice(6)), await pass(30_000)], [[], []]);
     assert.deepEqual(
       await pass(90_000),

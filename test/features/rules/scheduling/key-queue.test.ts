@@ -96,7 +96,7 @@ describe('events of a stateful rule that are queued for the step budget of a tur
     rule.send('b', { list: zeros(700), on: false });
     rule.send('a', light({ on: true }));
     const judge = (key: string) =>
-      keyedOf(rule).state.judge([{ key, event: toEvent(key, light({ on: false })), takenMs: 0, id: 'id' }])[0];
+      keyedOf(rule).state.evaluateQuery([{ key, event: toEvent(key, light({ on: false })), takenMs: 0, id: 'id' }])[0];
     assert.deepEqual([judge('a'), judge('c')], [null, 'held']);
   });
 
@@ -143,7 +143,7 @@ describe('events of a stateful rule that are queued for the step budget of a tur
     const names = ['a', 'b'];
     const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock) });
     await rules.start(...names);
-    await rules.calm();
+    await rules.awaitStable();
     const { bus } = rules.cluster.node('a');
     const seen: unknown[] = [];
     bus.subscribe('/out', ({ value }) => void seen.push(value));

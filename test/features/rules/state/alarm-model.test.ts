@@ -124,7 +124,7 @@ describe('alarms, compared with a naive model', () => {
         const start = async (missing: readonly string[]): Promise<void> => {
           await rules.start(...missing);
           await cluster.settle(Promise.all(missing.map((name) => fleet.open(cluster.node(name)))));
-          await rules.calm();
+          await rules.awaitStable();
         };
         const send = async (name: string, id: string, report: ReturnType<typeof toReport>): Promise<void> => {
           if (source === 'a program') return void cluster.node(name).bus.publish(topicOf(id), report);
@@ -156,7 +156,7 @@ describe('alarms, compared with a naive model', () => {
           if (fault === 'kill') cluster.kill(name, 'reset');
           else if (fault === 'stop') await cluster.settle(cluster.stop(name));
           else if (fault === 'stop all') await cluster.settle(Promise.all(names.map((one) => cluster.stop(one))));
-          await (fault === 'stop all' ? start(names) : rules.calm());
+          await (fault === 'stop all' ? start(names) : rules.awaitStable());
           const { alarms } = await cluster.settle(clusterAlarms(cluster.node(cluster.running[0] ?? '')).list());
           assert.deepEqual(
             alarms.map(({ key }) => key),

@@ -25,7 +25,7 @@ async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost
   const { cluster } = rules;
   await rules.start(...names);
   await cluster.pass(6000);
-  await rules.calm();
+  await rules.awaitStable();
   const keys = Array.from({ length: 50 }, (_, index) => `d${index}`);
   const device = must(
     keys.find((key) => rules.ownerOf(key) === 'b'),

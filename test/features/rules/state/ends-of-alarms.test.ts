@@ -108,7 +108,7 @@ describe('the large alarms of a changed rule', () => {
     const { cluster } = rules;
     await rules.start('a');
     await cluster.settle(cluster.start('b', node));
-    await rules.calm();
+    await rules.awaitStable();
     const { bus, parts } = cluster.node('a');
     for (let at = 0; at < 600; at += 1) bus.publish(`/in/d${at}`, value);
     await cluster.pass(1000);
@@ -246,7 +246,7 @@ describe('a device that is removed', () => {
     // The directory is on a node without rules, so that a cut loses the event.
     const { devices } = await cluster.settle(cluster.start('c'));
     await cluster.settle(loadDevices(cluster.node('c')));
-    await rules.calm();
+    await rules.awaitStable();
     const { bus } = cluster.node('a');
     const cleared: string[] = [];
     bus.subscribe('/alarm/r/*', ({ value }) => void ((value as Alarm).active || cleared.push((value as Alarm).key)));
@@ -265,7 +265,7 @@ describe('a device that is removed', () => {
     await cluster.pass(1000);
     assert.equal(cleared.length, 0);
     cluster.network.faults.heal();
-    await rules.calm();
+    await rules.awaitStable();
     await cluster.pass(35_000);
     assert.deepEqual(cleared, ['removed']);
   });
@@ -274,7 +274,7 @@ describe('a device that is removed', () => {
     const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;
     const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => textToRules(text, clock) });
     await rules.start('a', 'b');
-    await rules.calm();
+    await rules.awaitStable();
     const { bus } = rules.cluster.node('a');
     const notes: unknown[] = [];
     bus.subscribe('/alarm/r/*', ({ value }) => void notes.push((value as Alarm).note));

@@ -104,7 +104,7 @@ describe('an alarm that nobody acknowledges', () => {
     const { cluster } = rules;
     await rules.start(...names.slice(1));
     const { bus } = await cluster.settle(cluster.start('a'));
-    await rules.calm();
+    await rules.awaitStable();
     const got: { topic: string; id: string | undefined; atMs: number }[] = [];
     bus.subscribe(
       '/out/*',

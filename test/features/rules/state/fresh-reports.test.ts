@@ -13,7 +13,7 @@ async function startPlant(names: readonly string[], each = 'device') {
   const start = async (...missing: readonly string[]): Promise<void> => {
     await rules.start(...missing);
     await cluster.settle(Promise.all(missing.map((name) => fleet.open(cluster.node(name)))));
-    await rules.calm();
+    await rules.awaitStable();
     await cluster.pass(2000);
   };
   /** Gives the latest value and the number of alarms after the report. With `lagMs` it has a time. */

@@ -87,7 +87,7 @@ describe('stateful rules in a cluster', () => {
     };
     assert.deepEqual([await show('a'), await show('b')], ['true both: cleared: left: seen:ann', 'true both: seen:']);
     cluster.network.faults.heal();
-    await rules.calm();
+    await rules.awaitStable();
     await cluster.pass(3000);
     assert.equal(await show('b'), 'false both: left: seen:ann');
   });
@@ -106,7 +106,7 @@ describe('stateful rules in a cluster', () => {
     const apart = await countsAt('c');
     assert.ok(apart.includes(1), 'a key of which c had no copy');
     cluster.network.faults.heal();
-    await rules.calm();
+    await rules.awaitStable();
     await cluster.pass(3000);
     assert.deepEqual(
       await countsAt('a'),
@@ -207,7 +207,7 @@ describe('stateful rules in a cluster', () => {
     const got: unknown[] = [];
     cluster.node('a').bus.subscribe('/out/x', ({ value }) => got.push(value));
     await send(cluster, 'a', devices, 1);
-    await rules.calm();
+    await rules.awaitStable();
     assert.deepEqual(
       got,
       devices.map(() => 'eco'),
@@ -260,7 +260,7 @@ describe('stateful rules in a cluster', () => {
 async function start(text: string, node: NodeOptions = {}, running = names): Promise<SimRules> {
   const rules = new SimRules(1, [...names, 'd'], { node, rules: (clock) => textToRules(text, clock) });
   await rules.start(...running);
-  await rules.calm();
+  await rules.awaitStable();
   return rules;
 }
 

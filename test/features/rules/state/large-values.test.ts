@@ -141,14 +141,14 @@ describe('a rule with large values', () => {
     });
     const { cluster } = rules;
     await rules.start('a', 'b');
-    await rules.calm();
+    await rules.awaitStable();
     for (const key of keys) cluster.node('a').bus.publish(`/in/${key}`, { hot: true, note });
     await cluster.pass(1000);
     heap.heapLimitBytes = host.heapLimitBytes;
     for (const name of ['a', 'b']) {
       await cluster.settle(rules.runner(name).stop());
       await cluster.settle(rules.startRules(name));
-      await rules.calm();
+      await rules.awaitStable();
     }
     const node = cluster.node('a');
     const listed: string[] = [];

@@ -28,7 +28,7 @@ describe('a report that a device repeats with the same id on a new connection', 
       const { cluster } = rules;
       await rules.start(...names);
       await cluster.pass(6000);
-      await rules.calm();
+      await rules.awaitStable();
       const timeMs: number = cluster.node('a').parts.clock.wallMs();
       const publisher = must(durablePublisherOf(cluster.node('a')), 'the durable publisher');
       const keep = async ({ value, headers }: ReturnType<typeof toReport>): Promise<string> =>

@@ -14,7 +14,7 @@ async function start(others: readonly string[], rule = text) {
   await cluster.pass(100);
   await rules.start(...others);
   await cluster.pass(7000);
-  await rules.calm();
+  await rules.awaitStable();
   const device = Array.from({ length: 50 }, (_, index) => `d${index}`).find((key) => rules.ownerOf(key) === 'b');
   assert.ok(device !== undefined);
   const { bus } = cluster.node('a');

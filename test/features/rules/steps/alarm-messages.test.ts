@@ -33,7 +33,7 @@ async function startWithDelayed(hasOldNode = false) {
   const rules = new SimRules(1, ['a', 'old'], { rules: (clock) => textToRules(leak + notify(), clock) });
   const { cluster } = rules;
   await rules.start('a');
-  await rules.calm();
+  await rules.awaitStable();
   if (hasOldNode) {
     await cluster.settle(cluster.start('old'));
     const contract = defineService(peersContract.name, {
@@ -125,7 +125,7 @@ describe('the rate limit for messages about an alarm', () => {
       const rules = new SimRules(1, names, { rules: (clock) => textToRules(leak + notify(), clock) });
       const { cluster } = rules;
       await rules.start(...names);
-      await rules.calm();
+      await rules.awaitStable();
       const sent: unknown[] = [];
       for (const name of names) {
         actionServicesOf(cluster.node(name)).fetch = async ({ body }) => {

@@ -18,7 +18,7 @@ describe('a packet framer', () => {
           assert.equal(framer.push(piece, keep(got)), 'more');
         }
         assert.deepEqual(got, whole);
-        assert.equal(framer.heldBytes, 0);
+        assert.equal(framer.bufferedBytes, 0);
       }),
       fuzzRuns(),
     );
@@ -46,7 +46,7 @@ describe('a packet framer', () => {
     assert.equal(new PacketFramer(200).push(frame(3, new Uint8Array(200)), keep(got)), 'more');
     const framer = new PacketFramer(199);
     assert.equal(framer.push(frame(3, new Uint8Array(200)).subarray(0, 3), keep(got)), 'too-large');
-    assert.equal(framer.heldBytes, 0);
+    assert.equal(framer.bufferedBytes, 0);
     assert.equal(got.length, 1);
   });
 
@@ -61,7 +61,7 @@ describe('a packet framer', () => {
         framer.onLarge = keep(large);
         for (const piece of cut(join(packets), cuts)) {
           assert.equal(framer.push(piece, keep(got)), 'more');
-          assert.ok(framer.heldBytes <= 10);
+          assert.ok(framer.bufferedBytes <= 10);
         }
         assert.deepEqual(got, [packets[0], packets[3]]);
         assert.deepEqual(

@@ -86,6 +86,6 @@ export function readSegment(bytes: Uint8Array, first: number, windowBytes = 0x10
       }
     }
     if (step === 'end') return { records, gaps, next: walk.expected, goodEnd: walk.goodEnd };
-    wanted = Math.max(windowBytes, walk.wantedBytes);
+    wanted = Math.max(windowBytes, walk.neededBytes);
   }
 }

@@ -39,7 +39,7 @@ describe('placement of keys', () => {
       if (message.kind === 'ask') {
         asked.set(
           message.slot,
-          asked.get(message.slot) ?? a.role.context.slots[message.slot]?.question?.askedAt.get('b') ?? now,
+          asked.get(message.slot) ?? a.role.context.slots[message.slot]?.takeover?.askedAt.get('b') ?? now,
         );
       }
       receive(from, message, now);

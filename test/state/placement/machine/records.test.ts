@@ -57,7 +57,7 @@ function term(counter: number): Term {
 function next(base: SlotContents, counter: number, changes: Record<string, number | undefined>): SlotContents {
   const records = Array.from(
     base.records,
-    ([key, one]) => [key, memory.keep(key, one.term, one.number, one.value)] as const,
+    ([key, one]) => [key, memory.createRecord(key, one.term, one.number, one.value)] as const,
   );
   const contents = new SlotContents(new Map(records), base.history.with(term(counter), 0));
   for (const [key, byte] of Object.entries(changes)) {

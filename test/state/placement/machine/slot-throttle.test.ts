@@ -29,10 +29,10 @@ describe('the slot throttle of a large strict role', () => {
   it('forgets after two ticks that a call has waited for a slot', () => {
     const throttle = new SlotThrottle();
     const tick = createTick(throttle);
-    throttle.want(7);
+    throttle.prioritize(7);
     tick(100);
-    assert.deepEqual([throttle.isWanted(7), throttle.isWanted(8)], [true, false]);
+    assert.deepEqual([throttle.isPrioritized(7), throttle.isPrioritized(8)], [true, false]);
     tick(100);
-    assert.equal(throttle.isWanted(7), false);
+    assert.equal(throttle.isPrioritized(7), false);
   });
 });

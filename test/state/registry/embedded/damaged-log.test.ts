@@ -27,7 +27,7 @@ describe('registry/embedded: the log of a running voter', () => {
   ] as const) {
     it(`is rewritten within an hour if it is corrupt ${place}`, async () => {
       const lab = await startOnlyVoter(snapshotBytes);
-      assert.ok(lab.damage('v0', at));
+      assert.ok(lab.corrupt('v0', at));
       await passHour(lab, 'v0');
       lab.kill('v0', 'power');
       await lab.startAll();
@@ -50,7 +50,7 @@ describe('registry/embedded: the log of a running voter', () => {
     await lab.settle(lab.start('v0'));
     const findId = (): string => must(lab.servers.get('v0')?.voter, 'a voter').machine.self;
     const id = findId();
-    assert.ok(lab.damage('v0', 130));
+    assert.ok(lab.corrupt('v0', 130));
     await passHour(lab, 'v0');
     lab.kill('v0', 'power');
     await lab.settle(lab.start('v0'));

@@ -136,7 +136,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     await fill(3);
     await lab.simulator.runAsync(1500);
     lab.kill('v0', 'process');
-    assert.ok(lab.damage('v0', 700));
+    assert.ok(lab.corrupt('v0', 700));
     lab.network.faults.isolate('v0');
     for (const start of ['first start', 'second start']) {
       lab.kill('v0', 'process');
@@ -178,7 +178,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
       await fill(3);
       await lab.simulator.runAsync(1500);
       lab.kill('v0', 'process');
-      if (!lab.damage('v0', at)) break;
+      if (!lab.corrupt('v0', at)) break;
       const [start] = await Promise.allSettled([lab.startAll()]);
       if (start.status === 'fulfilled') assert.equal(lab.leader?.state.store.keys, 3, `byte ${at}`);
       else {
@@ -194,7 +194,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     await fill(40);
     const old = await lab.settle(client.lock('job'));
     lab.kill('v0', 'process');
-    assert.ok(lab.damage('v0', 3000));
+    assert.ok(lab.corrupt('v0', 3000));
     await lab.settle(lab.start('v0', true));
     lab.kill('v0', 'power');
     await lab.startAll();
@@ -208,7 +208,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     lab.kill('v2', 'process');
     await fill(5);
     for (const name of ['v0', 'v1']) lab.kill(name, 'process');
-    assert.ok(lab.damage('v0', 700));
+    assert.ok(lab.corrupt('v0', 700));
     // Together these two would elect a leader without the confirmed writes.
     await lab.settle(Promise.all([lab.start('v0'), lab.start('v2')]));
     await assert.rejects(lab.until(() => lab.leader !== undefined, 10_000));

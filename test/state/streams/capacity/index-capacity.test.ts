@@ -19,7 +19,7 @@ function createCapacity() {
   const concerns = new Concerns(new Simulator({ seed: 1 }));
   const capacity = new IndexCapacity({ readHeap, concerns, logger: silentLogger, metrics: noMetrics });
   const open = (stream: string) => {
-    const table = new IndexTable<number>({ stream, capacity }, { kind: 'ids', onForgotten: () => true });
+    const table = new IndexTable<number>({ stream, capacity }, { kind: 'ids', onEvicted: () => true });
     tables.push(table);
     let key = 100_000;
     const add = (percent: number): void => {

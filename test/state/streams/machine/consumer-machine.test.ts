@@ -16,7 +16,7 @@ class Effects implements ConsumerEffects {
     this.log.push(`${sequence}#${attempt} to ${member}`);
   }
 
-  bury(sequence: number, attempt: number, reason: string): void {
+  deadLetter(sequence: number, attempt: number, reason: string): void {
     this.log.push(`bury ${sequence}#${attempt}: ${reason}`);
   }
 
@@ -181,7 +181,7 @@ describe('ConsumerMachine', () => {
             lastOfKey.set(key, sequence);
             flying.set(sequence, key);
           },
-          bury: (sequence) => void buried.push(sequence),
+          deadLetter: (sequence) => void buried.push(sequence),
           forget: (sequence) => {
             assert.ok(!finished.has(sequence), 'finished twice');
             finished.add(sequence);
@@ -228,7 +228,7 @@ describe('ConsumerMachine', () => {
         // Everybody acknowledges from now on: nothing may be left.
         const finish: ConsumerEffects = {
           deliver: (_member, sequence) => void due.push(sequence),
-          bury: (sequence) => void due.push(sequence),
+          deadLetter: (sequence) => void due.push(sequence),
           forget: out.forget.bind(out),
         };
         const due: number[] = buried;

@@ -51,11 +51,11 @@ describe('testing/bus-checker', () => {
     const checker = new BusChecker();
     const late = subscribe(checker, 'b@1', ['c@1']);
     publish(checker, 1);
-    checker.judgeLosses();
+    checker.checkLosses();
     assert.deepEqual(checker.faults, []);
-    late.sure([home]);
+    late.markKnown([home]);
     publish(checker, 2);
-    checker.judgeLosses();
+    checker.checkLosses();
     assert.deepEqual(checker.faults, ['b@1/0 lacks 1 events of a@1, told of 0']);
   });
 
@@ -66,7 +66,7 @@ describe('testing/bus-checker', () => {
     for (const number of [1, 3]) take(subscription, number);
     subscription.gap({ node: 'a', epoch: 1, from: 4, to: undefined });
     take(subscription, 5);
-    checker.judgeLosses();
+    checker.checkLosses();
     assert.deepEqual(checker.faults, ['b@1/0 lacks 2 events of a@1, told of 0']);
   });
 
@@ -77,7 +77,7 @@ describe('testing/bus-checker', () => {
     subscription.received = () => 2;
     subscription.gap({ node: 'a', epoch: 1, from: 3, to: undefined });
     for (const number of [1, 2]) take(subscription, number);
-    checker.judgeLosses();
+    checker.checkLosses();
     assert.deepEqual(checker.faults, []);
   });
 
@@ -86,10 +86,10 @@ describe('testing/bus-checker', () => {
     const subscription = subscribe(checker, 'b@1', [home, 'c@1']);
     subscription.dropped = () => 1;
     publish(checker, 1);
-    checker.judgeLosses();
+    checker.checkLosses();
     assert.deepEqual(checker.faults, []);
     publish(checker, 1, { life: 'c@1' });
-    checker.judgeLosses();
+    checker.checkLosses();
     assert.deepEqual(checker.faults, ['b@1/0 lacks 1 events of c@1, told of 0']);
   });
 
@@ -97,10 +97,10 @@ describe('testing/bus-checker', () => {
     const checker = new BusChecker();
     for (const life of ['b@1', 'b@1', 'd@1']) subscribe(checker, life, [home]);
     publish(checker, 1, { dropped: 2 });
-    checker.judgeLosses();
+    checker.checkLosses();
     assert.deepEqual(checker.faults, []);
     publish(checker, 2, { dropped: 1 });
-    checker.judgeLosses();
+    checker.checkLosses();
     assert.deepEqual(checker.faults, ['a@1#2 is at none of b@1/0 b@1/1 d@1/2, and its receipt told of 1 copies']);
   });
 });
@@ -111,13 +111,13 @@ function judge(play: (subscription: CheckedSubscription, checker: BusChecker) =>
   const subscription = subscribe(checker, 'b@1', [home]);
   for (const number of [1, 2]) publish(checker, number);
   play(subscription, checker);
-  checker.judgeLosses();
+  checker.checkLosses();
   return checker.faults;
 }
 
 function subscribe(checker: BusChecker, life: string, knownTo: readonly string[]): CheckedSubscription {
   const subscription = checker.add(life, ['/a']);
-  subscription.sure(knownTo);
+  subscription.markKnown(knownTo);
   return subscription;
 }
 

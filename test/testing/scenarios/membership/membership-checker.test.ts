@@ -94,6 +94,6 @@ function judge({ told = [], listed, own = {} }: History): readonly string[] {
   for (const [kind, incarnation] of told) {
     for (const listener of listeners) listener({ kind, member: { ...b, incarnation } });
   }
-  checker.look(Object.assign(watched, own), (look) => look());
+  checker.poll(Object.assign(watched, own), (look) => look());
   return checker.faults;
 }

@@ -35,21 +35,21 @@ describe('testing/scenarios/placement/placement-checker', () => {
   );
   itAccepts('the merge of the change to strict', () =>
     judge((checker) => {
-      checker.wasPlain([0, 1]);
+      checker.wasNonStrict([0, 1]);
       checker.becameStrict(1);
       checker.merged('k', 0, { isStrict: true, wantsStrict: true });
     }),
   );
   itRefuses('a merge after the change to strict', /strict key k was merged/, () =>
     judge((checker) => {
-      checker.wasPlain([0, 1]);
+      checker.wasNonStrict([0, 1]);
       checker.becameStrict(0);
       checker.merged('k', 0, { isStrict: true, wantsStrict: true });
     }),
   );
   itRefuses('a merge before the role has ceased to be strict', /strict key k was merged/, () =>
     judge((checker) => {
-      checker.wasPlain([0]);
+      checker.wasNonStrict([0]);
       checker.merged('k', 0, { isStrict: true, wantsStrict: false });
     }),
   );

@@ -12,7 +12,7 @@ describe('testing/scenarios/rpc/call-checker', () => {
       checker.gotItem(1, 0);
       checker.rejected('once', new ClusterError('link-lost', 'lost'));
       checker.settled('once', 100, 100);
-      checker.judgeRemains(quiet);
+      checker.checkLeftovers(quiet);
     }),
   );
   itRefuses('a method that runs twice', /ran 2 times/, () =>
@@ -26,16 +26,16 @@ describe('testing/scenarios/rpc/call-checker', () => {
   itRefuses('a late end', /took 126 ms/, () => judge((checker) => checker.settled('once', 126, 100)));
   itRefuses('an error without a code', /threw/, () => judge((checker) => checker.rejected('once', new Error('plain'))));
   itRefuses('a call that never ends', /never settled/, () =>
-    judge((checker) => checker.judgeRemains({ ...quiet, open: 1 })),
+    judge((checker) => checker.checkLeftovers({ ...quiet, open: 1 })),
   );
   itRefuses('a call that a node still holds', /a still has/, () =>
-    judge((checker) => checker.judgeRemains({ ...quiet, nodes: [{ ...idle, served: 1 }], streams: 0 })),
+    judge((checker) => checker.checkLeftovers({ ...quiet, nodes: [{ ...idle, served: 1 }], streams: 0 })),
   );
   itRefuses('a stream that stays open', /5 streams/, () =>
-    judge((checker) => checker.judgeRemains({ ...quiet, streams: 5 })),
+    judge((checker) => checker.checkLeftovers({ ...quiet, streams: 5 })),
   );
   itRefuses('an item without credit', /without credit/, () =>
-    judge((checker) => checker.judgeRemains({ ...quiet, itemsWithoutCredit: 1 })),
+    judge((checker) => checker.checkLeftovers({ ...quiet, itemsWithoutCredit: 1 })),
   );
 });
 

@@ -51,7 +51,7 @@ export const rocketmqEnd: BridgeEnd = {
         const sendKeys = async (keys: Iterable<Item<string>[]>, outcome: Outcome): Promise<void> => {
           for (const items of keys) {
             for (const item of items) {
-              if (outcome.waits(item)) continue;
+              if (outcome.isBlocked(item)) continue;
               const status = await proxy.send(item.message, {
                 tag: item.data,
                 isFifo: fifoTopics.has(item.message.topic),

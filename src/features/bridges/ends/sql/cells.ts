@@ -102,7 +102,7 @@ function toPlainCell(value: unknown, kind: ColumnKind | undefined, dialect: Dial
   if (kind === 'json') return toJson(value);
   if (typeof value === 'boolean') return kind === 'number' ? Number(value) : value;
   if (typeof value === 'number' && Number.isFinite(value)) return value;
-  if (typeof value === 'number' && kind === 'number' && dialect.lacksNan === true) return null;
+  if (typeof value === 'number' && kind === 'number' && dialect.storesNanAsNull === true) return null;
   if (isBytes(value)) return bytesToCell(toBuffer(value), kind);
   return kind === 'binary' ? dialect.binary(valueToText(value)) : valueToText(value);
 }

@@ -55,7 +55,7 @@ export interface Dialect {
   /** Quotes a name as an identifier. The name may have a schema before a dot. */
   readonly quote: (name: string) => string;
   /** True if the database has no NaN or infinity, so that these are stored as NULL. */
-  readonly lacksNan?: boolean;
+  readonly storesNanAsNull?: boolean;
   /** Logs in over `socket`, which the caller owns. Rejects if the server is a read-only replica. */
   connect(login: DatabaseLogin, socket: Socket, onError: (error: unknown) => void): Promise<Database>;
   /** Returns the conflict clause of an INSERT. */

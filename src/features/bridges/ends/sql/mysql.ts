@@ -31,7 +31,7 @@ export async function loadMysql(): Promise<Dialect> {
   return {
     defaultPort: databasePorts.mysql,
     quote,
-    lacksNan: true,
+    storesNanAsNull: true,
     async connect(login, socket, onError) {
       const client = await connect(login, socket, onError, { charset: 'utf8mb4', timezone: 'Z', rowsAsArray: true });
       const query: Database['query'] = async (sql, cells = []) => {

@@ -23,7 +23,7 @@ export class RefusedKeys {
   /**
    * Records the result of a batch, and returns its failures with `needsWitness` set where the table may be the cause.
    */
-  judge(batch: readonly BridgeMessage[], failures: readonly BridgeFailure[]): readonly BridgeFailure[] {
+  classify(batch: readonly BridgeMessage[], failures: readonly BridgeFailure[]): readonly BridgeFailure[] {
     if (failures.length === 0 && this.#runs.size === 0) return failures;
     const kinds = new Map(failures.map(({ index, kind }) => [index, kind]));
     for (const [index, message] of batch.entries()) if (kinds.get(index) === 'refused') this.#count(message);

@@ -44,7 +44,7 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
         return {
           send: async (batch) => {
             isWriting = true;
-            return refused.judge(batch, await write(tables, batch, context).finally(() => (isWriting = false)));
+            return refused.classify(batch, await write(tables, batch, context).finally(() => (isWriting = false)));
           },
           // During a write, the driver's `close` would drop its socket and leave the statement waiting at the server.
           // The `cancel` that follows ends both.

@@ -32,7 +32,7 @@ export function applyCommands(
     endBytes -= command.kind === 'retain' ? retainBytes : commandBytes;
   }
   const last = { source, number: commands[answers.length - 1]?.number ?? 0 };
-  for (const { journal } of slots.values()) if (journal.hasEffects) journal.see(last);
+  for (const { journal } of slots.values()) if (journal.hasEffects) journal.markSeen(last);
   return answers;
 }
 
@@ -85,7 +85,7 @@ function publish({ message: bytes, job }: CarriedMessage, serial: Serial, slots:
     if (code !== codes.busy && own !== codes.noSubscribers) code = own;
   }
   for (const slot of slots.keeping) keepForMissing(publication, slot);
-  if (job !== undefined) for (const { journal } of changed ?? []) journal.see(job);
+  if (job !== undefined) for (const { journal } of changed ?? []) journal.markSeen(job);
   return code;
 }
 
@@ -110,8 +110,8 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
  * messages.
  */
 function keepForMissing({ message, stored, serial, job, changed }: Publication, slot: BrokerSlot): void {
-  if (!slot.gaps.isKeeping || message.qos === 0 || isRepeated(slot, serial, job)) return;
-  slot.gaps.keep(message, stored);
+  if (!slot.gaps.isBuffering || message.qos === 0 || isRepeated(slot, serial, job)) return;
+  slot.gaps.buffer(message, stored);
   changed?.add(slot);
 }
 

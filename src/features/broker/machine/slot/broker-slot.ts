@@ -116,7 +116,7 @@ export class BrokerSlot {
     const { journal, clients, retained } = this;
     const job = 'job' in command ? command.job : undefined;
     const isRepeated = journal.hasSeen(serial) || (job !== undefined && journal.hasSeen(job));
-    if (job !== undefined) journal.see(job);
+    if (job !== undefined) journal.markSeen(job);
     if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isRepeated);
     if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
     if (command.kind === 'give') return done(this.#giveOnce(command, serial, isRepeated));
@@ -251,7 +251,7 @@ export class BrokerSlot {
       terms = memberTerms(subscription, message);
     } else if (given.retain && this.newSubscribers.isReplaced(clientId, message.topic)) return codes.success;
     if (client === undefined) {
-      if (terms.qos > 0) this.gaps.keep(message, { id: serialToText(serial), bytes }, clientId);
+      if (terms.qos > 0) this.gaps.buffer(message, { id: serialToText(serial), bytes }, clientId);
       return codes.noSubscribers;
     }
     const { isStored, state, connection } = client.record;
@@ -311,7 +311,7 @@ function acknowledge(
  * connections.
  */
 function hasCapacityForIncoming({ holding }: SlotClient, session: Session): boolean {
-  return session.incomingCount < fewIncomingMax || holding?.usage.hasCapacityToKeep(holding.payer.owner) !== false;
+  return session.incomingCount < fewIncomingMax || holding?.usage.hasCapacityToRetain(holding.payer.owner) !== false;
 }
 
 /** Number of unreleased QoS 2 messages that a session may have without a capacity check. */

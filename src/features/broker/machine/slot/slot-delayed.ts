@@ -97,7 +97,7 @@ export class SlotDelayed {
     const isDue = keyToTime(keyMarks.retained + envelope.topic) <= journal.now;
     if (isRepeated && isDue && !journal.hasSeen(refusal)) return codes.success;
     const code = this.add(envelope);
-    if (code !== codes.success) journal.see(refusal);
+    if (code !== codes.success) journal.markSeen(refusal);
     return code;
   }
 

@@ -73,11 +73,11 @@ export class SlotGaps {
   }
 
   /** Number of messages that are buffered for the missing sessions. */
-  get keptCount(): number {
+  get bufferedCount(): number {
     return this.#count;
   }
 
-  get isKeeping(): boolean {
+  get isBuffering(): boolean {
     return this.state === 'waiting' || this.state === 'keeping';
   }
 
@@ -146,10 +146,10 @@ export class SlotGaps {
   }
 
   /** Buffers a message for all missing sessions, or only for `recipient`. */
-  keep({ topic }: Message, stored: StoredMessage, recipient?: string): void {
+  buffer({ topic }: Message, stored: StoredMessage, recipient?: string): void {
     const journal = this.#journal;
     const gap = this.#current;
-    if (gap === undefined || !this.isKeeping || gap.kept.has(stored.id)) return;
+    if (gap === undefined || !this.isBuffering || gap.kept.has(stored.id)) return;
     if (this.#hasKept(this.state === 'waiting' ? overdraft : 1)) {
       if (!gap.record.isFull) this.#save(gap, { isFull: true });
       this.tick();
@@ -172,14 +172,14 @@ export class SlotGaps {
     const awaited = [...new Set(this.nodes)].filter((node) => !host.isLost(node));
     const presentMs = awaited.map((node) => host.findPresentMs(node));
     const backMs = Math.min(ageMs, ...presentMs);
-    const lacksReplicas = host.mayLackReplicas(presentMs.filter((ms) => ms < mergedMs).length);
+    const lacksReplicas = host.mayMissAllReplicas(presentMs.filter((ms) => ms < mergedMs).length);
     const isOver = backMs >= forgetMs || ageMs >= gapMsMax;
     if (isOver && backMs < mergedMs) for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired', '');
     if (isOver) this.#close();
     if (isOver || backMs >= mergedMs) this.state = 'closed';
     else if (lacksReplicas && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
     else this.state = this.hasOverflowed ? 'full' : 'keeping';
-    this.#clients.subscriptions.wantAll(this.isKeeping);
+    this.#clients.subscriptions.setMatchAll(this.isBuffering);
   }
 
   /** Forgets the subscriptions that have ended. */

@@ -88,7 +88,7 @@ export interface SlotHost {
   /** Whether an operator has declared that the node will not come back. */
   isLost(node: string): boolean;
   /** True if this many absent nodes can be all the replicas of a slot. */
-  mayLackReplicas(awayCount: number): boolean;
+  mayMissAllReplicas(awayCount: number): boolean;
   /** The known shared subscriptions for a topic. */
   findGroups(topic: string): readonly string[];
   hasMember(shared: string, except: string): boolean;

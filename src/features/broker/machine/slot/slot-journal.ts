@@ -151,7 +151,7 @@ export class SlotJournal {
     return number <= (this.#progress.get(source)?.number ?? 0);
   }
 
-  see(serial: Serial): void {
+  markSeen(serial: Serial): void {
     if (!this.hasSeen(serial)) this.#setProgress(serial);
   }
 

@@ -79,7 +79,7 @@ export class SlotQueues implements SessionObserver {
     if (journal.hasSeen(serial)) return journal.hasSeen(toWithheld(serial));
     const holding = this.#clients.get(clientId)?.holding;
     if (holding?.usage.hasUsedUp(holding.payer.owner) !== true) return false;
-    journal.see(toWithheld(serial));
+    journal.markSeen(toWithheld(serial));
     return true;
   }
 
@@ -191,7 +191,7 @@ export class SlotQueues implements SessionObserver {
     if (session.incomingCount > 0) this.#journal.write(keyMarks.incoming + session.clientId, undefined);
   }
 
-  doubtsExpiry({ message }: Delivery): boolean {
+  isExpiryUncertain({ message }: Delivery): boolean {
     return !this.#journal.hasExpired(message);
   }
 

@@ -167,7 +167,7 @@ export class SlotRetained {
     const journal = this.#journal;
     if (isRepeated) return journal.hasSeen(serialToRefusal(serial));
     if (value.length <= (earlier?.length ?? 0) || !journal.isStoreFull) return false;
-    journal.see(serialToRefusal(serial));
+    journal.markSeen(serialToRefusal(serial));
     return true;
   }
 

@@ -31,7 +31,7 @@ export class SlotRoutes {
    * Marks a route as uncertain, because the slot may have a new owner. The stamp is reset, because the new owner's
    * stamps may be lower after a partition.
    */
-  doubt(slot: number): void {
+  markUncertain(slot: number): void {
     const known = this.#routes.get(slot);
     if (known !== undefined) this.#routes.set(slot, { ...known, stamp: 0 });
     this.#doubted.add(slot);
@@ -39,7 +39,7 @@ export class SlotRoutes {
     this.#slotsOfTopic.clear();
   }
 
-  trust(slot: number): void {
+  markCertain(slot: number): void {
     this.#doubted.delete(slot);
     this.#doubtedList = undefined;
     this.#slotsOfTopic.clear();

@@ -43,7 +43,7 @@ export class SlotSubscriptions {
   }
 
   /** Sets whether the route matches every message, as it must while subscriptions are missing. */
-  wantAll(wantsAll: boolean): void {
+  setMatchAll(wantsAll: boolean): void {
     if (wantsAll !== this.#wantsAll) this.renewRoute();
     this.#wantsAll = wantsAll;
   }

@@ -330,7 +330,7 @@ export class ValueBackups {
         const updates = get(at - 1);
         const sentMs = clock.now();
         await this.#call(request, updates, isWhole && at === calls);
-        this.#timeout.answered(sentMs);
+        this.#timeout.recordResponse(sentMs);
       }
       if (!skipsSync) this.#avoidedUntil.delete(node);
       return true;

@@ -24,11 +24,11 @@ export class FirstNames {
     return this.#names.length >= this.#count;
   }
 
-  hasCapacityFor(name: string): boolean {
+  isInRange(name: string): boolean {
     return (this.#end === undefined || name < this.#end) && name > this.after;
   }
 
-  /** Adds a name, for which `hasCapacityFor` MUST be true. */
+  /** Adds a name, for which `isInRange` MUST be true. */
   add(name: string): void {
     if (this.#names.push(name) >= 2 * this.#count) this.#cut();
   }

@@ -34,7 +34,7 @@ export class NameSearch {
   }
 
   /** Excludes a slot that has moved, so that the caller queries its new owner. */
-  leaveOut(slot: number): undefined {
+  excludeSlot(slot: number): undefined {
     this.#tokens.delete(slot);
   }
 
@@ -44,7 +44,7 @@ export class NameSearch {
     const first = new FirstNames(after, sieve.prefix, count);
     let sortsLeft = Math.ceil(this.#tokens.size / sortingSearches);
     for (const slot of this.#tokens.keys()) {
-      if (sieve.isTired) await this.#throttle.awaitTurn(sieve.takeWork());
+      if (sieve.shouldYield) await this.#throttle.awaitTurn(sieve.takeWork());
       if (!this.#keeps(slot)) continue;
       const near = this.#findNear(slot, first);
       if (near === undefined) await this.#walk(slot, first);
@@ -73,9 +73,9 @@ export class NameSearch {
     const sieve = this.#sieve;
     const isCurrent = this.#isCurrent(slot);
     const visit = (name: string, value: ValuePlace): boolean => {
-      if (!first.hasCapacityFor(name)) sieve.skipName();
+      if (!first.isInRange(name)) sieve.skipName();
       else if (sieve.passesName(name) && sieve.passesRecord(name, value, isCurrent)) this.#add(first, name);
-      return sieve.isTired;
+      return sieve.shouldYield;
     };
     for (const _ of this.#records.role.records(slot, visit)) if (!(await this.#pause(slot))) return;
   }
@@ -84,9 +84,9 @@ export class NameSearch {
     const sieve = this.#sieve;
     const isCurrent = this.#isCurrent(slot);
     for (const name of names) {
-      if (!first.hasCapacityFor(name)) return;
+      if (!first.isInRange(name)) return;
       if (sieve.passesName(name) && this.#passesRecord(name, isCurrent)) this.#add(first, name);
-      if (sieve.isTired && !(await this.#pause(slot))) return;
+      if (sieve.shouldYield && !(await this.#pause(slot))) return;
     }
   }
 
@@ -114,7 +114,7 @@ export class NameSearch {
   #keeps(slot: number): boolean {
     const { role } = this.#records;
     if (role.isServing(slot) && role.tokenOf(slot) === this.#tokens.get(slot)) return true;
-    this.leaveOut(slot);
+    this.excludeSlot(slot);
     return false;
   }
 }

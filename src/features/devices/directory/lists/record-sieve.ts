@@ -38,7 +38,7 @@ interface Pattern {
 /**
  * Prefilter that rules out most devices that a query does not select, by searching their encoded records. It has false
  * positives, but no false negatives. It also accumulates the CPU cost of the scan, and the caller must yield when
- * `isTired` is true.
+ * `shouldYield` is true.
  */
 export class RecordSieve {
   readonly query: ScopedQuery;
@@ -81,7 +81,7 @@ export class RecordSieve {
   }
 
   /** True if the work since the last `takeWork` fills one turn of the event loop. */
-  get isTired(): boolean {
+  get shouldYield(): boolean {
     return this.#work >= devicesPerTurn;
   }
 

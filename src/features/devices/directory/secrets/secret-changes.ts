@@ -34,7 +34,7 @@ export class SecretChanges {
   }
 
   /** Generates a random secret of 128 bits, in hex so that every transport can carry it. */
-  draw(): string {
+  generateSecret(): string {
     return bytesToHex(this.#deps.secrets.randomBytes(16), 0, 16);
   }
 
@@ -54,7 +54,7 @@ export class SecretChanges {
     if (isUnknown && !(await register(device))) {
       throw new ClusterError('overloaded', 'its tenant cannot have more devices');
     }
-    const secret = this.draw();
+    const secret = this.generateSecret();
     const why = await this.#change(device, { kind: 'issue', name, secret, nowMs: Math.floor(context.clock.wallMs()) });
     if (why !== undefined) throw new ClusterError('unauthorized', `the device gets no secret: ${why}`);
     held.log(device, 'command', `provisioning gave it a new ${name}`);
@@ -80,11 +80,12 @@ export class SecretChanges {
     };
     refuse(changeSecrets({ entry }, change));
     // Broadcast the overlap first, so that a crash cannot leave a rotated secret whose connections never end.
-    await holders.tellOverlap({ device, ...overlap });
+    await holders.broadcastOverlap({ device, ...overlap });
     refuse(await this.#change(device, change));
     // Broadcast again if the overlap may have expired before the change, because the old secret may have logged in
     // again.
-    if (context.clock.wallMs() + clockErrorMs >= overlap.untilMs) await holders.tellOverlap({ device, ...overlap });
+    if (context.clock.wallMs() + clockErrorMs >= overlap.untilMs)
+      await holders.broadcastOverlap({ device, ...overlap });
     held.log(device, 'command', `its ${name} was rotated`);
     return overlap.untilMs;
   }

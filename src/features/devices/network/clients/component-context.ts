@@ -143,7 +143,7 @@ export class ComponentContext {
     if (stranger === undefined || needsLogin || authenticate !== undefined) return stranger;
     // Without logins every sender is a device, and its first messages may be as large as later ones, so their bytes are
     // not counted.
-    return { hear: () => stranger.hear(1), leave: () => stranger.leave() };
+    return { addReceivedBytes: () => stranger.addReceivedBytes(1), leave: () => stranger.leave() };
   }
 
   /** Calls the `authenticate` hook with a timeout. Reports a refusal, and never rejects. */

@@ -13,7 +13,7 @@ export class ConnectionStream extends Duplex {
   /** The number of requests that have no response yet. */
   requests = 0;
   /** The node has closed the connection, and serves no further requests that were received on it. */
-  isTurnedAway = false;
+  isRejected = false;
   #onDrain: (() => void) | undefined;
 
   constructor(context: ComponentContext, connection: Connection, stranger: Stranger) {
@@ -27,7 +27,7 @@ export class ConnectionStream extends Duplex {
     this.deadline.allow(context.settings.firstMessageMs);
     connection.listen({
       onBytes: (bytes) => {
-        stranger.hear(bytes.length);
+        stranger.addReceivedBytes(bytes.length);
         if (!this.destroyed && !this.push(Buffer.from(bytes))) connection.pause();
       },
       onDrain: () => this.#drain(),

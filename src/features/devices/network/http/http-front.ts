@@ -41,7 +41,7 @@ export class HttpFront {
 
   stop(): void {
     for (const stream of this.#streams) {
-      stream.isTurnedAway = true;
+      stream.isRejected = true;
       stream.destroy();
     }
   }
@@ -50,7 +50,7 @@ export class HttpFront {
 /** Responds with a status and closes the connection. */
 export function turnAway(stream: ConnectionStream, status: number): void {
   stream.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
-  stream.isTurnedAway = true;
+  stream.isRejected = true;
   stream.destroy();
 }
 

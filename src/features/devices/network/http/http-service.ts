@@ -78,12 +78,12 @@ export class HttpService implements ConnectionService {
     request.on('end', () => {
       // Do not check `destroyed`: a device may close the connection while its request is still queued, and that request
       // must be served.
-      if (!stream.isTurnedAway) void this.#serve(exchange, body.view());
+      if (!stream.isRejected) void this.#serve(exchange, body.view());
     });
   }
 
   #turnAway(stream: ConnectionStream, status: number, why: string): void {
-    if (stream.isTurnedAway) return;
+    if (stream.isRejected) return;
     this.#context.report('malformed', stream.connection.remote, why);
     turnAway(stream, status);
   }

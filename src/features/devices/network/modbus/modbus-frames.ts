@@ -18,7 +18,7 @@ export interface ModbusFrames {
    * Finds the response to `request`, and returns it from its function code on, as a view of `bytes`. Other bytes may
    * precede it: late responses, an echo, or the heartbeat of a modem.
    */
-  findAnswer(request: ModbusRequest, bytes: Uint8Array): Uint8Array | undefined;
+  findResponse(request: ModbusRequest, bytes: Uint8Array): Uint8Array | undefined;
 }
 
 /** Max size of a Modbus frame. */
@@ -28,7 +28,7 @@ export const modbusFrameBytesMax = 260;
 export const tcpFrames: ModbusFrames = {
   hasIds: true,
   write: ({ id, unit, body }) => joinBytes(Uint8Array.of(id >> 8, id & 0xff, 0, 0, 0, body.length + 1, unit), body),
-  findAnswer: ({ id, body: [code] }, bytes) => {
+  findResponse: ({ id, body: [code] }, bytes) => {
     for (let at = 0; at + 9 <= bytes.length; at += 1) {
       const age = (id - readWord(bytes, at)) & 0xff_ff;
       const end = at + 6 + (bytes[at + 5] ?? 0);
@@ -62,7 +62,7 @@ export const rtuFrames: ModbusFrames = {
     const sum = modbusChecksum(frame);
     return joinBytes(frame, Uint8Array.of(sum & 0xff, sum >> 8));
   },
-  findAnswer: (request, bytes) => {
+  findResponse: (request, bytes) => {
     for (let at = bytes.indexOf(request.unit); at >= 0; at = bytes.indexOf(request.unit, at + 1)) {
       const size = findRtuSize(request, bytes.subarray(at));
       if (size === undefined) continue;

@@ -68,7 +68,7 @@ export class ModbusLine {
    * Sends a request. `body` starts with the function code. Resolves with the response after its function code, or with
    * a failure.
    */
-  async ask(unit: number, body: Uint8Array): Promise<Uint8Array | ModbusFailure> {
+  async request(unit: number, body: Uint8Array): Promise<Uint8Array | ModbusFailure> {
     const waitMs = Math.max(this.#freeAt, this.#lateUntil.get(unit) ?? -Infinity) - this.#clock.now();
     if (waitMs > 0 && !this.#isClosed) await sleep(this.#clock, waitMs);
     if (this.#isClosed) return closed;
@@ -84,7 +84,7 @@ export class ModbusLine {
     if (open.byteCount > noiseBytesMax) return;
     let bytes = joinBytes(open.bytes, chunk);
     while (this.#open === open) {
-      const answer = this.#frames.findAnswer(open, bytes);
+      const answer = this.#frames.findResponse(open, bytes);
       if (answer === undefined) break;
       bytes = bytes.subarray(answer.byteOffset + answer.length - bytes.byteOffset);
       open.take(readAnswer(open.body, answer));

@@ -174,7 +174,7 @@ export class ModbusPoller implements DeviceClient {
     }
     this.#context.counters.sent += 1;
     for (const request of job.writes) {
-      const answer = await this.#line.ask(found.unit, request);
+      const answer = await this.#line.request(found.unit, request);
       if ('why' in answer) return command.reject(failureToError(answer));
     }
     const { properties, failures } = await this.#read(found, job.reads);
@@ -193,7 +193,7 @@ export class ModbusPoller implements DeviceClient {
   }
 
   #read({ unit }: Unit, blocks: readonly RegisterBlock[]): Promise<Reading> {
-    return readBlocks((request) => this.#line.ask(unit, request), blocks);
+    return readBlocks((request) => this.#line.request(unit, request), blocks);
   }
 
   /** Counts each failure, and logs those that are not in `known`. Returns their messages. */

@@ -57,7 +57,7 @@ export class ModemService implements ConnectionService {
     connection.listen({
       onBytes: (bytes) => {
         if (handlers !== undefined) return handlers.onBytes(bytes);
-        stranger.hear(bytes.length);
+        stranger.addReceivedBytes(bytes.length);
         if (first !== undefined) greet(joinBytes(first, bytes.subarray(0, greetingBytesMax)));
       },
       onDrain: () => undefined,

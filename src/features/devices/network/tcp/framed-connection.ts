@@ -47,7 +47,7 @@ export function frameConnection(
   connection.listen({
     onBytes: (bytes) => {
       if (isOver) return;
-      stranger?.hear(bytes.length);
+      stranger?.addReceivedBytes(bytes.length);
       const { skippedBytes } = framer;
       const fault = framer.push(bytes, client.onFrame);
       if (framer.skippedBytes > skippedBytes) {

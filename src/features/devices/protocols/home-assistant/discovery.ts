@@ -52,8 +52,8 @@ export function readDiscovery(levels: readonly string[], given: Config): Discove
   const bindings = entities.flatMap(([name, entity]) => {
     const values = new EntityValues(entity, name);
     const found = isName(name) ? readEntity(entity, values, { device, entity: name }) : [];
-    if (!isName(name)) values.faults.push('the name of an entity has 1 to 128 characters');
-    faults.push(...values.faults.map((fault) => `${name.slice(0, 128)}: ${fault}`));
+    if (!isName(name)) values.errors.push('the name of an entity has 1 to 128 characters');
+    faults.push(...values.errors.map((fault) => `${name.slice(0, 128)}: ${fault}`));
     return found;
   });
   return { device, bindings, faults };
@@ -117,7 +117,7 @@ function readEntity(
   const add = (given: unknown, use: Pick<Binding, 'kind' | 'convert'> & Partial<Binding>): void => {
     const topic = toText(given).replace(/^~|~$/, () => toText(config['~']));
     if (/^[^+#\0]{1,256}$/.test(topic)) bindings.push({ ...owner, platform, part: undefined, topic, ...use });
-    else values.faults.push('a topic has 1 to 256 characters and no wildcards');
+    else values.errors.push('a topic has 1 to 256 characters and no wildcards');
   };
   for (const [key, topic] of Object.entries(config)) {
     const use = topic === null || topic === '' ? undefined : findUse(key, config, values);

@@ -12,7 +12,7 @@ export type Config = Readonly<Record<string, unknown>>;
 /** Builds the functions that decode and encode the payloads of one entity. */
 export class EntityValues {
   /** Errors of templates that could not be compiled. Each disables only its own value or command. */
-  readonly faults: string[] = [];
+  readonly errors: string[] = [];
   readonly #config: Config;
   readonly #platform: string;
   readonly #name: string;
@@ -168,13 +168,13 @@ export class EntityValues {
    * no value.
    */
   #reading(keys: readonly string[], config = this.#config): ValueTemplate {
-    const before = this.faults.length;
+    const before = this.errors.length;
     const template = this.#find(keys, config);
-    return this.faults.length > before ? () => undefined : (template ?? (({ value }) => value));
+    return this.errors.length > before ? () => undefined : (template ?? (({ value }) => value));
   }
 
   /**
-   * Compiles the first template among `keys`. A compile error is recorded in `faults`, and thrown when the template is
+   * Compiles the first template among `keys`. A compile error is recorded in `errors`, and thrown when the template is
    * used.
    */
   #find(keys: readonly string[], config: Config): ValueTemplate | undefined {
@@ -183,7 +183,7 @@ export class EntityValues {
       return key === undefined ? undefined : compileTemplate(toText(config[key]));
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
-      this.faults.push(`${key}: ${withoutCode(error.message)}`);
+      this.errors.push(`${key}: ${withoutCode(error.message)}`);
       return () => {
         throw error;
       };

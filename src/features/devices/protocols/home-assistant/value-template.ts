@@ -56,7 +56,7 @@ function compile(text: string): ValueTemplate {
       body(run, output);
       // A message without the fields that the template reads is meant for other entities. An incomplete string would
       // overwrite a good value.
-      const hasHoles = output.filter((piece) => piece === undefined).length > run.leftOut;
+      const hasHoles = output.filter((piece) => piece === undefined).length > run.omittedCount;
       return json !== undefined && hasHoles ? undefined : toResult(run, output);
     } catch (error) {
       budget.steps -= failureSteps;
@@ -69,7 +69,7 @@ function compile(text: string): ValueTemplate {
 
 function toResult(run: Run, output: readonly unknown[]): unknown {
   // A namespace can be changed after it was printed, so objects are charged again.
-  for (const piece of output) if (typeof piece === 'object') run.weigh(piece);
+  for (const piece of output) if (typeof piece === 'object') run.chargeFor(piece);
   const pieces = output.filter((piece) => typeof piece !== 'string' || piece.trim() !== '');
   return pieces.length === 1 ? pieces[0] : output.map(toText).join('').trim();
 }

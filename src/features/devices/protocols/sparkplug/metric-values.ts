@@ -62,7 +62,7 @@ const depthMax = 16;
 const compoundBytesMax = 262_144;
 
 export function findMetricName(metric: WireMessage): string | undefined {
-  const name = metric.text(metricFields.name);
+  const name = metric.string(metricFields.name);
   return name === '' ? undefined : name;
 }
 
@@ -129,7 +129,7 @@ export function addQuality(metric: WireMessage, path: string, found: Map<string,
 
 function findQualityCode(properties: WireMessage | undefined): number | undefined {
   if (properties === undefined) return undefined;
-  const at = [...properties.texts(propertyFields.keys)].indexOf('Quality');
+  const at = [...properties.strings(propertyFields.keys)].indexOf('Quality');
   const value = at < 0 ? undefined : [...properties.messages(propertyFields.values)][at];
   const code = value?.integer(propertyFields.int) ?? value?.integer(propertyFields.long);
   return code === undefined ? undefined : Number(code);
@@ -156,7 +156,7 @@ function readScalar(message: WireMessage, first: number, type: number): unknown 
   if (float !== undefined) return toFloat(float);
   const flag = message.integer(first + offsets.boolean);
   if (flag !== undefined) return flag !== 0;
-  return message.text(first + offsets.string) ?? null;
+  return message.string(first + offsets.string) ?? null;
 }
 
 function bitsOf(type: number): number {
@@ -216,7 +216,7 @@ function readArray(bytes: Uint8Array, type: number): readonly unknown[] {
 
 function readDataSet(dataSet: WireMessage): readonly unknown[] {
   // Truncate the column names. Each row repeats them, so long ones would multiply the size of the result.
-  const columns = Array.from(dataSet.texts(2), (name) => name.slice(0, 128));
+  const columns = Array.from(dataSet.strings(2), (name) => name.slice(0, 128));
   const types = dataSet.smallNumbers(3);
   return Array.from(dataSet.messages(4), (row) =>
     Object.fromEntries(

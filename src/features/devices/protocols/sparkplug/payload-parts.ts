@@ -30,7 +30,7 @@ export function* openPayload(payload: Uint8Array): Steps<WireMessage> {
   const mayHaveParts = payload.length > partMetricsMax;
   const message = new WireMessage(mayHaveParts ? new Uint8Array(payload) : payload);
   if (message.size > partBytesMax) yield [];
-  if (message.text(payloadFields.uuid) !== 'SPBV1.0_COMPRESSED') return message;
+  if (message.string(payloadFields.uuid) !== 'SPBV1.0_COMPRESSED') return message;
   const inflated = inflate(message.bytes(payloadFields.body) ?? new Uint8Array());
   // Yield early, because one socket read can contain many compressed messages.
   if (inflated.length > partBytesMax / 4) yield [];

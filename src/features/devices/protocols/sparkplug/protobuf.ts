@@ -42,7 +42,7 @@ export class WireMessage {
     return this.#bytes.subarray(this.#at, end);
   }
 
-  text(field: number): string | undefined {
+  string(field: number): string | undefined {
     return this.#seek(field, wireTypes.bytes) ? this.#readText() : undefined;
   }
 
@@ -54,7 +54,7 @@ export class WireMessage {
     return this.#readEach(field * 8 + wireTypes.bytes, () => this.#readMessage());
   }
 
-  texts(field: number): Iterable<string> {
+  strings(field: number): Iterable<string> {
     return this.#readEach(field * 8 + wireTypes.bytes, () => this.#readText());
   }
 

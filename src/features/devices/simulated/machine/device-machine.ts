@@ -26,7 +26,7 @@ export interface DeviceEffects extends Pick<UpdateEffects, 'fetch' | 'endFetch'>
   subscribe(filter: string): void;
   /** When the broker has acknowledged a message with a `mark`, the driver calls `confirmed`. */
   publish(topic: string, json: string, qos: 0 | 1, mark?: object): void;
-  tell(event: SimulatedEvent): void;
+  emit(event: SimulatedEvent): void;
 }
 
 const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
@@ -137,7 +137,7 @@ export class DeviceMachine {
     // Add jitter, so that devices that connect together do not report together.
     this.#dueMs = nowMs + everyMs * (1 - drawUnit(this.#random));
     if (product.events !== undefined) this.#eventMs = nowMs + eventEveryMs * (1 - drawUnit(this.#random));
-    this.#effects.tell({ kind: 'online' });
+    this.#effects.emit({ kind: 'online' });
     this.#report(at, true);
     if (this.#unconfirmed !== undefined) this.#sendProgress(this.#unconfirmed);
     return this.#update?.resume(nowMs);
@@ -151,7 +151,7 @@ export class DeviceMachine {
     if (isLoginRefused && this.#plan.productSecret !== undefined && this.#password !== undefined) {
       this.#usesSecret = !this.#usesSecret;
     }
-    this.#effects.tell({ kind: 'problem', why });
+    this.#effects.emit({ kind: 'problem', why });
     this.#wait(nowMs + retryDelayMs(backoff, this.#failures, this.#random));
     this.#failures += 1;
   }
@@ -183,7 +183,7 @@ export class DeviceMachine {
   }
 
   #wait(untilMs: number): void {
-    if (this.#state === 'online') this.#effects.tell({ kind: 'offline' });
+    if (this.#state === 'online') this.#effects.emit({ kind: 'offline' });
     this.#state = 'waiting';
     this.#dueMs = untilMs;
     this.#eventMs = Infinity;
@@ -210,7 +210,7 @@ export class DeviceMachine {
     this.#password = password;
     this.#usesSecret = false;
     this.#failures = 0;
-    this.#effects.tell({ kind: 'provisioned', password });
+    this.#effects.emit({ kind: 'provisioned', password });
     this.#effects.disconnect();
     return this.#wait(nowMs);
   }
@@ -223,8 +223,8 @@ export class DeviceMachine {
     }
     const outcome = this.#run(name, input, at.wallMs);
     this.#say('reply', { id, ...outcome });
-    if ('error' in outcome) return this.#effects.tell({ kind: 'refusal' });
-    this.#effects.tell({ kind: name === 'write' ? 'write' : 'command' });
+    if ('error' in outcome) return this.#effects.emit({ kind: 'refusal' });
+    this.#effects.emit({ kind: name === 'write' ? 'write' : 'command' });
     const mayHaveChanged = name === 'write' || (name !== 'read' && this.#traits.behavior?.command !== undefined);
     return mayHaveChanged ? this.#report(at, true) : undefined;
   }
@@ -242,14 +242,14 @@ export class DeviceMachine {
   #takeOrder(at: Moment, order: FirmwareOrder): void {
     const [effects, known] = [this.#effects, this.#update];
     const isRepeated = known?.order.id === order.id;
-    effects.tell({ kind: 'order', id: order.id, isRepeated });
+    effects.emit({ kind: 'order', id: order.id, isRepeated });
     if (isRepeated && !known.isEnded) known.order = order;
     else if (isRepeated && this.#failure !== undefined) this.#sendProgress(this.#failure);
     else {
       if (known?.isEnded === false) {
         known.end();
         this.#unconfirmed = undefined;
-        effects.tell({ kind: 'replaced', id: known.order.id });
+        effects.emit({ kind: 'replaced', id: known.order.id });
       }
       if (order.version === this.values.version) this.#report(at, true);
       else this.#startUpdate(at.nowMs, order);
@@ -263,21 +263,21 @@ export class DeviceMachine {
     this.#update = new DeviceUpdate(order, device, {
       fetch: (url, offset) => effects.fetch(url, offset),
       endFetch: () => effects.endFetch(),
-      askPart: (part) => this.#askPart(part),
+      requestChunk: (part) => this.#askPart(part),
       progress: (progress) => {
         this.#sendProgress(progress);
         if (progress.state !== 'failed') return;
         this.#failure = progress;
-        effects.tell({ kind: 'update-failed', id: order.id, why: progress.error });
+        effects.emit({ kind: 'update-failed', id: order.id, why: progress.error });
       },
       installed: (atMs) => {
         this.values.version = order.version;
         this.#unconfirmed = undefined;
-        effects.tell({ kind: 'updated', id: order.id });
+        effects.emit({ kind: 'updated', id: order.id });
         this.#restart(atMs);
       },
     });
-    effects.tell({ kind: 'updating', id: order.id });
+    effects.emit({ kind: 'updating', id: order.id });
     this.#update.start(nowMs);
   }
 
@@ -301,14 +301,14 @@ export class DeviceMachine {
     if (event === undefined) return;
     const json = event.data === undefined ? '' : toJson(event.data);
     this.#effects.publish(`${this.name}/event/${event.name}`, json, this.#plan.qos);
-    this.#effects.tell({ kind: 'event' });
+    this.#effects.emit({ kind: 'event' });
   }
 
   /** Sends a report. A full report uses QoS 1, because the cluster waits for it. */
   #report(at: Moment, isFull: boolean): void {
     const json = JSON.stringify(this.values.measure(at, isFull));
     this.#effects.publish(`${this.name}/report`, json, isFull ? 1 : this.#plan.qos);
-    this.#effects.tell(reported);
+    this.#effects.emit(reported);
   }
 
   #say(what: string, body: object): void {

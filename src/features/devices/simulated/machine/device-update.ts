@@ -13,7 +13,7 @@ export type UpdateProgress =
 export interface UpdateEffects {
   progress(progress: UpdateProgress): void;
   /** Requests a chunk over MQTT. Returns false if the device is not online. */
-  askPart(part: { readonly ticket: string; readonly offset: number; readonly length: number }): boolean;
+  requestChunk(part: { readonly ticket: string; readonly offset: number; readonly length: number }): boolean;
   /**
    * Starts an HTTP download, replacing the previous one. The driver then calls `receive`, and `interrupt` if the
    * download ends early.
@@ -139,7 +139,7 @@ export class DeviceUpdate {
     this.#state = 'downloading';
     this.nextMs = Infinity;
     if (url !== undefined) this.#effects.fetch(url, offset);
-    else if (this.#effects.askPart({ ticket, offset, length: Math.min(this.#plan.partBytes, size - offset) })) {
+    else if (this.#effects.requestChunk({ ticket, offset, length: Math.min(this.#plan.partBytes, size - offset) })) {
       this.nextMs = nowMs + partAnswerMs;
     }
   }

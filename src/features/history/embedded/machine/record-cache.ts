@@ -13,7 +13,7 @@ export class RecordCache<Value> {
   }
 
   /** Returns a value, and marks it as the most recently used. */
-  use(key: string): Value | undefined {
+  get(key: string): Value | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined) return undefined;
     this.#entries.delete(key);
@@ -21,7 +21,7 @@ export class RecordCache<Value> {
     return entry.value;
   }
 
-  keep(key: string, value: Value, weightBytes: number): void {
+  set(key: string, value: Value, weightBytes: number): void {
     this.#bytes += weightBytes - (this.#entries.get(key)?.weightBytes ?? 0);
     this.#entries.set(key, { value, weightBytes });
     for (const [oldest, entry] of this.#entries) {
@@ -31,7 +31,7 @@ export class RecordCache<Value> {
     }
   }
 
-  /** Adds to the weight of an entry. Nothing is evicted until the next `keep`. */
+  /** Adds to the weight of an entry. Nothing is evicted until the next `set`. */
   addWeight(key: string, weightBytes: number): void {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;

@@ -72,14 +72,14 @@ export class ZnodeStore {
     const parts: Operation[] = [
       [operations.setData, `${root}/head`, writeHead({ transactions, revision: plan.revision }), this.#headVersion],
       ...sessions.map((id): Operation => [operations.check, `${root}/sessions/${id}`, anyVersion]),
-      this.#client.creation(`${root}/changes/${transactions}`, JSON.stringify(plan.history)),
+      this.#client.createOperation(`${root}/changes/${transactions}`, JSON.stringify(plan.history)),
     ];
     if (transactions > transactionsKept) {
       parts.push([operations.delete, `${root}/changes/${transactions - transactionsKept}`, anyVersion]);
     }
     for (const { type, path, entry } of mirror.changesFor(plan)) {
       const [znode, text] = [`${root}/keys${escapePath(path)}`, entry === undefined ? '' : JSON.stringify(entry)];
-      if (type === 'create') parts.push(this.#client.creation(znode, text));
+      if (type === 'create') parts.push(this.#client.createOperation(znode, text));
       else if (type === 'update') parts.push([operations.setData, znode, text, anyVersion]);
       else parts.push([operations.delete, znode, anyVersion]);
     }
@@ -108,9 +108,9 @@ export class ZnodeStore {
       if ((await client.read(path)) !== undefined) break;
       missing.unshift(path);
     }
-    for (const path of missing) await client.call(client.creation(path, ''), results.nodeExists);
+    for (const path of missing) await client.call(client.createOperation(path, ''), results.nodeExists);
     await client.call(
-      client.creation(`${this.#root}/head`, writeHead({ transactions: 0, revision: 0 })),
+      client.createOperation(`${this.#root}/head`, writeHead({ transactions: 0, revision: 0 })),
       results.nodeExists,
     );
     return this.#readHead();

@@ -94,7 +94,7 @@ export class ZookeeperBackend implements RegistryBackend {
     const client = new ZookeeperClient({ ...this.#deps, sessionMs });
     try {
       const answer = await client.call(
-        client.creation(`${this.#sessionsPath}/s`, this.#context.nodeName, 'ephemeral-sequential'),
+        client.createOperation(`${this.#sessionsPath}/s`, this.#context.nodeName, 'ephemeral-sequential'),
       );
       if (this.#isClosed) throw unavailable('ZooKeeper', 'the client is closed');
       const id = bytesToText(readBytes(must(answer, 'the name of the znode'))).slice(this.#sessionsPath.length + 1);

@@ -91,7 +91,7 @@ export class ZookeeperClient {
   }
 
   /** Builds a create operation. With a login, only that user has access to the znode. */
-  creation(path: string, text: string, mode: 'lasting' | 'ephemeral-sequential' = 'lasting'): Operation {
+  createOperation(path: string, text: string, mode: 'lasting' | 'ephemeral-sequential' = 'lasting'): Operation {
     const identity = this.#deps.login === undefined ? ['world', 'anyone'] : ['auth', ''];
     return [operations.create, path, text, 1, allRights, ...identity, mode === 'lasting' ? 0 : 3];
   }
@@ -100,7 +100,7 @@ export class ZookeeperClient {
   async call(operation: Operation, ...expected: number[]): Promise<ByteReader | undefined> {
     const socket = await this.#open();
     this.#requests = (this.#requests % 0x7fff_ffff) + 1;
-    const answer = await socket.ask([this.#requests, ...operation], this.#timeoutMs);
+    const answer = await socket.request([this.#requests, ...operation], this.#timeoutMs);
     const seen = [readInt(answer), readInt(answer)] as const;
     if (seen[0] >= 0 && seen.some((half) => half !== 0)) this.#lastSeen = seen;
     const code = readInt(answer) || (operation[0] === operations.multi ? readMultiResult(answer) : results.ok);
@@ -168,7 +168,7 @@ export class ZookeeperClient {
 
   async #greet(socket: ZookeeperSocket): Promise<void> {
     const { login, sessionMs } = this.#deps;
-    const answer = await socket.ask(
+    const answer = await socket.request(
       [0, ...this.#lastSeen, 2 * sessionMs, ...this.#session, false],
       Math.min(this.#timeoutMs, connectMsMax),
     );
@@ -176,6 +176,6 @@ export class ZookeeperClient {
     this.#session = grantedMs > 0 ? [readInt(answer), readInt(answer), readBytes(answer)] : noSession;
     if (grantedMs <= 0) throw new ClusterError('unavailable', 'the session has expired');
     this.sessionMs = Math.floor(grantedMs / 2);
-    if (login !== undefined) await socket.ask([authRequest, operations.auth, 0, 'digest', login], this.#timeoutMs);
+    if (login !== undefined) await socket.request([authRequest, operations.auth, 0, 'digest', login], this.#timeoutMs);
   }
 }

@@ -47,7 +47,7 @@ export class ZookeeperSocket {
   }
 
   /** Sends a request, and resolves with the response after its first integer. A timeout closes the connection. */
-  async ask(fields: readonly Field[], timeoutMs: number): Promise<ByteReader> {
+  async request(fields: readonly Field[], timeoutMs: number): Promise<ByteReader> {
     if (!this.isOpen) throw unavailable('ZooKeeper', 'the connection is closed');
     const answer = new Promise<ByteReader>((resolve, reject) => void this.#waiting.push({ resolve, reject }));
     this.#socket.write(writePacket(fields));

@@ -25,9 +25,9 @@ export class FollowerProgress {
   /** In `snapshot` mode: index of the snapshot being sent. */
   snapshotIndex = 0;
   /** In `snapshot` mode: the round in which the last chunk was sent. */
-  partRound = 0;
+  chunkRound = 0;
   /** Index of the last entry of each unacknowledged message, oldest first. */
-  readonly flights: number[] = [];
+  readonly inFlight: number[] = [];
 
   constructor(id: string, next: number, now: MonotonicMs) {
     this.id = id;
@@ -37,12 +37,12 @@ export class FollowerProgress {
 
   /** Whether more entries may be sent without waiting for a response. */
   canSend(messagesMax: number): boolean {
-    return this.mode !== 'snapshot' && !this.isWaiting && this.flights.length < messagesMax;
+    return this.mode !== 'snapshot' && !this.isWaiting && this.inFlight.length < messagesMax;
   }
 
   /** Records that the logs match up to `index`. Returns false for a stale response. */
   matched(index: number): boolean {
-    while ((this.flights[0] ?? Infinity) <= index) this.flights.shift();
+    while ((this.inFlight[0] ?? Infinity) <= index) this.inFlight.shift();
     const isNew = index > this.match;
     this.match = Math.max(this.match, index);
     this.isWaiting = false;
@@ -70,6 +70,6 @@ export class FollowerProgress {
     this.mode = 'probe';
     this.next = next;
     this.isWaiting = false;
-    this.flights.length = 0;
+    this.inFlight.length = 0;
   }
 }

@@ -97,7 +97,7 @@ export class RaftFollower {
     if (firstNew < 0) return true;
     const from = previousIndex + 1 + firstNew;
     if (from <= Math.max(journal.commit, this.#matched)) return false;
-    if (from <= log.last) journal.cut(from);
+    if (from <= log.last) journal.truncate(from);
     journal.write(entries.slice(firstNew));
     return true;
   }

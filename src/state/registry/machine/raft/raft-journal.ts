@@ -54,10 +54,10 @@ export class RaftJournal {
   }
 
   /** Truncates the log at `from`. The next write also removes those entries from the disk. */
-  cut(from: number): void {
+  truncate(from: number): void {
     invariant(from > this.#commit, 'no cut of a committed entry');
     const { bytes } = this.log;
-    this.log.cut(from);
+    this.log.truncate(from);
     this.#waitingBytes -= bytes - this.log.bytes;
     this.#stored = Math.min(this.#stored, from - 1);
     this.#writes.forEach((last, place) => {

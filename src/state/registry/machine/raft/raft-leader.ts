@@ -90,7 +90,7 @@ export class RaftLeader {
   tick(now: MonotonicMs): void {
     if (now >= this.#quorumAt) {
       this.#quorumAt = after(now, this.#context.rules.electionMs);
-      if (this.majorityHeardAt(now) < now - this.#context.rules.electionMs) {
+      if (this.majoritySeenAt(now) < now - this.#context.rules.electionMs) {
         this.#context.stepDown(now);
         return;
       }
@@ -101,13 +101,13 @@ export class RaftLeader {
   }
 
   /** Makes the heartbeat due now, and the quorum check too if it is due soon. */
-  hasten(now: MonotonicMs): void {
+  makeHeartbeatDue(now: MonotonicMs): void {
     this.#heartbeatAt = now;
     if (this.#quorumAt - now < this.#context.rules.heartbeatMs / 2) this.#quorumAt = now;
   }
 
   /** Postpones the quorum check after this process was stalled, so that queued responses are read first. */
-  grant(now: MonotonicMs): void {
+  postponeQuorumCheck(now: MonotonicMs): void {
     const later = after(now, this.#context.rules.heartbeatMs);
     if (this.#quorumAt < later) this.#quorumAt = later;
   }
@@ -157,7 +157,7 @@ export class RaftLeader {
     return undefined;
   }
 
-  onAppendAnswer(from: string, answer: AppendAnswer, now: MonotonicMs): void {
+  onAppendResponse(from: string, answer: AppendAnswer, now: MonotonicMs): void {
     const peer = this.#hear(from, answer.round, now);
     if (peer === undefined || answer.index > this.#context.log.last) return;
     if (!answer.isMatch) {
@@ -165,17 +165,17 @@ export class RaftLeader {
       return;
     }
     const isNew = peer.matched(answer.index);
-    if (isNew) this.advance();
+    if (isNew) this.advanceCommit();
     this.#admitNewcomer(peer, now);
     this.#finishTransfer(peer);
     this.#replicate(peer);
   }
 
-  onSnapshotAnswer(from: string, answer: SnapshotAnswer, now: MonotonicMs): void {
+  onSnapshotResponse(from: string, answer: SnapshotAnswer, now: MonotonicMs): void {
     const peer = this.#hear(from, answer.round, now);
     if (peer?.mode !== 'snapshot' || peer.snapshotIndex !== answer.lastIndex) return;
     // Resend the same chunk only if the response is to a later round, which shows that the chunk was lost.
-    if (answer.offset === peer.offset && answer.round <= peer.partRound) return;
+    if (answer.offset === peer.offset && answer.round <= peer.chunkRound) return;
     peer.offset = answer.offset;
     this.#sendSnapshotPart(peer);
   }
@@ -184,7 +184,7 @@ export class RaftLeader {
    * Commits what a majority has synced. Entries of earlier terms are committed only indirectly, by a later entry of
    * this term.
    */
-  advance(): void {
+  advanceCommit(): void {
     const { log, term, journal } = this.#context;
     const index = this.#majority((peer) => peer.match, journal.stored);
     if (index > journal.commit && log.termAt(index) === term) this.#commit(index);
@@ -241,7 +241,7 @@ export class RaftLeader {
   }
 
   /** The latest time by which a majority had responded. */
-  majorityHeardAt(now: MonotonicMs): number {
+  majoritySeenAt(now: MonotonicMs): number {
     return this.#majority((peer) => peer.heardAt, now);
   }
 
@@ -284,7 +284,7 @@ export class RaftLeader {
     if (peer.mode === 'probe') peer.isWaiting = true;
     if (peer.mode !== 'stream' || entries.length === 0) return;
     peer.next += entries.length;
-    peer.flights.push(peer.next - 1);
+    peer.inFlight.push(peer.next - 1);
   }
 
   #beginSnapshot(peer: FollowerProgress): void {
@@ -309,7 +309,7 @@ export class RaftLeader {
       return;
     }
     const { index: lastIndex, term: lastTerm, voters, data } = snapshot;
-    if (what === 'next') peer.partRound = this.#round;
+    if (what === 'next') peer.chunkRound = this.#round;
     const offset = what === 'next' ? peer.offset : data.length;
     const bytes = data.subarray(offset, offset + rules.messageBytes);
     const shared = { lastIndex, lastTerm, voters, offset, totalBytes: data.length, round: this.#round };

@@ -106,7 +106,7 @@ export class RaftLog {
   }
 
   /** Removes the entries from `from` on, and any voter lists that they define. */
-  cut(from: number): void {
+  truncate(from: number): void {
     invariant(from > this.#start.index, 'a cut behind the snapshot');
     const removed = this.#entries.splice(from - this.#start.index - 1);
     for (const entry of removed) this.#bytes -= entryBytes(entry);
@@ -114,7 +114,7 @@ export class RaftLog {
   }
 
   /** Drops the entries up to `index`, which a snapshot covers. */
-  forget(index: number): void {
+  compact(index: number): void {
     if (index <= this.#start.index) return;
     const start = { index, term: must(this.termAt(index), 'a term'), voters: this.votersAt(index) };
     const removed = this.#entries.splice(0, index - this.#start.index);

@@ -153,8 +153,8 @@ export class RaftMachine {
   }
 
   /** The latest time by which a majority had responded, or `undefined` if this voter is not the leader. */
-  findMajorityHeardAt(now: MonotonicMs): number | undefined {
-    return this.#leading?.majorityHeardAt(now);
+  findMajoritySeenAt(now: MonotonicMs): number | undefined {
+    return this.#leading?.majoritySeenAt(now);
   }
 
   /**
@@ -174,9 +174,9 @@ export class RaftMachine {
     // This process was stalled. Postpone the timeouts, so that queued messages are read first.
     if (now - this.wakeAt > electionMs / 2) {
       this.#electionAt = after(now, heartbeatMs);
-      this.#leading?.grant(now);
+      this.#leading?.postponeQuorumCheck(now);
     }
-    if (isBeat) this.#leading?.hasten(now);
+    if (isBeat) this.#leading?.makeHeartbeatDue(now);
     if (this.#leading !== undefined) this.#leading.tick(now);
     else if (now >= this.#electionAt) this.#askVoters(now);
   }
@@ -185,7 +185,7 @@ export class RaftMachine {
    * Shortens the election timeout because the leader's connection has closed, as when its process exits. If it is still
    * the leader, the voters in contact with it do not grant the pre-vote.
    */
-  doubtLeader(now: MonotonicMs): void {
+  suspectLeader(now: MonotonicMs): void {
     if (this.#role !== 'follower') return;
     this.#leaderHeardAt = toMonotonicMs(Number.NEGATIVE_INFINITY);
     this.#electionAt = toMonotonicMs(Math.min(this.#electionAt, this.#drawElection(now, 4)));
@@ -197,7 +197,7 @@ export class RaftMachine {
    */
   flush(now: MonotonicMs): void {
     this.#leading?.flush(now);
-    this.#leading?.advance();
+    this.#leading?.advanceCommit();
   }
 
   /** Appends a command and returns its index, or returns why it was not appended. */
@@ -234,7 +234,7 @@ export class RaftMachine {
    * Bootstraps a new group from this voter, with `voters` as the data of the first entry. The logs of all voters MUST
    * be empty.
    */
-  found(voters: Uint8Array, now: MonotonicMs): void {
+  bootstrap(voters: Uint8Array, now: MonotonicMs): void {
     if (this.#log.last > 0) return;
     this.#setVote(this.#term + 1, '');
     this.#journal.write([{ term: this.#term, kind: 'voters', data: voters }]);
@@ -249,7 +249,7 @@ export class RaftMachine {
     invariant(snapshot.index <= this.commit, 'only committed entries in a snapshot');
     if (snapshot.index <= (this.#snapshot?.index ?? 0)) return;
     this.#snapshot = snapshot;
-    this.#log.forget(Math.max(this.#log.start, Math.min(snapshot.index, this.#journal.stored) - keptEntries));
+    this.#log.compact(Math.max(this.#log.start, Math.min(snapshot.index, this.#journal.stored) - keptEntries));
   }
 
   /** Called by the driver when the oldest pending `saveVote` is synced. */
@@ -277,7 +277,7 @@ export class RaftMachine {
   written(now: MonotonicMs): void {
     this.#journal.written();
     if (this.#leading !== undefined) {
-      this.#leading.advance();
+      this.#leading.advanceCommit();
       this.#leaveIfRemoved(now);
     } else this.#following?.acknowledge();
   }
@@ -305,11 +305,11 @@ export class RaftMachine {
         if (this.#hearLeader(from, now)) this.#following?.onSnapshot(message);
         return;
       case 'append-answer':
-        this.#leading?.onAppendAnswer(from, message, now);
+        this.#leading?.onAppendResponse(from, message, now);
         this.#leaveIfRemoved(now);
         return;
       case 'snapshot-answer':
-        this.#leading?.onSnapshotAnswer(from, message, now);
+        this.#leading?.onSnapshotResponse(from, message, now);
         return;
       case 'campaign':
         this.#onCampaign(from, message, now);

@@ -66,7 +66,7 @@ describe('Modbus frames and values', () => {
         const request = { id: 1, unit: 1, body: Uint8Array.of(3, 0, 9, 0, values.length / 2) };
         const connection = { write: () => undefined } as unknown as Connection;
         const line = new ModbusLine(new Simulator({ seed: 1 }), connection, { isRtu, answerMs: 1000, gapMs: 0 });
-        const asked = line.ask(1, request.body);
+        const asked = line.request(1, request.body);
         const answer = frames.write({ ...request, body: Uint8Array.of(3, values.length, ...values) });
         const all = Buffer.concat([isRtu ? frames.write(request) : Buffer.alloc(0), Buffer.from(noise), answer]);
         for (let at = 0; at < all.length; at += step) line.receive(all.subarray(at, at + step));
@@ -80,7 +80,7 @@ describe('Modbus frames and values', () => {
     const request = { id: 7, unit: 1, body: hex('03 0000 0001') };
     const late = tcpFrames.write({ id: 6, unit: 1, body: hex('03 0c 0007 0000 0005 0103 0200 6300') });
     const own = tcpFrames.write({ ...request, body: hex('03 02 0001') });
-    assert.equal(toHex(tcpFrames.findAnswer(request, Buffer.concat([late, own])) ?? ''), '03020001');
+    assert.equal(toHex(tcpFrames.findResponse(request, Buffer.concat([late, own])) ?? ''), '03020001');
   });
 
   it('are not accepted as a response if one bit is flipped', () => {
@@ -88,7 +88,7 @@ describe('Modbus frames and values', () => {
     const answer = rtuFrames.write({ ...request, body: hex('03 04 1234 5678') });
     for (let bit = 0; bit < 8 * answer.length; bit += 1) {
       const damaged = answer.map((byte, index) => (index === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
-      assert.equal(rtuFrames.findAnswer(request, damaged), undefined);
+      assert.equal(rtuFrames.findResponse(request, damaged), undefined);
     }
   });
 

@@ -48,7 +48,7 @@ class Device {
       },
       fetch: (url, offset) => add(`fetch ${url} ${offset}`),
       endFetch: () => undefined,
-      tell: ({ kind }) => void this.told.push(kind),
+      emit: ({ kind }) => void this.told.push(kind),
     });
   }
 

@@ -173,7 +173,7 @@ describe('protocol/raft', () => {
     lab.run(500);
     lab.compact(leader);
     lab.run(100);
-    lab.weather.delayMaxMs = 0;
+    lab.conditions.delayMaxMs = 0;
     const offsets: number[] = [];
     lab.filter = (_from, _to, message) => {
       if (message.kind !== 'snapshot' || message.bytes.length === 0) return true;

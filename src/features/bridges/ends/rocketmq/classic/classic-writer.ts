@@ -89,7 +89,7 @@ export class ClassicWriter {
     const { clock } = this.#parts.context;
     let checkedMs = clock.now();
     while (!(await waitFor(clock, checkAfterFaultMs, (end) => this.#closed.listen(end)))) {
-      if (clock.now() - checkedMs < checkMs && this.#topics.every(({ faults }) => faults.length === 0)) continue;
+      if (clock.now() - checkedMs < checkMs && this.#topics.every(({ errors }) => errors.length === 0)) continue;
       await this.#check();
       checkedMs = clock.now();
     }
@@ -101,7 +101,7 @@ export class ClassicWriter {
   }
 
   #requireUsable(): void {
-    const fault = this.#topics.some(({ isUsable }) => isUsable) ? undefined : this.#topics[0]?.faults[0];
+    const fault = this.#topics.some(({ isUsable }) => isUsable) ? undefined : this.#topics[0]?.errors[0];
     if (fault !== undefined) throw fault;
   }
 

@@ -62,7 +62,7 @@ export class ConnectionPool {
    * Like `call`, for a small request. A host that has not responded yet only gets half of `connectTimeoutMs`, which
    * leaves time for the others.
    */
-  ask(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
+  query(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
     const isKnown = this.#links.get(hostToText(to))?.hasAnswered === true;
     return this.call(to, request, isKnown ? timeoutMs : Math.ceil(this.#context.connectTimeoutMs / 2));
   }

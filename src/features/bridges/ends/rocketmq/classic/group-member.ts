@@ -75,7 +75,7 @@ export class GroupMember {
       pool,
       settings,
       inbox: new Inbox(deliver),
-      askMs: Math.min(askMaxMs, context.sendTimeoutMs),
+      requestTimeoutMs: Math.min(askMaxMs, context.sendTimeoutMs),
     };
     this.#topics = [...new Set([...settings.subscriptions.map(({ topic }) => topic), retryTopicOf(settings)])];
     this.#log = new LimitedLog(context.logger, context.clock, 4);
@@ -329,7 +329,7 @@ export class GroupMember {
   }
 
   async #ask(master: Host, request: Request): Promise<Frame> {
-    return requireOk(await this.#parts.pool.ask(master, request, this.#parts.askMs));
+    return requireOk(await this.#parts.pool.query(master, request, this.#parts.requestTimeoutMs));
   }
 
   #notice({ code, body }: Frame): void {

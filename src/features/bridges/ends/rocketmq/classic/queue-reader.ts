@@ -13,7 +13,7 @@ export interface ReaderParts {
   readonly settings: GroupSettings;
   readonly inbox: Inbox;
   /** Timeout of a request to which the broker responds immediately. */
-  readonly askMs: number;
+  readonly requestTimeoutMs: number;
 }
 
 /**
@@ -57,7 +57,7 @@ export class QueueReader {
 
   /** Resolves after `stop`, and rejects at the first failure. */
   async run(): Promise<void> {
-    const { pool, context, settings, askMs } = this.#parts;
+    const { pool, context, settings, requestTimeoutMs } = this.#parts;
     let offset = await this.#findStart();
     while (!this.#isStopped) {
       offset = this.#resetOffset ?? offset;
@@ -74,7 +74,7 @@ export class QueueReader {
         expressionType: 'TAG',
         subVersion: 0,
       };
-      const timeoutMs = holdMs + holdCheckMs + Math.max(askMs, context.sendTimeoutMs);
+      const timeoutMs = holdMs + holdCheckMs + Math.max(requestTimeoutMs, context.sendTimeoutMs);
       const answer = await pool.call(this.master, { code: requests.pull, fields }, timeoutMs);
       if (!this.#wantsAnswer()) continue;
       this.#delivering = answer.code === answers.busy ? undefined : this.#take(answer, offset);
@@ -115,7 +115,11 @@ export class QueueReader {
   }
 
   #ask(code: number, more: Record<string, number | boolean> = {}): Promise<Frame> {
-    return this.#parts.pool.call(this.master, { code, fields: { ...this.#fields, ...more } }, this.#parts.askMs);
+    return this.#parts.pool.call(
+      this.master,
+      { code, fields: { ...this.#fields, ...more } },
+      this.#parts.requestTimeoutMs,
+    );
   }
 
   async #findStart(): Promise<number> {

@@ -48,7 +48,7 @@ export class WriteTargets {
     return this.#targets.length;
   }
 
-  get faults(): ClusterError[] {
+  get errors(): ClusterError[] {
     if (this.#targets.length === 0) return [noTopicError(this.settings.topic)];
     return this.#targets.flatMap(({ state }) => (state instanceof ClusterError ? [state] : []));
   }
@@ -114,7 +114,7 @@ export class WriteTargets {
 /** Sends a heartbeat. Rejects unless the broker responds and accepts the login. */
 export async function greet({ pool, context, clientId }: TargetParts, master: Host): Promise<void> {
   const heartbeat = jsonRequest(requests.heartbeat, { clientID: clientId, producerDataSet: [], consumerDataSet: [] });
-  requireOk(await pool.ask(master, heartbeat, context.sendTimeoutMs));
+  requireOk(await pool.query(master, heartbeat, context.sendTimeoutMs));
 }
 
 function works({ state }: Target): boolean {

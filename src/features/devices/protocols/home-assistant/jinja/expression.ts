@@ -115,7 +115,7 @@ export class ExpressionReader {
     if (!words.take('.')) return value;
     const name = words.next();
     if (words.peek() === '(') return this.#readMembers(this.#readCall(find(methods, name, 'method'), value));
-    return this.#readMembers((run) => (run.pay(1), findMember(value(run), name)));
+    return this.#readMembers((run) => (run.charge(1), findMember(value(run), name)));
   }
 
   #readItem(value: Compute): Compute {
@@ -123,12 +123,12 @@ export class ExpressionReader {
     const from = words.peek() === ':' ? nothing : this.read();
     const to = words.take(':') ? (words.peek() === ']' ? nothing : this.read()) : undefined;
     words.expect(']');
-    if (to === undefined) return (run) => findMember(value(run), run.weigh(from(run)));
+    if (to === undefined) return (run) => findMember(value(run), run.chargeFor(from(run)));
     return (run) => {
-      const whole = run.weigh(value(run));
+      const whole = run.chargeFor(value(run));
       const [start, end] = [
-        toNumber(run.weigh(from(run)) ?? 0),
-        toNumber(run.weigh(to(run)) ?? Number.MAX_SAFE_INTEGER),
+        toNumber(run.chargeFor(from(run)) ?? 0),
+        toNumber(run.chargeFor(to(run)) ?? Number.MAX_SAFE_INTEGER),
       ];
       return typeof whole === 'string' || Array.isArray(whole) ? whole.slice(start, end) : undefined;
     };
@@ -162,11 +162,11 @@ export class ExpressionReader {
       });
     }
     return (run) => {
-      const [first, ...list] = run.weigh(given.map((one) => one(run)));
+      const [first, ...list] = run.chargeFor(given.map((one) => one(run)));
       const call: Call = {
         run,
         list,
-        named: run.weigh(Object.fromEntries(named.map(([name, one]) => [name, one(run)]))),
+        named: run.chargeFor(Object.fromEntries(named.map(([name, one]) => [name, one(run)]))),
       };
       return callable(first, call);
     };
@@ -204,14 +204,14 @@ export class ExpressionReader {
     if (words.peek() === '(') return this.#readCall(find(functions, name, 'function'));
     if (name === 'states' || name === 'this') throw unsupported(`the state of an entity (${name})`);
     const constant = findOwn(constants, name.toLowerCase());
-    return constant === undefined ? (run) => (run.pay(1), run.names.get(name)) : () => constant;
+    return constant === undefined ? (run) => (run.charge(1), run.names.get(name)) : () => constant;
   }
 
   #readItems(end: ')' | ']'): Compute {
     const items: Compute[] = [];
     const hasComma = this.#readList(end, () => void items.push(this.read()));
     if (end === ')' && items.length === 1 && !hasComma) return items[0] ?? nothing;
-    return (run) => (run.pay(1 + items.length), items.map((item) => item(run)));
+    return (run) => (run.charge(1 + items.length), items.map((item) => item(run)));
   }
 
   #readObject(): Compute {
@@ -221,24 +221,24 @@ export class ExpressionReader {
       this.#words.expect(':');
       fields.push([name, this.read()]);
     });
-    return (run) => Object.fromEntries(fields.map(([name, value]) => [toText(run.weigh(name(run))), value(run)]));
+    return (run) => Object.fromEntries(fields.map(([name, value]) => [toText(run.chargeFor(name(run))), value(run)]));
   }
 }
 
 /** Evaluates a condition by the truthiness rules of Jinja. */
 export function holds(run: Run, condition: Compute): boolean {
   const value = condition(run);
-  return isTrue(typeof value === 'object' ? run.weigh(value) : (run.pay(1), value));
+  return isTrue(typeof value === 'object' ? run.chargeFor(value) : (run.charge(1), value));
 }
 
 function apply(operator: Operator, left: Compute, right: Compute): Compute {
-  return (run) => operator(run.weigh(left(run)), run.weigh(right(run)));
+  return (run) => operator(run.chargeFor(left(run)), run.chargeFor(right(run)));
 }
 
 /** The operator `%`: formatting after a format string, and otherwise the remainder. */
 function applyPercent(remainder: Operator, left: Compute, right: Compute): Compute {
   return (run) => {
-    const [first, second] = run.weigh([left(run), right(run)]);
+    const [first, second] = run.chargeFor([left(run), right(run)]);
     const isForm = typeof first === 'string' && first.includes('%');
     return isForm ? formatWithPercent(run, first, [second].flat()) : remainder(first, second);
   };
@@ -251,6 +251,6 @@ function find<Found>(known: Readonly<Record<string, Found>>, name: string, kind:
 }
 
 function leaveOut(run: Run): undefined {
-  run.leftOut += 1;
+  run.omittedCount += 1;
   return undefined;
 }

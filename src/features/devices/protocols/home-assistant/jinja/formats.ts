@@ -5,7 +5,7 @@ import { failure, type Run, toNumber, toText } from './values.js';
 export function formatWithPercent(run: Run, text: string, values: readonly unknown[]): string {
   let next = 0;
   return text.replaceAll(/%(\d{0,2}(?:\.\d{1,2})?[a-zX%])/g, (_all, form: string) =>
-    form === '%' ? '%' : run.weigh(formatValue(values[(next += 1) - 1], form)),
+    form === '%' ? '%' : run.chargeFor(formatValue(values[(next += 1) - 1], form)),
   );
 }
 
@@ -15,7 +15,7 @@ export function formatWithBraces(run: Run, text: string, values: readonly unknow
   return text.replaceAll(/\{\{|\}\}|\{(\d{0,2})(?::([^{}]{0,8}))?\}/g, (all, place?: string, form?: string) =>
     place === undefined
       ? all.charAt(0)
-      : run.weigh(formatValue(values[place === '' ? (next += 1) - 1 : Number(place)], form ?? '')),
+      : run.chargeFor(formatValue(values[place === '' ? (next += 1) - 1 : Number(place)], form ?? '')),
   );
 }
 

@@ -1,6 +1,6 @@
 /**
  * The built-in filters, methods, functions and tests of the Jinja interpreter. Templates are untrusted, so a built-in
- * whose work exceeds one pass over its arguments must charge for it with `run.pay`.
+ * whose work exceeds one pass over its arguments must charge for it with `run.charge`.
  */
 import { findNumber } from '../../../../../config/read-leaf.js';
 import { isLongInteger } from '../../../../../base/parse-json.js';
@@ -49,7 +49,7 @@ function ofText(run: (text: string, call: Call) => unknown): Callable {
 /** Like `ofText`, with an extra charge for per-character work, which is slower than copying. */
 function ofCharacters(run: (text: string, call: Call) => unknown): Callable {
   return ofText((text, call) => {
-    call.run.pay(
+    call.run.charge(
       call.list.reduce((sum: number, one) => sum + (typeof one === 'string' ? one.length : 0), text.length) / 4,
     );
     return run(text, call);
@@ -59,13 +59,13 @@ function ofCharacters(run: (text: string, call: Call) => unknown): Callable {
 function fromJson(text: string, { run }: Call): unknown {
   const value = findJson(text);
   // Charge for the exception that the parser may have thrown.
-  if (value === undefined) run.pay(200);
+  if (value === undefined) run.charge(200);
   return value;
 }
 
 function ofList(run: (items: readonly unknown[], call: Call) => unknown): Callable {
   return (value, call) => {
-    if (typeof value === 'string') call.run.pay(value.length);
+    if (typeof value === 'string') call.run.charge(value.length);
     return value === undefined ? undefined : run(toList(value), call);
   };
 }
@@ -116,7 +116,7 @@ function useDefault(value: unknown, call: Call): unknown {
 }
 
 function join(items: readonly unknown[], between: string, run: Run): string {
-  run.pay((items.length * between.length) / charactersPerStep);
+  run.charge((items.length * between.length) / charactersPerStep);
   return items.map(toText).join(between);
 }
 
@@ -124,7 +124,7 @@ function split(text: string, call: Call): readonly string[] {
   const separator = argument(call, 0, 'sep') ?? undefined;
   const most = toNumber(argument(call, 1, 'maxsplit') ?? -1);
   const parts = separator === undefined ? (text.match(/\S+/g) ?? []) : text.split(toSought(separator));
-  call.run.pay(parts.length);
+  call.run.charge(parts.length);
   return most >= 0 && parts.length > most + 1
     ? [...parts.slice(0, most), parts.slice(most).join(toText(separator ?? ' '))]
     : parts;
@@ -132,12 +132,12 @@ function split(text: string, call: Call): readonly string[] {
 
 function strip(sides: 'start' | 'end' | 'both'): Callable {
   return ofText((text, { run, list: [given] }) => {
-    run.pay(toText(given).length / 4);
+    run.charge(toText(given).length / 4);
     const unwanted = new Set(toText(given ?? ' \t\r\n'));
     let [start, end] = [0, text.length];
     if (sides !== 'end') while (start < end && unwanted.has(text.charAt(start))) start += 1;
     if (sides !== 'start') while (end > start && unwanted.has(text.charAt(end - 1))) end -= 1;
-    run.pay((text.length - end + start) / 4);
+    run.charge((text.length - end + start) / 4);
     return text.slice(start, end);
   });
 }
@@ -173,8 +173,8 @@ function replaceMatches(text: string, call: Call): string {
     isTrue(argument(call, 2, 'ignorecase')),
   )) {
     const filled = run
-      .weigh(replacement)
-      .replaceAll(/\\(\d)/g, (_all, group: string) => run.weigh(groups[Number(group)] ?? ''));
+      .chargeFor(replacement)
+      .replaceAll(/\\(\d)/g, (_all, group: string) => run.chargeFor(groups[Number(group)] ?? ''));
     result += text.slice(at, start) + filled;
     at = start + (groups[0]?.length ?? 0);
   }
@@ -188,25 +188,28 @@ function choose(isWanted: boolean, hasAttribute: boolean): Callable {
     const test = name === undefined ? isTrue : findOwn(tests, toText(name));
     if (test === undefined) throw failure(`the test ${toText(name).slice(0, 40)} is not supported`);
     return items.filter(
-      (item) => isTrue(test(hasAttribute ? findMember(item, run.weigh(list[0])) : item, run.weigh(other))) === isWanted,
+      (item) =>
+        isTrue(test(hasAttribute ? findMember(item, run.chargeFor(list[0])) : item, run.chargeFor(other))) === isWanted,
     );
   });
 }
 
 function map(items: readonly unknown[], { run, list: [name, ...list], named }: Call): readonly unknown[] {
   if (name === undefined) {
-    return items.map((item) => findMember(item, run.weigh(named['attribute'])) ?? named['default']);
+    return items.map((item) => findMember(item, run.chargeFor(named['attribute'])) ?? named['default']);
   }
   const filter = name === 'map' ? undefined : findOwn(filters, toText(name));
   if (filter === undefined) throw failure(`the filter ${toText(name).slice(0, 40)} is not supported`);
-  return items.map((item) => run.weigh(filter(item, { run, list: run.weigh(list), named: run.weigh(named) })));
+  return items.map((item) =>
+    run.chargeFor(filter(item, { run, list: run.chargeFor(list), named: run.chargeFor(named) })),
+  );
 }
 
 function extreme(sign: number): Callable {
   return (value, call) => {
     const items = call.list.length > 0 ? [value, ...call.list] : Array.isArray(value) ? value : [];
     return items.reduce(
-      (best: unknown, item) => (sign * compare(item, call.run.weigh(best)) > 0 ? item : best),
+      (best: unknown, item) => (sign * compare(item, call.run.chargeFor(best)) > 0 ? item : best),
       items[0],
     );
   };
@@ -224,7 +227,7 @@ function range(first: unknown, { run, list: [second, third = 1] }: Call): readon
   const [from, to, step] = [second === undefined ? 0 : toNumber(first), toNumber(second ?? first), toNumber(third)];
   const length = Math.max(0, Math.ceil((to - from) / step));
   if (Number.isNaN(length)) throw failure('range() needs numbers');
-  run.pay(length);
+  run.charge(length);
   return Array.from({ length }, (_, at) => from + at * step);
 }
 
@@ -232,12 +235,12 @@ function range(first: unknown, { run, list: [second, third = 1] }: Call): readon
 const timeSteps = 16;
 
 function toTimeMs(value: unknown, run: Run): number {
-  run.pay(timeSteps);
+  run.charge(timeSteps);
   return findIsoTimeMs(toText(value)) ?? toNumber(value) * 1000;
 }
 
 function writeTime(timeMs: number, run: Run): string | undefined {
-  run.pay(timeSteps);
+  run.charge(timeSteps);
   return timeToValue(timeMs);
 }
 
@@ -319,7 +322,7 @@ export const filters: Readonly<Record<string, Callable>> = {
   timestamp_utc: toTime,
   timestamp_local: toTime,
   timestamp_custom: (value, { run, list: [form = '%Y-%m-%d %H:%M:%S'] }) => {
-    run.pay(toText(form).length / 4);
+    run.charge(toText(form).length / 4);
     const time = writeTime(toTimeMs(value, run), run);
     return time && formatTime(time, toText(form));
   },

@@ -15,10 +15,10 @@ export function* matchesOf(run: Run, text: string, given: unknown, ignoresCase =
   const pattern = compile(run, `${ignoresCase ? '(?i)' : ''}${toText(given)}`);
   const matcher = pattern.matcher(text);
   for (let at = 0; ; at = matcher.end()) {
-    run.pay(((text.length - at + 1) * pattern.programSize()) / 16);
+    run.charge(((text.length - at + 1) * pattern.programSize()) / 16);
     if (!matcher.find()) return;
     const groups = Array.from({ length: matcher.groupCount() + 1 }, (_, group) => matcher.group(group) ?? '');
-    yield run.weigh({ groups, start: matcher.start() });
+    yield run.chargeFor({ groups, start: matcher.start() });
   }
 }
 
@@ -30,7 +30,7 @@ function compile(run: Run, source: string): LinearPattern {
   if (source.length > 256) throw failure('a regular expression has more than 256 characters');
   // When ignoring case, RE2 iterates over every character of a wide range or class.
   const wideClasses = source.match(/-(?:\\[^\W_dsw]|\\?[^\0-\x7f])|\\p/gi)?.length ?? 0;
-  run.pay(500 + source.length * Math.min(copies, 1000) + wideClasses * (/\(\?[a-zU-]*i/.test(source) ? 7000 : 150));
+  run.charge(500 + source.length * Math.min(copies, 1000) + wideClasses * (/\(\?[a-zU-]*i/.test(source) ? 7000 : 150));
   const pattern = toLinearPattern(source);
   if (typeof pattern === 'string') throw failure(`a regular expression cannot run: ${pattern}`);
   patterns.set(source, pattern);

@@ -29,7 +29,7 @@ function readBody(parts: Part[]): Statement {
 }
 
 function print(value: Compute): Statement {
-  return (run, output) => void output.push(run.weigh(value(run)));
+  return (run, output) => void output.push(run.chargeFor(value(run)));
 }
 
 function readToEnd(words: Words): Compute {
@@ -72,7 +72,7 @@ function readNames(words: Words): readonly string[] {
 }
 
 function assign(run: Run, names: readonly string[], value: unknown): void {
-  run.pay(names.length);
+  run.charge(names.length);
   for (const [at, name] of names.entries()) run.names.set(name, names.length === 1 ? value : findMember(value, at));
 }
 
@@ -85,7 +85,7 @@ function readSet(words: Words): Statement {
   return (run) => {
     const namespace = run.names.get(names[0] ?? '');
     if (!hasFields(namespace) || !run.namespaces.has(namespace)) throw failure('only a namespace() can be changed');
-    run.pay(1);
+    run.charge(1);
     Object.defineProperty(namespace, field, { value: value(run), enumerable: true, configurable: true });
   };
 }
@@ -102,11 +102,11 @@ function readFor(words: Words, parts: Part[]): Statement {
     const outer = run.names;
     // Variables that an iteration sets are local to it, as in Jinja.
     const enter = (item: unknown): void => {
-      run.pay(outer.size);
+      run.charge(outer.size);
       run.names = new Map(outer);
       assign(run, names, item);
     };
-    const items = toList(run.weigh(list(run))).filter((item) => (enter(item), holds(run, condition)));
+    const items = toList(run.chargeFor(list(run))).filter((item) => (enter(item), holds(run, condition)));
     for (const [at, item] of items.entries()) {
       enter(item);
       const { length } = items;

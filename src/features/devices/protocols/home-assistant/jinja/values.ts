@@ -11,7 +11,7 @@ export class Run {
   readonly nowMs: number;
   stepsLeft: number;
   /** The number of values that were omitted on purpose, by an `if` without `else`. */
-  leftOut = 0;
+  omittedCount = 0;
   jump: 'break' | 'continue' | undefined;
 
   constructor(names: Map<string, unknown>, nowMs: number, steps: number) {
@@ -24,7 +24,7 @@ export class Run {
    * Charges steps to the budget, and throws if it is exhausted. Every operation is charged before it runs, which bounds
    * time and memory.
    */
-  pay(steps: number): void {
+  charge(steps: number): void {
     // NaN must not reach the budget that the templates of a message share.
     this.stepsLeft -= Number.isNaN(steps) ? Infinity : steps;
     if (this.stepsLeft < 0) throw failure('it needs too many steps');
@@ -34,13 +34,13 @@ export class Run {
    * Charges for reading a whole value, and returns it. A list can contain the same list many times, so the cost can far
    * exceed its memory.
    */
-  weigh<Value>(value: Value, depth = 0): Value {
-    this.pay(typeof value === 'string' ? 1 + value.length / charactersPerStep : 1);
+  chargeFor<Value>(value: Value, depth = 0): Value {
+    this.charge(typeof value === 'string' ? 1 + value.length / charactersPerStep : 1);
     if (typeof value !== 'object' || value === null) return value;
     if (depth > 40) throw failure('a value is nested too deeply');
     for (const [name, inner] of Object.entries(value)) {
-      this.pay(name.length / charactersPerStep);
-      this.weigh(inner, depth + 1);
+      this.charge(name.length / charactersPerStep);
+      this.chargeFor(inner, depth + 1);
     }
     return value;
   }
